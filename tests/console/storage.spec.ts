@@ -10,6 +10,12 @@ const NAME = "<img src=x onerror=alert(1)>.txt";
 
 test("files are uploaded, found, saved and deleted", async ({ ui, cluster }) => {
   const { page } = ui;
+  // Earlier tests with this cluster have stored files.
+  const all = `${cluster.url(1)}/v1/files`;
+  const earlier = (await (await fetch(all)).json()) as { files: { sha256: string }[] };
+  for (const { sha256 } of earlier.files) {
+    await fetch(`${all}/${sha256}`, { method: "DELETE" });
+  }
   await ui.open(cluster.url(1), "#/files");
   const main = page.getByRole("main");
   await expect(main).toContainText("No files yet.");
