@@ -6,14 +6,9 @@ import { expect, test } from "./fixtures.js";
 /** Creates a session, and returns its id. */
 async function create(url: string, session: object): Promise<string> {
   const body = JSON.stringify(session);
-  let id = "";
-  // A new cluster takes sessions some seconds after its start.
-  await expect(async () => {
-    const created = await fetch(`${url}/v1/sessions`, { method: "POST", body });
-    expect(created.status).toBe(201);
-    ({ id } = (await created.json()) as { id: string });
-  }).toPass();
-  return id;
+  const created = await fetch(`${url}/v1/sessions`, { method: "POST", body });
+  expect(created.status).toBe(201);
+  return ((await created.json()) as { id: string }).id;
 }
 
 /** Shows a picture of one pixel, and a page whose script would change the console. */

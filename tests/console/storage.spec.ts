@@ -86,13 +86,9 @@ test("a problem is shown, solved and deleted", async ({ ui, cluster }) => {
     time_factors: { python: 2 },
   };
   await ui.write(cluster.url(3), python("print(sum(map(int, input().split())))"));
-  // A new cluster takes problems some seconds after its start.
-  await expect
-    .poll(async () => {
-      const body = JSON.stringify(problem);
-      return (await fetch(`${cluster.url(1)}/v1/problems/sum`, { method: "PUT", body })).status;
-    })
-    .toBeLessThan(300);
+  const body = JSON.stringify(problem);
+  const stored = await fetch(`${cluster.url(1)}/v1/problems/sum`, { method: "PUT", body });
+  expect(stored.status).toBeLessThan(300);
 
   await page.getByRole("link", { name: "Problems" }).click();
   await page.getByRole("button", { name: "Add a problem" }).click();

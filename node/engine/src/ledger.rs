@@ -1,5 +1,8 @@
 //! Reads of this node's copy of the ledger that do not block the async threads.
 
+use std::time::Duration;
+
+use futures::future::BoxFuture;
 use quorun_consensus::{Handle, LedgerStore};
 use quorun_ledger::{StoreError, View};
 
@@ -50,4 +53,24 @@ where
         Ok(answer) => Ok(answer?),
         Err(_) => Err(ReadFailed::Stopped),
     }
+}
+
+/// Returns whether these rules apply. Waits a moment if they do not: a new cluster answers requests
+/// before all of its nodes have reported which rules they know.
+///
+/// # Errors
+/// Returns an error if the store fails, or the node shuts down.
+pub fn has_rules(consensus: &Handle, rules: u32) -> BoxFuture<'_, Result<bool, ReadFailed>> {
+    const PATIENCE: Duration = Duration::from_secs(3);
+    Box::pin(async move {
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let mut applied = consensus.applied();
+        while look(consensus, View::counters).await?.rules < rules {
+            let changed = tokio::time::timeout_at(deadline, applied.changed()).await;
+            if !matches!(changed, Ok(Ok(()))) || tokio::time::Instant::now() >= deadline {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    })
 }

@@ -106,8 +106,7 @@ impl Rejudgings {
         selection: Selection,
     ) -> BoxFuture<'_, Result<(RejudgingId, Rejudging), Error>> {
         Box::pin(async move {
-            let counters = ledger::read(&self.consensus, |view| view.counters()).await?;
-            if counters.rules < RULES_FILES {
+            if !ledger::has_rules(&self.consensus, RULES_FILES).await? {
                 return Err(jobs::Error::OlderNodes.into());
             }
             let (id, only) = (RejudgingId::now_v7(), selection.owner.clone());

@@ -52,6 +52,7 @@ impl Scheduler {
             tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             let mut expired_at = Instant::now();
             let mut clock = ClockGuard::default();
+            let mut has_newest_rules = false;
             loop {
                 tokio::select! {
                     _ = tick.tick() => {}
@@ -72,8 +73,8 @@ impl Scheduler {
                     warn!(%error, "the scheduler could not read the ledger");
                 }
                 self.watch(&mut clock).await;
+                has_newest_rules = has_newest_rules || self.take_up_rules().await;
                 if expired_at.elapsed() >= EXPIRE_EVERY {
-                    self.take_up_rules().await;
                     if clock.allows_removal(Instant::now()) {
                         self.expire().await;
                     }
@@ -144,26 +145,29 @@ impl Scheduler {
     }
 
     /// Switches the ledger to later rules, one version after the other, once all nodes know them.
-    async fn take_up_rules(&self) {
+    /// Returns whether the newest ones apply.
+    async fn take_up_rules(&self) -> bool {
         for _ in 0..RULES_AT_ONCE {
             let read = ledger::read(&self.consensus, |view| {
                 Ok((view.nodes()?, next_rules(&view.counters()?)))
             });
-            let Ok((nodes, Some((rules, command)))) = read.await else {
-                return;
+            let read = read.await;
+            let Ok((nodes, Some((rules, command)))) = read else {
+                return read.is_ok();
             };
             // A member that has not announced itself yet may run an older program.
             let members = self.consensus.status().borrow().members.clone();
             let announced = |id: &NodeId| nodes.iter().any(|node| node.id == *id);
             if !members.keys().all(announced) || !self.liveness.all_know(&nodes, rules) {
-                return;
+                break;
             }
             let name = command.name();
             match self.propose(command).await {
                 Some(reply) => debug!(command = name, ?reply, "rules taken up"),
-                None => return,
+                None => break,
             }
         }
+        false
     }
 
     /// Removes the jobs that `over` selects, one batch at a time, until none is left. `over` returns

@@ -300,8 +300,10 @@ async fn check_rules(app: &App, language: &ledger::Language) -> Result<(), Probl
     } else {
         return Ok(());
     };
-    let counters = read(&app.consensus, |view| view.counters()).await;
-    if counters.map_err(Error::from)?.rules >= rules {
+    if quorun_engine::ledger::has_rules(&app.consensus, rules)
+        .await
+        .map_err(Error::from)?
+    {
         return Ok(());
     }
     Err(Problem::new(

@@ -275,11 +275,8 @@ impl Inner {
         key: Option<&IdempotencyKey>,
     ) -> Result<(), Error> {
         let needed = spec.needed_rules();
-        if needed > 0 {
-            let counters = ledger::read(&self.consensus, |view| view.counters()).await?;
-            if counters.rules < needed {
-                return Err(Error::OlderNodes);
-            }
+        if needed > 0 && !ledger::has_rules(&self.consensus, needed).await? {
+            return Err(Error::OlderNodes);
         }
         let Some(refused) = self.registry.current().refuses(spec) else {
             return Ok(());
