@@ -47,17 +47,17 @@ def tarball() -> bytes:
     return packed.getvalue()
 
 
-def pages(port: int) -> dict[str, bytes]:
+def pages(url: str) -> dict[str, bytes]:
     """Return the content of the server by path."""
     package = tarball()
     integrity = base64.b64encode(hashlib.sha512(package).digest()).decode()
-    dist = {"tarball": f"http://localhost:{port}/greeting-1.0.0.tgz", "integrity": f"sha512-{integrity}"}
+    dist = {"tarball": f"{url}/greeting-1.0.0.tgz", "integrity": f"sha512-{integrity}"}
     version = {"name": "greeting", "version": "1.0.0", "dist": dist}
     registry = {"name": "greeting", "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": version}}
     file = "greeting-1.0-py3-none-any.whl"
     return {
         "/": b"index",
-        "/simple/greeting/": f'<!DOCTYPE html><a href="/{file}">{file}</a>'.encode(),
+        "/simple/greeting/": f'<!DOCTYPE html><a href="{url}/{file}">{file}</a>'.encode(),
         f"/{file}": wheel(),
         "/greeting": json.dumps(registry).encode(),
         "/greeting-1.0.0.tgz": package,
@@ -75,7 +75,8 @@ class Handler(BaseHTTPRequestHandler):
         print(self.path, self.headers.get("Authorization"), flush=True)
         body = self.content.get(self.path)
         self.send_response(404 if body is None else 200)
-        self.send_header("Content-Type", "text/html" if "/simple/" in self.path else "application/octet-stream")
+        kinds = {"/simple/greeting/": "text/html", "/greeting": "application/json"}
+        self.send_header("Content-Type", kinds.get(self.path, "application/octet-stream"))
         self.send_header("Content-Length", str(len(body or b"")))
         self.end_headers()
         self.wfile.write(body or b"")
@@ -89,6 +90,6 @@ if len(sys.argv) > 1:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(sys.argv[1], sys.argv[2])
     server.socket = context.wrap_socket(server.socket, server_side=True)
-Handler.content = pages(server.server_port)
+Handler.content = pages(f"{'https' if len(sys.argv) > 1 else 'http'}://localhost:{server.server_port}")
 print(server.server_port, flush=True)
 server.serve_forever()

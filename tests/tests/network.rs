@@ -73,7 +73,6 @@ async fn node(executor: Executor, servers: &[&Packages], more: &[String]) -> Clu
         plan = plan.arg(option);
     }
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     cluster
 }
 
@@ -203,7 +202,6 @@ async fn operator_decides_what_can_be_asked_for() {
     // Without private addresses, the name is allowed, but not the place to which it leads.
     let plan = Plan::new(Executor::Process).nodes(1);
     let cluster = Cluster::start(plan.arg(format!("--network-allow={}", allowed.host()))).await;
-    cluster.last_rules().await;
     let mut fetch = job("python", FETCH, &[&allowed]);
     fetch["args"] = json!([allowed.url()]);
     let done = cluster.any().run(&fetch).await;
@@ -267,10 +265,7 @@ async fn sessions_and_languages_have_a_network() {
             .await
             .expect(200);
         assert_eq!(run["results"][0]["text/plain"], "b'index'", "{run}");
-        assert_eq!(
-            run["job"]["connections"][0]["outcome"], "connected",
-            "{run}"
-        );
+        assert_eq!(run["connections"][0]["outcome"], "connected", "{run}");
     }
 
     let language = json!({
@@ -282,4 +277,75 @@ async fn sessions_and_languages_have_a_network() {
     fetch["args"] = json!([packages.url()]);
     let done = client.run(&fetch).await;
     assert_eq!(done["stdout"], "200 index\n", "{done}");
+}
+
+#[test]
+async fn packages_are_fetched_once_for_all_nodes() {
+    let _engine = Engine::find().await;
+    let ca = Ca::new();
+    let (certificate, key) = ca.issue("packages", "localhost");
+    let packages = Packages::start(&[&certificate, &key]);
+    let host = packages.host();
+    let plan = Plan::new(Executor::Docker)
+        .env("SSL_CERT_FILE", ca.path("ca.pem").to_str().unwrap())
+        .arg(format!("--network-allow={host},other.example"))
+        .arg("--network-allow-private=127.0.0.0/8,::1")
+        .arg(format!(
+            "--package-cache=pip=https://{host}/simple,npm=https://{host}"
+        ));
+    let cluster = Cluster::start(plan).await;
+    cluster.all_work().await;
+    let client = cluster.any();
+    for _ in 0..2 {
+        let session = json!({ "network": [host], "limits": job("", "", &[])["limits"] });
+        let session = client.post_json("/v1/sessions", &session).await.expect(201);
+        let runs = format!("/v1/sessions/{}/runs", session["id"].as_str().unwrap());
+        let run = async |request: Value| client.post_json(&runs, &request).await.expect(200);
+        let pip = run(
+            json!({ "code": "%pip install greeting\nimport greeting\nfile = open('/dev/null')" }),
+        )
+        .await;
+        assert_eq!(pip["verdict"], "accepted", "{pip}");
+        let npm = run(json!({ "command": "npm install --silent --no-audit greeting && node -p 'require(\"greeting\")'" })).await;
+        assert_eq!(npm["stdout"], "hello from npm\n", "{npm}");
+        assert_eq!(npm["connections"][0]["outcome"], "connected", "{npm}");
+        // The interpreter has waited, with what cannot be saved.
+        let used = run(json!({ "code": "print(greeting.text, file.closed)" })).await;
+        assert_eq!(used["stdout"], "hello from pip False\n", "{used}");
+        eventually("both packages are cached", async || {
+            let files = client.get("/v1/files").await.text();
+            (files.matches("\".packages\"").count() == 2)
+                .then_some(())
+                .ok_or(files)
+        })
+        .await;
+        // Another node gets the next session.
+        client
+            .post_json(
+                &format!("/v1/cluster/nodes/{}/drain", pip["node"]),
+                &json!({}),
+            )
+            .await
+            .expect(200);
+    }
+    let requests = packages.requests();
+    for ending in [".whl None", ".tgz None"] {
+        assert_eq!(
+            requests
+                .iter()
+                .filter(|line| line.ends_with(ending))
+                .count(),
+            1,
+            "{requests:?}"
+        );
+    }
+    // The cache is no way around the hosts of a job.
+    let mut fetch = job("python", FETCH, &[]);
+    fetch["network"] = json!(["other.example"]);
+    fetch["args"] = json!([format!("http://{host}/greeting-1.0.0.tgz")]);
+    let refused = client.run(&fetch).await;
+    assert!(
+        refused["stdout"].as_str().unwrap().starts_with("403"),
+        "{refused}"
+    );
 }

@@ -4,12 +4,16 @@
 //! - [`addresses`] judges the addresses to which the name of a host leads.
 //! - `proxy` serves the connections of programs.
 //! - `secrets` adds headers to requests that programs must not see.
+//! - [`packages`] names the sources of packages, and `cache` keeps their files.
 //! - `transfers` records the connections for the job's result.
 
 pub mod addresses;
+mod cache;
 pub mod hosts;
+pub mod packages;
 mod proxy;
 pub mod secrets;
+mod tls;
 mod transfers;
 
 use std::fmt;
@@ -28,6 +32,7 @@ use self::hosts::HostPattern;
 use self::secrets::Secrets;
 use self::transfers::{Counted, Transfers};
 use crate::callbacks::lookup::Lookups;
+use crate::files::Files;
 use crate::metrics::CallbackMetrics;
 
 /// Time limit for connecting to one address, and the number of addresses that are tried.
@@ -45,6 +50,8 @@ pub struct Rules {
     pub max_bytes: u64,
     /// Headers that the proxy adds to requests.
     pub secrets: Secrets,
+    /// Hosts whose packages are cached.
+    pub packages: packages::Sources,
 }
 
 impl Rules {
@@ -60,6 +67,8 @@ impl Rules {
 pub struct Proxy {
     rules: Arc<Rules>,
     lookups: Lookups,
+    /// Store for cached packages.
+    files: Option<Files>,
 }
 
 impl fmt::Debug for Proxy {
@@ -71,13 +80,20 @@ impl fmt::Debug for Proxy {
 impl Proxy {
     /// Creates the proxy of a node with these rules.
     #[must_use]
-    pub fn new(rules: Arc<Rules>) -> Self {
+    pub fn new(rules: Arc<Rules>, files: Files) -> Self {
         // All addresses are looked up here, and judged by the rules for jobs.
-        Self::with(rules, Lookups::new(true, CallbackMetrics::default()))
+        Self {
+            files: Some(files),
+            ..Self::with(rules, Lookups::new(true, CallbackMetrics::default()))
+        }
     }
 
     fn with(rules: Arc<Rules>, lookups: Lookups) -> Self {
-        Self { rules, lookups }
+        Self {
+            rules,
+            lookups,
+            files: None,
+        }
     }
 
     /// Returns the network of a job, if it has one.
@@ -120,6 +136,13 @@ impl JobNetwork {
         Network::new(move |stream| Box::pin(proxy::serve(network.clone(), stream)))
     }
 
+    /// Returns the environment variables that make package managers use the cache.
+    pub fn variables(&self) -> impl Iterator<Item = (String, String)> {
+        let sources = self.proxy.rules.packages.all().iter();
+        let reached = sources.filter(|source| self.permit(&source.host, source.port).is_ok());
+        reached.flat_map(|source| source.variables.clone())
+    }
+
     /// Returns the connections so far.
     #[must_use]
     pub fn connections(&self) -> Vec<Connections> {
@@ -140,12 +163,8 @@ impl JobNetwork {
         connected.map(|stream| self.transfers.counted(stream, entry))
     }
 
-    /// Returns the addresses of a host to which the job can connect.
-    async fn find(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Refusal> {
-        let refused = |message| Refusal {
-            outcome: ConnectionOutcome::Refused,
-            message,
-        };
+    /// Checks that the job may transfer data from a port of a host.
+    fn permit(&self, host: &str, port: u16) -> Result<(), Refusal> {
         let rules = &self.proxy.rules;
         if !self.hosts.iter().any(|own| own.matches(host, port)) {
             return Err(refused(format!(
@@ -166,6 +185,13 @@ impl JobNetwork {
                 ),
             });
         }
+        Ok(())
+    }
+
+    /// Returns the addresses of a host to which the job can connect.
+    async fn find(&self, host: &str, port: u16) -> Result<Vec<SocketAddr>, Refusal> {
+        self.permit(host, port)?;
+        let rules = &self.proxy.rules;
         let mut found = match host.trim_matches(['[', ']']).parse() {
             Ok(address) => vec![SocketAddr::new(address, port)],
             Err(_) => {
@@ -187,6 +213,13 @@ impl JobNetwork {
             )));
         }
         Ok(found)
+    }
+}
+
+const fn refused(message: String) -> Refusal {
+    Refusal {
+        outcome: ConnectionOutcome::Refused,
+        message,
     }
 }
 

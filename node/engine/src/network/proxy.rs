@@ -3,13 +3,16 @@
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::{io, mem};
 
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt as _, stream};
 use http::header::{self, HeaderMap, HeaderValue};
 use http::uri::{Authority, Scheme};
 use http::{Method, Request, Response, StatusCode, Uri};
-use http_body_util::{Either, Full};
-use hyper::body::Incoming;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Either, Full, StreamBody};
+use hyper::body::{Body as _, Frame, Incoming};
 use hyper::client::conn::http1 as client;
 use hyper::ext::ReasonPhrase;
 use hyper::server::conn::http1 as server;
@@ -21,7 +24,10 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
+use super::cache::{CachedFile, Pieces};
 use super::hosts::canonical;
+use super::packages::{self, Source, Sources};
+use super::tls::Tls;
 use super::transfers::Counted;
 use super::{JobNetwork, Refusal};
 
@@ -41,7 +47,11 @@ const HOP_BY_HOP: [&str; 9] = [
     "upgrade",
 ];
 
-type Answer = Response<Either<Full<Bytes>, Incoming>>;
+/// Headers with which the answer to a request is not for everybody.
+const PERSONAL: [&str; 3] = ["authorization", "cookie", "range"];
+
+type AnswerBody = Either<Full<Bytes>, UnsyncBoxBody<Bytes, io::Error>>;
+type Answer = Response<AnswerBody>;
 
 /// A connection from a program.
 struct Connection {
@@ -129,19 +139,114 @@ impl Connection {
         remove_hop_by_hop(headers);
         // The request goes to the host that was checked, whatever the program calls it.
         headers.insert(header::HOST, name);
-        let secrets = self.network.proxy.rules.secrets.of(&host, port);
-        let Some(secrets) = secrets else {
-            let stream = self.network.connect(&host, port).await?;
-            return self.send(&host, stream, request).await;
-        };
-        for (name, value) in &secrets.headers {
-            headers.insert(name, value.clone());
+        if let Some(source) = self.network.proxy.rules.packages.of(&host, port) {
+            return self.ask_source(source, request).await;
         }
+        Ok(self
+            .ask(&host, port, None, request)
+            .await?
+            .map(|body| Either::Right(body.map_err(io::Error::other).boxed_unsync())))
+    }
+
+    /// Sends a request to a host, with its secrets if it has any.
+    async fn ask(
+        &self,
+        host: &str,
+        port: u16,
+        tls: Option<&Tls>,
+        mut request: Request<Incoming>,
+    ) -> Result<Response<Incoming>, Refusal> {
+        let secrets = self.network.proxy.rules.secrets.of(host, port);
+        for (name, value) in secrets.iter().flat_map(|secrets| &secrets.headers) {
+            request.headers_mut().insert(name, value.clone());
+        }
+        let Some(tls) = secrets.map(|secrets| &secrets.tls).or(tls) else {
+            let stream = self.network.connect(host, port).await?;
+            return self.send(host, stream, request).await;
+        };
         let port = if port == 80 { 443 } else { port };
-        let stream = self.network.connect(&host, port).await?;
-        let stream = secrets.encrypt(&host, stream).await;
-        let stream = stream.map_err(|error| failed(&host, &error))?;
-        self.send(&host, stream, request).await
+        let stream = self.network.connect(host, port).await?;
+        let stream = tls.encrypt(host, stream).await;
+        let stream = stream.map_err(|error| failed(host, &error))?;
+        self.send(host, stream, request).await
+    }
+
+    /// Answers a request for a source of packages: files come from the cache, or enter it.
+    async fn ask_source(
+        &self,
+        source: &Source,
+        mut request: Request<Incoming>,
+    ) -> Result<Answer, Refusal> {
+        let (network, Source { host, port, .. }) = (&self.network, source);
+        let is_file = packages::is_file(request.uri().path());
+        let is_shared = is_file
+            && request.method() == Method::GET
+            && request.uri().query().is_none()
+            && request.body().is_end_stream()
+            && !PERSONAL
+                .iter()
+                .any(|name| request.headers().contains_key(*name))
+            && network.permit(host, *port).is_ok();
+        let files = network.proxy.files.clone().filter(|_| is_shared);
+        let cached =
+            files.map(|files| CachedFile::new(files, &format!("{host}:{port}{}", request.uri())));
+        if let Some(cached) = &cached {
+            if let Some((size, pieces)) = cached.read().await {
+                let transfers = network.transfers.clone();
+                let entry = transfers.record(host, *port, ConnectionOutcome::Connected);
+                let pieces = pieces.map(move |piece| {
+                    piece.and_then(|piece| transfers.count(entry, 0, piece.len()).map(|()| piece))
+                });
+                let mut answer = Response::new(streamed(pieces.boxed()));
+                answer
+                    .headers_mut()
+                    .insert(header::CONTENT_LENGTH, size.into());
+                return Ok(answer);
+            }
+            // All owners get this answer, so the program has no say in it but the path.
+            let headers = request.headers_mut();
+            headers.clear();
+            headers.extend(
+                source
+                    .authority
+                    .parse()
+                    .ok()
+                    .map(|name| (header::HOST, name)),
+            );
+            headers.insert(header::USER_AGENT, HeaderValue::from_static("quorun"));
+        }
+        request.headers_mut().insert(
+            header::ACCEPT_ENCODING,
+            HeaderValue::from_static("identity"),
+        );
+        let (mut head, body) = self
+            .ask(host, *port, source.tls.as_ref(), request)
+            .await?
+            .into_parts();
+        let size = body.size_hint().exact();
+        let mut pieces = body.into_data_stream().map_err(io::Error::other).boxed();
+        let sources = network.proxy.rules.packages.clone();
+        if let Some(location) = head.headers.get_mut(header::LOCATION) {
+            let mut rest = location.as_bytes().to_vec();
+            let link = [sources.rewrite(&mut rest), rest].concat();
+            *location = HeaderValue::try_from(link).map_err(|error| failed(host, &error))?;
+        }
+        let kind = head
+            .headers
+            .get(header::CONTENT_TYPE)
+            .and_then(|kind| kind.to_str().ok());
+        let is_index =
+            !is_file && kind.is_some_and(|kind| kind.contains("html") || kind.contains("json"));
+        if head.status == StatusCode::OK && !head.headers.contains_key(header::CONTENT_ENCODING) {
+            // Without a size or TLS, an answer that was cut off may look complete.
+            if let Some(cached) = cached.filter(|_| size.is_some() || source.tls.is_some()) {
+                pieces = cached.fill(pieces, size).await;
+            } else if is_index {
+                head.headers.remove(header::CONTENT_LENGTH);
+                pieces = rewritten(sources, pieces);
+            }
+        }
+        Ok(Response::from_parts(head, streamed(pieces)))
     }
 
     /// Sends a request to a host over a connection of its own.
@@ -150,7 +255,7 @@ impl Connection {
         host: &str,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         request: Request<Incoming>,
-    ) -> Result<Answer, Refusal> {
+    ) -> Result<Response<Incoming>, Refusal> {
         let failed = |error: hyper::Error| failed(host, &error);
         let opened = client::Builder::new()
             .max_buf_size(HEAD)
@@ -167,8 +272,26 @@ impl Connection {
         }
         let mut answer = sender.send_request(request).await.map_err(failed)?;
         remove_hop_by_hop(answer.headers_mut());
-        Ok(answer.map(Either::Right))
+        Ok(answer)
     }
+}
+
+fn streamed(pieces: Pieces) -> AnswerBody {
+    Either::Right(StreamBody::new(pieces.map_ok(Frame::data)).boxed_unsync())
+}
+
+/// Returns a page of an index whose links lead through the cache.
+fn rewritten(sources: Sources, page: Pieces) -> Pieces {
+    let mut pending = Vec::new();
+    let with_end = page.map_ok(Some).chain(stream::iter([Ok(None)]));
+    let pieces = with_end.map_ok(move |piece| match piece {
+        Some(piece) => {
+            pending.extend_from_slice(&piece);
+            sources.rewrite(&mut pending).into()
+        }
+        None => mem::take(&mut pending).into(),
+    });
+    pieces.boxed()
 }
 
 /// Returns the host and the port of a URI.

@@ -10,15 +10,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use http::{HeaderName, HeaderValue};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 use super::hosts::HostPattern;
-use super::transfers::Counted;
+use super::tls::Tls;
 
 /// Name of the option, for errors.
 const OPTION: &str = "--network-secrets";
@@ -31,7 +26,7 @@ pub struct Secrets(Arc<[HostSecrets]>);
 pub(super) struct HostSecrets {
     host: HostPattern,
     pub(super) headers: Vec<(HeaderName, HeaderValue)>,
-    tls: TlsConnector,
+    pub(super) tls: Tls,
 }
 
 impl fmt::Debug for Secrets {
@@ -76,19 +71,7 @@ impl Secrets {
     }
 
     fn of_file(file: SecretsFile) -> anyhow::Result<Self> {
-        let mut roots: RootCertStore = webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect();
-        if let Some(path) = &file.ca_file {
-            for certificate in quorun_client::tls::certificates("ca_file", path)? {
-                roots.add(certificate).context("ca_file")?;
-            }
-        }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .context("set up TLS")?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let tls = TlsConnector::from(Arc::new(tls));
+        let tls = Tls::new(file.ca_file.as_deref())?;
         let hosts = file.host.into_iter().map(|entry| {
             let name = entry.name;
             let host = name.parse::<HostPattern>();
@@ -117,19 +100,6 @@ impl Secrets {
     /// Returns the secrets for a port of a host, if there are any.
     pub(super) fn of(&self, host: &str, port: u16) -> Option<&HostSecrets> {
         self.0.iter().find(|own| own.host.matches(host, port))
-    }
-}
-
-impl HostSecrets {
-    /// Continues a connection over TLS, and checks that it leads to the host.
-    pub(super) async fn encrypt(
-        &self,
-        host: &str,
-        stream: Counted<TcpStream>,
-    ) -> std::io::Result<TlsStream<Counted<TcpStream>>> {
-        let name = host.trim_matches(['[', ']']).to_owned();
-        let name = ServerName::try_from(name).map_err(std::io::Error::other)?;
-        self.tls.connect(name, stream).await
     }
 }
 

@@ -35,7 +35,7 @@ impl Case {
                 allow: vec![format!("*.example:{port}").parse().unwrap()],
                 private: vec!["127.0.0.1".parse().unwrap()],
                 max_bytes: 1 << 20,
-                secrets: Secrets::default(),
+                ..Rules::default()
             },
             hosts,
         }

@@ -62,7 +62,7 @@ impl Transfers {
     }
 
     /// Counts transferred bytes. Returns an error if the job has reached its limit.
-    fn count(&self, entry: usize, sent: usize, received: usize) -> io::Result<()> {
+    pub fn count(&self, entry: usize, sent: usize, received: usize) -> io::Result<()> {
         let mut inner = self.inner();
         let Some(connections) = inner.connections.get_mut(entry) else {
             return Ok(());

@@ -4,6 +4,7 @@ use anyhow::anyhow;
 use quorun_engine::network::Rules;
 use quorun_engine::network::addresses::AddressRange;
 use quorun_engine::network::hosts;
+use quorun_engine::network::packages::Sources;
 use quorun_engine::network::secrets::Secrets;
 
 use crate::settings::Settings;
@@ -22,11 +23,17 @@ pub fn rules(settings: &Settings) -> anyhow::Result<Rules> {
         range.map_err(|error| anyhow!("--network-allow-private: \"{word}\" {error}"))
     });
     let secrets = settings.network_secrets.as_deref().map(Secrets::read);
+    let secrets: Secrets = secrets.transpose()?.unwrap_or_default();
+    let packages = Sources::parse(
+        settings.package_cache.as_deref().unwrap_or_default(),
+        &allow,
+    )?;
     Ok(Rules {
+        packages,
         allow,
         private: private.collect::<Result<_, _>>()?,
         max_bytes: settings.max_network_mb << 20,
-        secrets: secrets.transpose()?.unwrap_or_default(),
+        secrets,
     })
 }
 
