@@ -18,6 +18,11 @@ with open(file) as opened:
 
 schemas = document["components"]["schemas"]
 for name, schema in schemas.items():
+    # A schema that extends another one has the fields of both.
+    for part in schema.pop("allOf", []):
+        fields = schemas[part["$ref"].rpartition("/")[2]] if "$ref" in part else part
+        schema.setdefault("properties", {}).update(fields["properties"])
+        schema.setdefault("required", []).extend(fields.get("required", []))
     # An undocumented field is an error, except in problems, whose members depend on their type.
     if name != "Problem" and "properties" in schema:
         schema.setdefault("additionalProperties", False)

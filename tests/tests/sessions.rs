@@ -1,5 +1,8 @@
 //! Sessions, and the tools that language models use.
 
+mod bounds;
+mod state;
+
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
@@ -28,17 +31,17 @@ async fn session_keeps_files_and_variables() {
     let file = json!({ "name": "data.txt", "content": "one" });
     let session = create(cluster.client(1), &json!({ "files": [file] })).await;
     let first = run(cluster.client(2), &session, "class A:\n    x = 3\na = A()\nf = lambda y: y * a.x\nlock = __import__('threading').Lock()").await;
-    assert_eq!(first["restored"], json!({ "from_run": 0, "lost": [] }));
+    assert_eq!(first["restored"], Value::Null);
     let code = "print(open('data.txt').read(), f(2), lock.locked())\na.x";
     let second = run(cluster.client(3), &session, code).await;
     // The interpreter is still there, and has what cannot be saved.
-    assert_eq!(second["job"]["stdout"], "one 6 False\n");
+    assert_eq!(second["stdout"], "one 6 False\n");
     assert_eq!(second["results"], json!([{ "text/plain": "3" }]));
     assert_eq!(second["value"], 0);
-    assert_eq!(second["restored"], json!({ "from_run": 1, "lost": [] }));
+    assert_eq!(second["restored"], Value::Null);
     let failed = run(cluster.client(1), &session, "b = 5\n1 / 0").await;
     assert_eq!(failed["error"]["name"], "ZeroDivisionError");
-    assert_eq!(failed["job"]["verdict"], "runtime_error");
+    assert_eq!(failed["verdict"], "runtime_error");
     assert_eq!(
         run(cluster.client(2), &session, "b").await["results"],
         json!([{ "text/plain": "5" }])
@@ -66,7 +69,7 @@ async fn runs_have_environment_variables() {
 }
 
 #[test]
-async fn interrupted_run_changes_nothing() {
+async fn run_over_its_limit_changes_nothing() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
     let limits = json!({ "cpu_ms": 1000 });
@@ -78,7 +81,7 @@ async fn interrupted_run_changes_nothing() {
         "x = 2\nopen('f', 'w').write('f')\nwhile True: pass",
     )
     .await;
-    assert_eq!(endless["job"]["verdict"], "time_limit");
+    assert_eq!(endless["verdict"], "time_limit");
     assert_eq!(
         endless["not_saved"],
         "the run was ended before it could save them"
@@ -101,7 +104,7 @@ async fn other_languages_keep_variables() {
     .await;
     let printed = run(client, &bash, "f \"${list[1]}\"; basename \"$PWD\"; exit 3").await;
     assert_eq!(
-        (&printed["job"]["stdout"], &printed["job"]["exit_code"]),
+        (&printed["stdout"], &printed["exit_code"]),
         (&json!("f b c\nd\n"), &json!(3))
     );
     let node = create(client, &json!({ "language": "javascript" })).await;
@@ -152,7 +155,7 @@ async fn contexts_have_their_own_variables() {
     }
     let (_, lost) = run(json!({ "code": "1", "cwd": "none" })).await;
     let said = "cwd: [Errno 2] No such file or directory: 'none'\n";
-    assert_eq!(lost["job"]["stderr"], said);
+    assert_eq!(lost["stderr"], said);
     let unknown = json!({ "code": "1", "language": "cobol" });
     let unknown = cluster.any().post_json(&path, &unknown).await;
     assert_eq!(unknown.problem(422, "invalid-request")["field"], "language");
@@ -172,7 +175,7 @@ async fn command_cannot_leave_processes() {
         ),
     ] {
         let request = json!({ "command": command, "limits": { "wall_ms": 5000 } });
-        let job = &cluster.any().post_json(&path, &request).await.expect(200)["job"];
+        let job = &cluster.any().post_json(&path, &request).await.expect(200);
         assert_eq!(
             (&job["exit_code"], &job["stderr"]),
             (&json!(code), &json!(stderr))
@@ -283,7 +286,7 @@ async fn earlier_runs_can_be_read() {
             .get(&format!("{session}/runs/{n}"))
             .await
             .expect(200);
-        let job = &run["job"];
+        let job = &run;
         assert_eq!((&run["run"], &run["results"]), (&json!(n), &results));
         assert_eq!(
             (&job["language"], &job["stdout"]),
@@ -311,7 +314,7 @@ async fn session_is_copied_rewound_and_removed() {
         .expect(201);
     let copy = format!("/v1/sessions/{}", copy["id"].as_str().unwrap());
     client
-        .post_json(&format!("{session}/rewind"), &json!({ "run": 1 }))
+        .post_json(&format!("{session}/rewind"), &json!({ "to": 1 }))
         .await
         .expect(200);
     assert_eq!(
@@ -356,6 +359,18 @@ async fn runs_follow_one_another_and_count_once() {
         run(cluster.any(), &session, "n").await["results"],
         json!([{ "text/plain": "10" }])
     );
+    assert_eq!(repeat(cluster.client(3)).await, first, "after another run");
+    let other = cluster
+        .any()
+        .request(Method::POST, &format!("{session}/runs"));
+    let other = other
+        .header("Idempotency-Key", "same")
+        .json(&json!({ "code": "n += 2" }));
+    cluster
+        .any()
+        .send(other)
+        .await
+        .problem(409, "idempotency-conflict");
     let slow = json!({ "code": "import time; time.sleep(3)" });
     let begun = cluster
         .any()
@@ -366,14 +381,13 @@ async fn runs_follow_one_another_and_count_once() {
         .any()
         .post_json(&format!("{session}/runs?wait=0"), &slow)
         .await;
-    assert_eq!(busy.problem(409, "session-busy")["job"], begun["job"]["id"]);
+    assert_eq!(busy.problem(409, "session-busy")["job"], begun["id"]);
 }
 
 /// Kills the node that runs a session's code, again and again.
 #[test]
 async fn sessions_survive_death_of_their_nodes() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process)).await;
-    cluster.last_rules().await;
     let mut sessions = Vec::new();
     for _ in 0..4 {
         sessions.push(create(cluster.any(), &json!({})).await);
@@ -401,7 +415,7 @@ async fn sessions_survive_death_of_their_nodes() {
             cluster.node(victim).kill();
         });
         for answer in answers {
-            assert_eq!(answer["job"]["verdict"], "accepted", "{answer}");
+            assert_eq!(answer["verdict"], "accepted", "{answer}");
         }
         cluster.node(victim).restart().await;
         cluster.ready().await;
@@ -415,14 +429,13 @@ async fn sessions_survive_death_of_their_nodes() {
 #[test]
 async fn death_of_node_loses_only_what_is_named() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process)).await;
-    cluster.last_rules().await;
     let session = create(cluster.any(), &json!({})).await;
     let code = "import threading\nx = [1]\nlock = threading.Lock()\nopen('large', 'wb').write(b'x' * 300_000)";
     let first = run(cluster.any(), &session, code).await;
     let same = run(cluster.any(), &session, "x.append(2), lock.locked()").await;
     assert_eq!(same["results"], json!([{ "text/plain": "(None, False)" }]));
-    assert_eq!(same["job"]["node"], first["job"]["node"]);
-    let victim = first["job"]["node"].as_u64().expect("a node");
+    assert_eq!(same["node"], first["node"]);
+    let victim = first["node"].as_u64().expect("a node");
     cluster.node(victim).kill();
     let survivor = cluster.ids().into_iter().find(|id| *id != victim);
     let client = cluster.client(survivor.expect("a node"));
@@ -431,7 +444,10 @@ async fn death_of_node_loses_only_what_is_named() {
     let shown = json!([{ "text/plain": "([1, 2], False, 300000)" }]);
     assert_eq!(
         (&after["results"], &after["restored"]),
-        (&shown, &json!({ "from_run": 2, "lost": ["lock"] }))
+        (
+            &shown,
+            &json!({ "from_run": 2, "files": true, "state": "partial", "lost": ["lock"] })
+        )
     );
 }
 
@@ -459,7 +475,7 @@ child";
     })
     .await;
     let next = run(cluster.any(), &session, "'lock' in globals()").await;
-    assert_eq!(next["restored"], json!({ "from_run": 1, "lost": ["lock"] }));
+    assert_eq!(next["restored"]["lost"], json!(["lock"]));
 }
 
 #[test]
@@ -476,7 +492,7 @@ async fn commands_see_files_of_session() {
     let command = json!({ "command": "cat a -; mkdir b; exit 3", "stdin": "2" });
     let ended = client.post_json(&path, &command).await.expect(200);
     assert_eq!(
-        (&ended["job"]["stdout"], &ended["job"]["exit_code"]),
+        (&ended["stdout"], &ended["exit_code"]),
         (&json!("12"), &json!(3))
     );
     let shown = run(client, &session, "import os\nx, os.path.isdir('b')").await;

@@ -18,6 +18,10 @@ pub struct SessionRequest {
     /// Language of its runs: `python` (the default), `javascript` or `bash`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub language: Option<String>,
+    /// Image of its sandbox: that of any language of the cluster, with Python 3.11 or newer. By default
+    /// that of `python`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
     /// Files that the session begins with.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<super::submission::FileRequest>>, max_items = 100)]
@@ -30,7 +34,7 @@ pub struct SessionRequest {
     pub env: BoundedMap<String, MAX_ENV>,
     /// Time for which the session is kept after its last run, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub retention_s: Option<u64>,
+    pub ttl_s: Option<u64>,
     /// Time for which its interpreter stays in memory after a run if a part of the variables cannot be
     /// saved, in seconds: up to 3600, by default 600.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -78,6 +82,19 @@ pub struct RunRequest {
     /// Limits that replace those of the session in this run.
     #[serde(default, deserialize_with = "super::object::read")]
     pub limits: LimitsRequest,
+    /// Whether another node repeats the run if its node dies, as it does by default. If not, the run ends
+    /// with `internal_error` and changes no files or variables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeat: Option<bool>,
+}
+
+/// The run to go back to.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Rewind)]
+pub struct RewindRequest {
+    /// Number of the run whose files and variables are wanted.
+    pub to: u32,
 }
 
 /// A run of a session. The first one is 0, which creates the session.
@@ -109,18 +126,29 @@ pub struct Session {
 pub struct SessionList {
     /// The newest first, at most 100.
     pub sessions: Vec<Session>,
+    /// `cursor` of the next page; null on the last one.
+    #[schema(required = true)]
+    pub next_cursor: Option<Uuid>,
 }
 
-/// State that a run began with.
-#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+/// Saved state that a run began with.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Restored {
-    /// Run after which the files and variables were saved; null if there was none.
-    #[serde(default)]
-    #[schema(required = true)]
-    pub from_run: Option<u32>,
-    /// Variables that could not be saved then, such as connections.
-    #[serde(default)]
+    /// Run after which the files and variables were saved.
+    pub from_run: u32,
+    /// True: a run does not begin without all files.
+    pub files: bool,
+    pub state: RestoredState,
+    /// Variables that could not be saved or made again, such as connections.
     pub lost: Vec<String>,
+}
+
+/// Whether all variables were restored.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum RestoredState {
+    Full,
+    Partial,
 }
 
 /// Uncaught error of the code.
@@ -136,11 +164,13 @@ pub struct CodeError {
 pub struct SessionRun {
     #[schema(required = true)]
     pub error: Option<CodeError>,
+    #[serde(flatten)]
     pub job: Job,
     /// Reason why files and variables are still those of an earlier run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub not_saved: Option<String>,
+    /// Null unless the variables come from a saved state instead of a waiting interpreter.
     #[schema(required = true)]
     pub restored: Option<Restored>,
     /// What the code has shown besides its output: the value of its last expression, plots, tables.

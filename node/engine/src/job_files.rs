@@ -74,6 +74,9 @@ impl JobExecutor for ExecutorWithFiles {
             let outputs = outputs.map(|outputs| Arc::new(outputs) as Arc<dyn OutputStore>);
             task.files = JobFiles::new(stored, outputs);
             let network = self.proxy.of_job(&task.spec);
+            for (name, value) in network.iter().flat_map(JobNetwork::variables) {
+                task.language.env.entry(name).or_insert(value);
+            }
             task.network = network.as_ref().map(JobNetwork::for_executor);
             let mut result = self.executor.execute(task, streams, cancel).await?;
             if let Some(network) = network {
@@ -89,13 +92,19 @@ impl ExecutorWithFiles {
     /// with the field that refers to the file.
     async fn find(&self, task: &mut Task) -> Result<(), (String, Error)> {
         let owner = task.spec.owner_name().unwrap_or_default().to_owned();
+        let is_run = task.spec.session.is_some();
         let mut found = std::collections::HashSet::new();
         for (field, stored) in task.spec.stored_files_mut() {
             if !found.insert(stored.hash) {
                 continue;
             }
             let look = async {
-                self.files.get(Some(&owner), stored.hash).await?;
+                // The ledger keeps the state of a session for as long as its runs.
+                if is_run {
+                    self.files.peek(Some(&owner), stored.hash).await?;
+                } else {
+                    self.files.get(Some(&owner), stored.hash).await?;
+                }
                 self.files.open(stored.hash).await
             };
             look.await.map_err(|error| (field, error))?;

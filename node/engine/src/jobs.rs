@@ -5,7 +5,6 @@ mod bulk;
 mod details;
 mod error;
 pub mod follow;
-mod keyed;
 mod purge;
 mod submit;
 mod waiting_for;

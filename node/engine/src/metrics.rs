@@ -23,7 +23,7 @@ pub use callbacks::{AttemptResult, CallbackMetrics, LookupResult};
 pub use exposition::Shown;
 
 /// Routes with their own metrics. All other requests count as `other`.
-pub const ROUTES: [(&str, &str); 80] = [
+pub const ROUTES: [(&str, &str); 81] = [
     ("POST", "/lang/{language}"),
     ("POST", "/v1/jobs"),
     ("GET", "/v1/jobs/{id}"),
@@ -58,6 +58,7 @@ pub const ROUTES: [(&str, &str); 80] = [
     ("DELETE", "/v1/sessions/{id}"),
     ("POST", "/v1/sessions/{id}/runs"),
     ("GET", "/v1/sessions/{id}/runs/{run}"),
+    ("POST", "/v1/sessions/{id}/interrupt"),
     ("POST", "/v1/sessions/{id}/fork"),
     ("POST", "/v1/sessions/{id}/rewind"),
     ("GET", "/v1/sessions/{id}/archive"),

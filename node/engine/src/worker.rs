@@ -391,8 +391,9 @@ impl Inner {
                 ));
             }
         }
-        let (input, interaction) = spec
-            .interactive
+        // A run of a session can be interrupted.
+        let is_interactive = spec.interactive;
+        let (input, interaction) = (is_interactive || spec.session.is_some())
             .then(|| self.inputs.open((job, attempt), spec.terminal))
             .unzip();
         let task = Task {
@@ -404,7 +405,7 @@ impl Inner {
             files: JobFiles::default(),
             network: None,
         };
-        if let Some(input) = &input {
+        if let Some(input) = input.as_ref().filter(|_| is_interactive) {
             tokio::select! {
                 () = input.wait_for_client() => {}
                 () = cancel.cancelled() => {}

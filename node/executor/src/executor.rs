@@ -122,6 +122,7 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
             options
                 .live_sessions
                 .unwrap_or(options.slots * Options::SESSIONS_PER_SLOT),
+            options.slots,
         ),
         // Without containers, waiting interpreters would run directly on the node's machine.
         zygotes: (options.zygotes && options.kind == Kind::Docker).then(Arc::default),

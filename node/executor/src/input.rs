@@ -62,6 +62,11 @@ impl Input {
         }
     }
 
+    /// Passes on signals, but nothing for stdin.
+    pub(crate) fn only_signals(&mut self) {
+        self.stdin = None;
+    }
+
     /// Forgets what an earlier run has left: stored files that its warden did not ask for or did not
     /// get, and stdin that was on its way.
     pub(crate) fn restart(&mut self) {

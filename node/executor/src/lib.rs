@@ -25,6 +25,7 @@ mod interaction;
 mod java;
 mod job_run;
 mod judge;
+pub mod kernel;
 mod noop;
 mod options;
 mod output_log;

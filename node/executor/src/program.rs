@@ -124,6 +124,11 @@ impl<'a> Program<'a> {
         self
     }
 
+    /// Returns whether the next run continues a program that waits.
+    pub(crate) const fn continues(&self) -> bool {
+        self.continues.is_some()
+    }
+
     /// Lets the program wait for another job after its run.
     pub(crate) fn kept_by(mut self, can_wait: bool) -> Self {
         self.can_wait = can_wait;

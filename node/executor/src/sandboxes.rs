@@ -299,6 +299,10 @@ impl Sandboxes {
                 GRACE.as_secs()
             ))));
         }
+        if started && task.spec.session.is_some() && task.spec.max_attempts == 1 {
+            let reason = format!("{cause}; the run was not to be repeated");
+            return Err(RunResult::finished(JobResult::internal_error(reason)));
+        }
         Err(RunResult::Retry(cause.to_string()))
     }
 }

@@ -8,8 +8,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorun_ledger::job::{Limits, OutputFile};
-use quorun_ledger::{Content, InSession, SourceFile, StoredContent};
+use quorun_ledger::session::RUNS_PER_SLOT;
+use quorun_ledger::{Content, SourceFile, StoredContent};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::kernel;
 use crate::pool::{DiscardReason, Lease};
 use crate::task::Task;
 
@@ -27,15 +30,17 @@ const MAX_KEPT_S: u32 = 3600;
 pub(crate) struct Sessions {
     waiting: Arc<Mutex<Vec<Waiting>>>,
     most: usize,
+    /// Bounds the runs at one time. The ledger may assign more.
+    running: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
 struct Waiting {
-    session: InSession,
+    session: u128,
     owner: Option<String>,
     limits: Limits,
-    /// Files that the program has left and does not need again.
-    left: Vec<SourceFile>,
+    /// State that the program has left. It names all other parts.
+    state: SourceFile,
     until: Instant,
     lease: Lease,
 }
@@ -43,15 +48,10 @@ struct Waiting {
 impl Waiting {
     /// Returns whether a task continues the session where the program has stopped.
     fn fits(&self, task: &Task) -> bool {
-        let mut again = task.spec.files.iter().filter_map(|file| {
-            let left = self.left.iter().find(|left| left.name == file.name)?;
-            Some(left.content == file.content)
-        });
         // The input of an interactive program comes from a pipe of its own.
         !task.spec.interactive
             && self.limits == lasting(&task.spec.limits)
-            && again.next() == Some(true)
-            && again.all(|same| same)
+            && task.spec.files.contains(&self.state)
     }
 }
 
@@ -66,12 +66,25 @@ fn lasting(limits: &Limits) -> Limits {
 }
 
 impl Sessions {
-    /// Creates a place for this many interpreters.
-    pub(crate) fn new(most: usize) -> Self {
+    /// Creates a place for this many interpreters on a node with this many slots.
+    pub(crate) fn new(most: usize, slots: usize) -> Self {
         Self {
             waiting: Arc::default(),
             most,
+            running: Arc::new(Semaphore::new(slots * RUNS_PER_SLOT as usize)),
         }
+    }
+
+    /// Adds the kernel to a run, and waits for its turn.
+    pub(crate) async fn begin(&self, task: &mut Task) -> Option<SemaphorePermit<'_>> {
+        task.spec
+            .files
+            .extend(kernel::PROGRAMS.map(|(name, text)| SourceFile {
+                name: name.to_owned(),
+                content: bytes::Bytes::from_static(text.as_bytes()).into(),
+            }));
+        kernel::MAIN.clone_into(&mut task.spec.entrypoint);
+        self.running.acquire().await.ok()
     }
 
     fn waiting(&self) -> MutexGuard<'_, Vec<Waiting>> {
@@ -89,8 +102,6 @@ impl Sessions {
             && task.spec.session.is_some()
             && task.spec.tests.is_empty()
             && !task.spec.interactive
-            // A sandbox with a network serves one job.
-            && task.network.is_none()
     }
 
     /// Returns the sandbox whose program continues with this task, and the names of the files that it
@@ -100,10 +111,10 @@ impl Sessions {
         task: &Task,
         ended: &mut Option<Lease>,
     ) -> Option<(Lease, Vec<String>)> {
-        let session = task.spec.session?;
+        let session = task.spec.session.as_ref()?.id.as_u128();
         let mut waiting = self.waiting();
         let owner = task.spec.owner_name();
-        let is_it = |w: &Waiting| w.session.id == session.id && w.owner.as_deref() == owner;
+        let is_it = |w: &Waiting| w.session == session && w.owner.as_deref() == owner;
         let index = waiting.iter().position(is_it)?;
         let mut found = waiting.swap_remove(index);
         found.lease.take_back();
@@ -115,7 +126,12 @@ impl Sessions {
             found.lease.discard(DiscardReason::Ended);
             return None;
         }
-        let names = found.left.into_iter().map(|file| file.name);
+        found.lease.link()?.network.clone_from(&task.network);
+        let names = task.spec.files.iter().map(|file| file.name.as_str());
+        let state = names.filter(|name| kernel::is_state(name));
+        let names = state
+            .chain(kernel::PROGRAMS.map(|(name, _)| name))
+            .map(str::to_owned);
         Some((found.lease, names.collect()))
     }
 
@@ -128,17 +144,17 @@ impl Sessions {
         seconds: u32,
         mut lease: Lease,
     ) -> Option<Lease> {
-        let left: Vec<SourceFile> = files.iter().filter_map(whole).collect();
-        let Some(session) = task.spec.session.filter(|_| !left.is_empty()) else {
+        let state = files.iter().find(|file| file.name == kernel::STATE);
+        let (Some(session), Some(state)) = (&task.spec.session, state.and_then(whole)) else {
             return Some(lease);
         };
         lease.set_aside();
         let mut waiting = self.waiting();
         waiting.push(Waiting {
-            session,
+            session: session.id.as_u128(),
             owner: task.spec.owner_name().map(ToOwned::to_owned),
             limits: lasting(&task.spec.limits),
-            left,
+            state,
             until: Instant::now() + Duration::from_secs(seconds.min(MAX_KEPT_S).into()),
             lease,
         });

@@ -122,6 +122,10 @@ pub(crate) fn compile_memory_kb(task: &Task) -> u64 {
         .max(task.spec.limits.memory_kb)
 }
 
+/// Size in bytes up to which the state of a session is part of a result. The log carries it again with
+/// the next run, whereas it only names a stored file.
+const INLINE_STATE: u64 = 32 << 10;
+
 /// Factor by which a program may exceed the output that is kept before it is ended.
 pub(crate) const OUTPUT_EXCESS: u64 = 10;
 
@@ -229,6 +233,8 @@ pub(crate) fn request(task: &Task, limits: &job::Limits, program: Program) -> Ru
             bytes: if task.attempt == 0 {
                 // A checker's files are not kept, but can contain the input of another pass.
                 compared_bytes(limits, 0)
+            } else if spec.session.is_some() {
+                INLINE_STATE
             } else {
                 output_bytes
             },

@@ -50,6 +50,8 @@ pub struct Options {
     pub pulls: (bool, bool),
     /// Permits callbacks to addresses outside the public internet.
     pub private_callbacks: bool,
+    /// Maximum number of sessions of an owner.
+    pub sessions_per_owner: u64,
     /// Hosts that jobs may reach.
     pub network: Arc<network::Rules>,
 }

@@ -483,6 +483,12 @@ error_types! {
         member "path" "the path"
         example r#"{"detail": "the session has no file \"data.csv\"", "path": "data.csv"}"#
 
+    TooManySessions "too-many-sessions" CONFLICT "The owner has too many sessions"
+        means "Each owner may have as many sessions as `limit` says."
+        remedy "Remove sessions that you no longer need, or give them a shorter `ttl_s`."
+        member "limit" "how many there may be"
+        example r#"{"detail": "this owner has 10000 sessions, which is the most (--sessions-per-owner)", "limit": 10000}"#
+
     SessionBusy "session-busy" CONFLICT "The session is busy"
         means "Runs of a session follow one another, and the one that is under way did not end in time."
         remedy "Wait for its job, or cancel it."

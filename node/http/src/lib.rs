@@ -145,14 +145,15 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(sessions::get, sessions::remove))
         .routes(routes!(sessions::run_code))
         .routes(routes!(sessions::get_run))
+        .routes(routes!(sessions::interrupt))
         .routes(routes!(sessions::fork))
         .routes(routes!(sessions::rewind))
         .routes(routes!(sessions::download::archive))
-        .routes(routes!(sessions::list_files))
+        .routes(routes!(sessions::files::list_files))
         .routes(routes!(
-            sessions::get_file,
-            sessions::put_file,
-            sessions::remove_file
+            sessions::files::get_file,
+            sessions::files::put_file,
+            sessions::files::remove_file
         ))
         .routes(routes!(rejudgings::create, rejudgings::list))
         .routes(routes!(rejudgings::get, rejudgings::discard))

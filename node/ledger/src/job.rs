@@ -19,7 +19,7 @@ pub use self::judging::{
     Words,
 };
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
-pub use self::spec::{InSession, JobSpec, Terminal};
+pub use self::spec::{JobSpec, Terminal};
 use crate::codec::is_false;
 use crate::language;
 use crate::node::NodeId;
@@ -27,6 +27,7 @@ use crate::priority::Priority;
 pub use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::rejudging::{Rejudge, Replacement};
 use crate::requirement::with_requirements;
+use crate::session::Run;
 
 /// Permanent ID of a job. It is a UUID of version 7, so that IDs sort by the time of submission.
 /// The node that accepts the job generates it.
@@ -119,9 +120,9 @@ pub struct Job {
     /// Node of the current or last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<NodeId>,
-    /// Node that gets the first attempt if it has room.
+    /// Set if the job is a run of a session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub near: Option<NodeId>,
+    pub run: Option<Box<Run>>,
     /// Queue key of the job while it is queued. In each level, the lowest key is served first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<u64>,
@@ -182,6 +183,12 @@ impl Job {
     pub fn needs(&self) -> Cow<'_, str> {
         let language = language::needed(&self.language, self.definition);
         with_requirements(language, &self.requires)
+    }
+
+    /// Returns whether the job is the [last](Run::last) run of a session.
+    #[must_use]
+    pub fn is_last_run(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| run.last)
     }
 
     /// Returns when a finished job expires, in Unix milliseconds.

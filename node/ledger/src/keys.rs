@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | `A` | owner, 0, name | hash of the owner's file with this name |
 //! | `B` | file hash, owner, 0, name | empty; names of a file |
+//! | `C` | owner | number of the owner's sessions |
 //! | `a` | node, job | attempt number; attempts that hold a slot of the node |
 //! | `b` | file hash, owner | [`StoredFile`] |
 //! | `c` | – | [`Counters`], the only record outside the state hash |
@@ -557,6 +558,12 @@ pub fn part_of_name_of_file(key: &[u8]) -> Option<&str> {
 #[must_use]
 pub fn file_totals(owner: &str) -> Vec<u8> {
     key(b'y', &[owner.as_bytes()])
+}
+
+/// Key of the number of an owner's sessions.
+#[must_use]
+pub fn sessions(owner: Option<&str>) -> Vec<u8> {
+    key(b'C', &[owner.unwrap_or_default().as_bytes()])
 }
 
 /// Key of an owner's problem.

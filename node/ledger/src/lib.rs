@@ -64,6 +64,7 @@ mod records;
 pub mod rejudging;
 pub mod requirement;
 mod rules;
+pub mod session;
 pub mod settings;
 pub mod store;
 pub mod stored_size;
@@ -86,9 +87,9 @@ pub use fair_queue::{FairQueue, OwnerQueue};
 pub use file::{FileHash, FileTotals, StoredFile};
 pub use hash::StateHash;
 pub use job::{
-    Aggregation, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree, InSession, Job,
-    JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Points, Protocol,
-    Score, Terminal, TestCase, TestGroup, TestResult, Tolerance, Verdict, Words,
+    Aggregation, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree, Job, JobId,
+    JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Points, Protocol, Score,
+    Terminal, TestCase, TestGroup, TestResult, Tolerance, Verdict, Words,
 };
 pub use language::{Definition, Language, LanguageEntry, Pinned};
 pub use node::{Admission, Node, NodeId};

@@ -80,7 +80,8 @@ pub fn of_submission(spec: &JobSpec, key: Option<&str>) -> u64 {
             .map_or(0, |job| encoded(&job) + text("rejudge"))
         + spec
             .session
-            .map_or(0, |session| encoded(&session.node) + text("near"));
+            .as_ref()
+            .map_or(0, |session| RECORD + 2 * encoded(session));
     let job = RECORD + JOB_KEY + JOB + of_job;
     // A job has at most two of these at a time. A queued job has a queue entry, a running one an
     // attempt of its node, and a finished one entries in the expiry and age indexes.

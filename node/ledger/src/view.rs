@@ -194,6 +194,14 @@ impl<S: Store> View<S> {
         Ok(Some((rest.to_owned(), record.job)))
     }
 
+    /// Returns the number of an owner's sessions.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn sessions(&self, owner: Option<&str>) -> Result<u64, StoreError> {
+        Ok(self.read(&keys::sessions(owner))?.unwrap_or_default())
+    }
+
     /// Returns the unfinished jobs of an owner.
     ///
     /// # Errors

@@ -236,7 +236,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             executor: executor.clone(),
             files: files.clone(),
             problems: problems.clone(),
-            proxy: Proxy::new(Arc::clone(&config.network)),
+            proxy: Proxy::new(Arc::clone(&config.network), files.clone()),
         },
         (outputs.clone(), inputs.clone()),
         membership.clone(),
@@ -322,6 +322,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             ceilings: config.ceilings,
             pulls: config.pulls,
             private_callbacks: config.settings.callback_allow_private,
+            sessions_per_owner: config.settings.sessions_per_owner,
             network: config.network,
         },
     });

@@ -137,6 +137,9 @@ pub struct Settings {
     /// The others start from their saved files and variables. 0 ends every interpreter after its run.
     #[arg(long, value_name = "N")]
     pub live_sessions: Option<usize>,
+    /// Maximum number of sessions of an owner
+    #[arg(long, value_name = "N", default_value_t = 10_000)]
+    pub sessions_per_owner: u64,
     /// Size of the cache of compiled programs, MiB; 0 disables it
     ///
     /// It is the folder `artefacts` of the data folder, which can be removed at any time.
@@ -327,6 +330,11 @@ pub struct Settings {
     /// Programs do not see them.
     #[arg(long, value_name = "FILE")]
     pub network_secrets: Option<PathBuf>,
+    /// Sources whose packages the cluster caches: pip=https://index.example/simple,npm=https://registry.example
+    ///
+    /// A URL without a name is a further host with files of packages. Jobs still have to ask for the hosts.
+    #[arg(long, value_name = "SOURCES")]
+    pub package_cache: Option<String>,
     /// Maximum size of all that a job exchanges with other hosts, MiB
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub max_network_mb: u64,

@@ -42,6 +42,12 @@ pub enum SessionCommand {
         /// Language of the code: python, javascript or bash
         #[arg(long, value_name = "NAME", default_value = "python")]
         lang: String,
+        /// Image of the sandbox: that of any language of the cluster
+        #[arg(long, value_name = "NAME")]
+        image: Option<String>,
+        /// Host that the code can reach; repeatable
+        #[arg(long, value_name = "HOST")]
+        network: Vec<String>,
         /// Limit of each run, such as wall_ms=10000; repeatable
         #[arg(long, value_name = "NAME=NUMBER")]
         limit: Vec<String>,
@@ -122,13 +128,17 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
             SessionCommand::Create {
                 files,
                 lang,
+                image,
+                network,
                 limit,
                 target,
             } => {
                 let client = target.client()?;
                 let limits = job::limits(&limit)?;
                 let files = stored(&client, &files).await?;
-                let request = json!({ "language": lang, "limits": limits, "files": files });
+                let request = json!({
+                    "language": lang, "image": image, "network": network, "limits": limits, "files": files,
+                });
                 created(&client, SESSIONS, &request, &target).await
             }
             SessionCommand::Run(args) => run(&args).await,
@@ -147,7 +157,7 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 target,
             } => {
                 let path = format!("{}/rewind", path(&session)?);
-                let request = json!({ "run": run });
+                let request = json!({ "to": run });
                 let client = target.client()?;
                 let body: Value = client.ask(Method::POST, &path, Some(&request)).await?;
                 if target.json {
@@ -296,27 +306,29 @@ fn images(run: &SessionRun) -> Vec<OutputFile> {
 }
 
 async fn list(target: &Target) -> anyhow::Result<ExitCode> {
-    let body: Value = target.client()?.ask(Method::GET, SESSIONS, None).await?;
+    let client = target.client()?;
+    let mut all: SessionList = client.ask(Method::GET, SESSIONS, None).await?;
+    while let Some(cursor) = all.next_cursor {
+        let path = format!("{SESSIONS}?cursor={cursor}");
+        let page: SessionList = client.ask(Method::GET, &path, None).await?;
+        all.sessions.extend(page.sessions);
+        all.next_cursor = page.next_cursor;
+    }
     if target.json {
-        println!("{body:#}");
+        println!("{:#}", json!(all));
         return Ok(ExitCode::SUCCESS);
     }
     let head = ["id", "language", "runs", "created", "expires"];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
-    rows.extend(
-        parse::<SessionList>(&body)?
-            .sessions
-            .into_iter()
-            .map(|session| {
-                vec![
-                    session.id.to_string(),
-                    session.language,
-                    session.run.to_string(),
-                    session.created_at,
-                    cell(session.expires_at),
-                ]
-            }),
-    );
+    rows.extend(all.sessions.into_iter().map(|session| {
+        vec![
+            session.id.to_string(),
+            session.language,
+            session.run.to_string(),
+            session.created_at,
+            cell(session.expires_at),
+        ]
+    }));
     print!("{}", table(&rows));
     Ok(ExitCode::SUCCESS)
 }

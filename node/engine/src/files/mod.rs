@@ -181,7 +181,7 @@ impl Files {
             if inner.disk.low().is_some() {
                 return Err(Error::DiskFull);
             }
-            if !inner.are_known().await? {
+            if !ledger::has_rules(&inner.consensus, RULES_FILES).await? {
                 return Err(jobs::Error::OlderNodes.into());
             }
             let quota = inner.quota(owner, hash).await?;
@@ -279,16 +279,26 @@ impl Files {
         hash: FileHash,
     ) -> BoxFuture<'a, Result<OwnedFile, Error>> {
         Box::pin(async move {
-            let inner = &self.inner;
-            let mut found = inner.find(only, hash).await?;
-            if found.is_none() {
-                inner.linearize().await?;
-                found = inner.find(only, hash).await?;
-            }
-            let (owner, file) = found.ok_or(Error::NotFound(hash))?;
-            self.keep(&owner, hash, file);
-            Ok(OwnedFile { owner, hash, file })
+            let found = self.peek(only, hash).await?;
+            self.keep(&found.owner, hash, found.file);
+            Ok(found)
         })
+    }
+
+    /// Like [`get`](Self::get), but leaves the retention as it is.
+    pub(crate) async fn peek(
+        &self,
+        only: Option<&str>,
+        hash: FileHash,
+    ) -> Result<OwnedFile, Error> {
+        let inner = &self.inner;
+        let mut found = inner.find(only, hash).await?;
+        if found.is_none() {
+            inner.linearize().await?;
+            found = inner.find(only, hash).await?;
+        }
+        let (owner, file) = found.ok_or(Error::NotFound(hash))?;
+        Ok(OwnedFile { owner, hash, file })
     }
 
     /// Extends the retention of a file that was used, in the background. Most uses change nothing,

@@ -64,11 +64,18 @@ impl Executor {
             }
             let mut task = task;
             // Most runs of a session do not need the files that it has saved.
-            if task.spec.session.is_none()
-                && let Err(reason) = task.files.add_small_sources(&mut task.spec).await
-            {
-                return Err(Unavailable { reason });
-            }
+            let _turn = if task.spec.session.is_some() {
+                if !task.spec.interactive {
+                    io.input.only_signals();
+                }
+                cancel
+                    .run_until_cancelled(self.sessions.begin(&mut task))
+                    .await
+            } else {
+                let added = task.files.add_small_sources(&mut task.spec).await;
+                added.map_err(|reason| Unavailable { reason })?;
+                None
+            };
             let task = &*java::arranged(&task);
             let _slot = self.slots.take();
             let result = self.run_with_retries(task, &mut io).await?;
@@ -230,7 +237,9 @@ impl Executor {
         loop {
             let sandbox = lease.id().to_owned();
             tracing::debug!(job = %task.job, attempt = task.attempt, sandbox, "running");
-            lease.count_job();
+            if !job_run.program().continues() {
+                lease.count_job();
+            }
             let Some(link) = lease.link() else {
                 return RunResult::Retry("the sandbox has gone".into());
             };

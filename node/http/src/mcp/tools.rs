@@ -21,6 +21,8 @@ use super::super::problem::Problem;
 use super::super::sessions::{self, run};
 use super::super::view;
 
+/// Maximum size of a file that a tool reads, in bytes.
+const MAX_READ: u64 = 8 << 20;
 /// Maximum time for a tool.
 const PATIENCE: Duration = Duration::from_secs(300);
 /// Number of characters that are kept of a long text, at its beginning and at its end each.
@@ -279,14 +281,22 @@ impl Call {
                     ..RunRequest::default()
                 };
                 let deadline = Instant::now() + PATIENCE;
-                let key = self.key.as_ref().map(|key| key.key.clone());
+                let key = self.key.clone();
                 let head = sessions::begin(guest, id, request, key, deadline).await?;
                 self.start(head.job);
                 let details = sessions::run_at(guest, head, deadline).await?;
                 Ok(of_run(&run::shown(guest, head, &details).await?, &details))
             }
             Tool::ReadFile => {
-                let content = sessions::read_file(guest, id, &arguments.path).await?;
+                let (archive, file) = sessions::files::find(guest, id, &arguments.path).await?;
+                if file.size > MAX_READ {
+                    let said = format!(
+                        "the file has {} bytes; run code that reads a part of it",
+                        file.size
+                    );
+                    return Ok(text(&said, true));
+                }
+                let content = archive.content(&file, 0, file.size).await?;
                 Ok(match std::str::from_utf8(&content) {
                     Ok(content) => text(&shortened(content), false),
                     Err(_) => text("the file is not text", true),
@@ -295,7 +305,7 @@ impl Call {
             Tool::WriteFile => {
                 let content = arguments.content.into_bytes();
                 let size = content.len();
-                sessions::write_file(guest, id, &arguments.path, content.into()).await?;
+                sessions::files::write_file(guest, id, &arguments.path, content.into()).await?;
                 Ok(text(
                     &format!("{size} bytes written to {}", arguments.path),
                     false,

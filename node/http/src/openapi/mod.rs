@@ -416,7 +416,7 @@ mod tests {
                 }
             }
         }
-        assert_eq!(ids.len(), 65);
+        assert_eq!(ids.len(), 66);
     }
 
     /// Checks the limits that the attributes repeat as literals, because attributes take no

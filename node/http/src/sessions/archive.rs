@@ -1,15 +1,18 @@
-//! The files of a session, as its kernel saves them (`kernel/saved.py`).
+//! The files of a session, as its kernel saves them (`sandbox/kernel/saved.py`).
 
+use axum::body::Body;
 use bytes::Bytes;
+use quorun_executor::kernel::{PARTS, STATE};
 use quorun_ledger::{Content, SourceFile};
 use serde::Deserialize;
 
 use super::super::app::App;
 use super::super::problem::{ErrorType, Problem};
-use super::state::{PARTS, STATE};
 
 /// Maximum size of an index, in bytes.
 const MAX_INDEX: u64 = 16 << 20;
+/// Maximum size of a piece that is sent at once, in bytes.
+pub const PIECE: u64 = 1 << 20;
 /// Types of files in their mode.
 const TYPE: u32 = 0o170_000;
 const REGULAR: u32 = 0o100_000;
@@ -33,10 +36,10 @@ pub struct Entry {
     pub size: u64,
     /// Time of the last change, in Unix nanoseconds.
     pub mtime: u64,
-    /// Name of the large file with the content, if it is one.
+    /// Name of the part with the content, unless it is in the state.
     part: Option<String>,
-    /// Otherwise the place of the content in the state.
-    #[serde(skip)]
+    /// Place of the content there.
+    #[serde(default)]
     offset: u64,
 }
 
@@ -85,13 +88,13 @@ fn bytes(mut name: &[u8]) -> Vec<u8> {
 }
 
 /// The state after a run.
-pub struct Archive<'a> {
-    app: &'a App,
+pub struct Archive {
+    app: App,
     state: Vec<SourceFile>,
 }
 
-impl<'a> Archive<'a> {
-    pub const fn new(app: &'a App, state: Vec<SourceFile>) -> Self {
+impl Archive {
+    pub const fn new(app: App, state: Vec<SourceFile>) -> Self {
         Self { app, state }
     }
 
@@ -125,10 +128,26 @@ impl<'a> Archive<'a> {
 
     /// Reads a part of a file of the session.
     pub async fn content(&self, file: &Entry, from: u64, size: u64) -> Result<Bytes, Problem> {
+        let from = file.offset.saturating_add(from);
         match &file.part {
             Some(part) => self.read(&format!("{PARTS}{part}"), from, size).await,
-            None => self.read(STATE, file.offset + from, size).await,
+            None => self.read(STATE, from, size).await,
         }
+    }
+
+    /// Returns a file of the session as the body of a response.
+    pub fn body(self, file: Entry) -> Body {
+        let pieces = futures::stream::try_unfold((self, file, 0), async |(archive, file, sent)| {
+            let size = (file.size - sent).min(PIECE);
+            if size == 0 {
+                return Ok(None);
+            }
+            match archive.content(&file, sent, size).await {
+                Ok(piece) => Ok(Some((piece, (archive, file, sent + size)))),
+                Err(problem) => Err(problem.detail().to_owned()),
+            }
+        });
+        Body::from_stream(pieces)
     }
 
     /// Returns the files, folders and links.
@@ -141,7 +160,7 @@ impl<'a> Archive<'a> {
             let text = format!("the files of the session cannot be listed: {error}");
             Problem::new(ErrorType::Internal, text)
         })?;
-        let mut offset = 8 + length;
+        let mut offset = length.saturating_add(8);
         for file in &mut files {
             file.name = bytes(&file.name);
             file.path = String::from_utf8_lossy(&file.name).into_owned();

@@ -12,20 +12,16 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
 use http::header;
-use quorun_ledger::SourceFile;
 use tar::{Builder, EntryType, Header};
 
-use super::super::app::App;
 use super::super::drop_in::program::Guest;
 use super::super::path_parameters::path;
 use super::super::problem::Problem;
-use super::archive::{Archive, Entry};
-use super::{run, state_of};
+use super::archive::{Archive, Entry, PIECE};
+use super::files;
 
 /// Size of a block, in bytes. The parts of an archive are multiples of it.
 const BLOCK: u64 = 512;
-/// Maximum size of a piece that is sent at once, in bytes.
-const PIECE: u64 = 1 << 20;
 /// Maximum length of the target of a link, in bytes.
 const TARGET: u64 = 4096;
 
@@ -41,16 +37,9 @@ pub async fn archive(
     guest: Guest,
     id: Result<extract::Path<String>, PathRejection>,
 ) -> Result<Response, Problem> {
-    guest.app.jobs.linearize().await?;
-    let head = run::find(&guest, &path(id)?).await?;
-    let files = state_of(&guest, head, None).await?;
-    let entries = match files.is_empty() {
-        true => Vec::new(),
-        false => Archive::new(&guest.app, files.clone()).entries().await?,
-    };
+    let (archive, entries) = files::all(&guest, &path(id)?).await?;
     let tar = Tar {
-        app: guest.app,
-        files,
+        archive,
         entries: entries.into_iter(),
         current: None,
         padding: 0,
@@ -66,8 +55,7 @@ pub async fn archive(
 
 /// An archive on its way to the client.
 struct Tar {
-    app: App,
-    files: Vec<SourceFile>,
+    archive: Archive,
     entries: vec::IntoIter<Entry>,
     /// File whose content follows, and how much of it has been sent.
     current: Option<(Entry, u64)>,
@@ -108,8 +96,7 @@ impl Tar {
     }
 
     async fn read(&self, entry: &Entry, from: u64, size: u64) -> io::Result<Bytes> {
-        let files = Archive::new(&self.app, self.files.clone());
-        let read = files.content(entry, from, size).await;
+        let read = self.archive.content(entry, from, size).await;
         read.map_err(|problem| io::Error::other(problem.detail().to_owned()))
     }
 }

@@ -1,7 +1,9 @@
 //! `/v1/sessions`: sandboxes that keep files and variables between runs.
 
 pub mod archive;
+pub mod chain;
 pub mod download;
+pub mod files;
 pub mod run;
 pub mod state;
 
@@ -11,30 +13,34 @@ use axum::body::Body;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
-use http::{HeaderMap, HeaderValue, StatusCode, header};
-use quorun_api::bounded::BoundedVec;
+use futures::future::join_all;
+use http::{HeaderMap, StatusCode, header};
 use quorun_api::session::{
-    PointRequest, RunRequest, Session, SessionFile, SessionFiles, SessionList, SessionRequest,
-    SessionRun,
+    PointRequest, RewindRequest, RunRequest, Session, SessionList, SessionRequest, SessionRun,
 };
-use quorun_api::submission::FileRequest;
-use quorun_engine::jobs::Details;
-use quorun_ledger::{JobState, SourceFile, Verdict};
+use quorun_engine::input_channel::InputEvent;
+use quorun_engine::jobs::{Details, Error};
+use quorun_ledger::{IdempotencyKey, JobState, SourceFile, Verdict};
 use uuid::uuid;
 
 use super::drop_in::program::Guest;
 use super::json::Json;
 use super::path_parameters::path;
-use super::problem::{ErrorType, Problem, quoted};
+use super::problem::{ErrorType, Problem};
 use super::query::{MAX_WAIT_S, Parameters, RawQuery, wait_time};
 use super::rules::JSON_SETTINGS;
 use super::{admission, body, idempotency, values, view};
-use archive::{Archive, Entry};
-use run::{Head, Settings, Step};
+use chain::Head;
+use run::{Settings, Step};
 use state::Report;
 
 /// Maximum number of sessions in a list.
 const MAX_LISTED: usize = 100;
+/// Number of runs that are removed at the same time.
+const REMOVED_AT_ONCE: usize = 200;
+/// Signal that interrupts a run, and the time that the run then has to end.
+const SIGINT: i32 = 2;
+const INTERRUPT: Duration = Duration::from_secs(5);
 /// Maximum length of a context's name, in bytes.
 const MAX_CONTEXT: usize = 128;
 
@@ -105,10 +111,6 @@ fn example() -> Session {
 fn example_of_run() -> SessionRun {
     SessionRun {
         job: view::example(),
-        restored: Some(quorun_api::session::Restored {
-            from_run: Some(0),
-            lost: Vec::new(),
-        }),
         results: vec![[("text/plain".to_owned(), "42".to_owned())].into()],
         run: 1,
         value: Some(0),
@@ -123,7 +125,7 @@ fn example_of_run() -> SessionRun {
     description = "A session keeps files and variables between runs. They survive whatever single node dies.",
     request_body(content = Option<SessionRequest>, example = json!({ "language": "python", "files": [{ "name": "data.csv", "content": "a,b\n1,2\n" }] })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-file", "older-nodes", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["unknown-file", "too-many-sessions", "older-nodes", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Response, Problem> {
     let request: SessionRequest = read(&guest, &headers, body).await?;
@@ -135,6 +137,10 @@ pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Resp
             MAX_IDLE_S.into(),
         ));
     }
+    let longest = guest.app.rules().longest_retention_s();
+    if let Some(ttl_s) = request.ttl_s.filter(|ttl_s| *ttl_s > longest) {
+        return Err(Problem::over_limit("ttl_s", ttl_s, longest));
+    }
     let settings = Settings {
         language: request
             .language
@@ -142,7 +148,8 @@ pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Resp
             .to_lowercase(),
         limits: request.limits,
         env: request.env.0,
-        retention_s: request.retention_s,
+        retention_s: request.ttl_s,
+        image: request.image,
         idle_s,
         labels: request.labels.0,
         network: request.network.0,
@@ -156,7 +163,13 @@ pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Resp
 }
 
 async fn created(guest: &Guest, head: Head) -> Result<Response, Problem> {
-    run::finished(guest, head.job, patience()).await?;
+    if let Some(why) = failure(guest, head).await? {
+        close(guest, &head.session.to_string()).await?;
+        return Err(Problem::invalid(
+            "body",
+            format!("the session cannot begin with its image, limits and files: {why}"),
+        ));
+    }
     let session = session(guest, head).await?;
     let location = [(header::LOCATION, format!("/v1/sessions/{}", session.id))];
     Ok((StatusCode::CREATED, location, Json(session)).into_response())
@@ -165,16 +178,28 @@ async fn created(guest: &Guest, head: Head) -> Result<Response, Problem> {
 /// List sessions
 #[utoipa::path(
     get, path = "/v1/sessions", operation_id = "list_sessions", tag = "sessions",
-    responses((status = 200, description = "The sessions of the caller", body = SessionList, example = json!({ "sessions": [example()] }))),
+    params(("cursor" = Option<String>, Query, format = Uuid, description = "`next_cursor` of the page before")),
+    responses((status = 200, description = "The sessions of the caller", body = SessionList, example = json!({ "sessions": [example()], "next_cursor": null }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
-pub async fn list(guest: Guest) -> Result<Json<SessionList>, Problem> {
+pub async fn list(guest: Guest, query: RawQuery) -> Result<Json<SessionList>, Problem> {
     let mut sessions = Vec::new();
-    for head in run::newest(&guest, MAX_LISTED, None).await? {
+    let parameters = Parameters::new(query)?;
+    let behind = parameters.one("cursor")?.map(|cursor| {
+        cursor
+            .parse()
+            .map_err(|_| Problem::no_such("cursor", cursor, "the next_cursor of a page"))
+    });
+    let heads = chain::newest(&guest, MAX_LISTED, behind.transpose()?).await?;
+    let next_cursor = heads.get(MAX_LISTED - 1).map(|head| head.session);
+    for head in heads {
         // A session may expire meanwhile.
         sessions.extend(session(&guest, head).await.ok());
     }
-    Ok(Json(SessionList { sessions }))
+    Ok(Json(SessionList {
+        sessions,
+        next_cursor,
+    }))
 }
 
 /// Get a session
@@ -190,7 +215,7 @@ pub async fn get(
 ) -> Result<Json<Session>, Problem> {
     let app = &guest.app;
     app.jobs.linearize().await?;
-    let head = run::find(&guest, &path(id)?).await?;
+    let head = chain::find(&guest, &path(id)?).await?;
     Ok(Json(session(&guest, head).await?))
 }
 
@@ -213,19 +238,66 @@ pub async fn remove(
 /// Removes a session with all its runs.
 pub async fn close(guest: &Guest, id: &str) -> Result<(), Problem> {
     let jobs = &guest.app.jobs;
-    let mut head = run::find(guest, id).await?;
-    loop {
+    jobs.linearize().await?;
+    let session = chain::find(guest, id).await?.session;
+    // The session ends with its last run, unless a client has just begun another one.
+    while let Some(head) = chain::before(guest, session, u32::MAX).await? {
         // A job that has finished cannot be cancelled.
         let _ = jobs.cancel(head.job).await;
-        run::finished(guest, head.job, patience()).await?;
-        jobs.purge(head.job).await?;
+        let mut runs = vec![head];
+        while runs.len() < REMOVED_AT_ONCE
+            && let Some(earlier) = chain::before(guest, session, runs[runs.len() - 1].run).await?
+        {
+            runs.push(earlier);
+        }
+        for purged in join_all(runs.iter().map(|run| jobs.purge(run.job))).await {
+            match purged {
+                Ok(()) | Err(Error::NotFound(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
         jobs.linearize().await?;
-        head = match run::find(guest, id).await {
-            Ok(head) => head,
-            Err(problem) if problem.is(ErrorType::UnknownSession) => return Ok(()),
-            Err(problem) => return Err(problem),
+    }
+    Ok(())
+}
+
+/// Interrupt a run
+#[utoipa::path(
+    post, path = "/v1/sessions/{id}/interrupt", operation_id = "interrupt_session", tag = "sessions",
+    description = "Sends SIGINT to the run that is under way, if there is one. Its files and variables so far are kept. A run that has not begun, or has not ended 5 s later, is cancelled and changes nothing.",
+    params(("id" = String, Path, format = Uuid, description = "The session")),
+    responses((status = 200, description = "The last run, which has ended", body = SessionRun, example = json!(example_of_run()))),
+    extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),
+)]
+pub async fn interrupt(
+    guest: Guest,
+    id: Result<Path<String>, PathRejection>,
+) -> Result<Json<SessionRun>, Problem> {
+    let jobs = &guest.app.jobs;
+    let _waits = admission::waiting_slot(&guest.app, guest.client)?;
+    jobs.linearize().await?;
+    let head = chain::find(&guest, &path(id)?).await?;
+    let job = jobs.get(head.job, true).await?.job;
+    let mut has_ended = job.state == JobState::Finished;
+    if let (JobState::Running, Some(node)) = (job.state, job.node) {
+        let signal = async {
+            if let Ok(mut input) = jobs.open_input(node, (job.id, job.attempt)).await {
+                // The run is cancelled if the signal does not reach it.
+                let _ = input.send(InputEvent::Signal(SIGINT)).await;
+            }
+            std::future::pending().await
+        };
+        has_ended = tokio::select! {
+            never = signal => never,
+            ended = jobs.wait(job.id, Instant::now() + INTERRUPT) => ended?.is_some(),
         };
     }
+    if !has_ended {
+        // It may just have finished.
+        let _ = jobs.cancel(job.id).await;
+    }
+    let details = run::finished(&guest, job.id, Instant::now() + INTERRUPT).await?;
+    Ok(Json(run::shown(&guest, head, &details).await?))
 }
 
 /// Run code in a session
@@ -236,7 +308,7 @@ pub async fn close(guest: &Guest, id: &str) -> Result<(), Problem> {
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("wait" = Option<f64>, Query, minimum = 0, description = "Wait so many seconds for the end of the run; 300 if not said"),
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe, as long as no other run has followed; printable ASCII"),
+            description = "Makes a retry safe; printable ASCII"),
     ),
     request_body(content = RunRequest, example = json!({ "code": "x = 6 * 7\nx" })),
     responses(
@@ -244,7 +316,7 @@ pub async fn close(guest: &Guest, id: &str) -> Result<(), Problem> {
         (status = 202, description = "The time is up, and the run goes on", body = SessionRun, example = json!(example_of_run())),
     ),
     extensions(("x-problems" = json!([
-        "unknown-session", "session-busy", "unknown-file", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "unknown-session", "session-busy", "idempotency-conflict", "unknown-file", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn run_code(
@@ -258,8 +330,8 @@ pub async fn run_code(
     let wait = wait_time(Parameters::new(query)?.one("wait")?)?;
     let _waits = admission::waiting_slot(app, guest.client)?;
     let id = path(id)?;
-    let key = idempotency::idempotency(&headers, || serde_json::Value::Null)?;
     let request: RunRequest = read(&guest, &headers, body).await?;
+    let key = idempotency::idempotency(&headers, || serde_json::json!(request))?;
     let programs = [&request.code, &request.command];
     let count = programs.into_iter().flatten().count();
     if count == 2 || count == 0 && request.files.is_none() {
@@ -276,7 +348,6 @@ pub async fn run_code(
         ));
     }
     let deadline = wait.map_or_else(patience, |wait| Instant::now() + wait);
-    let key = key.map(|key| key.key);
     let head = begin(&guest, &id, request, key, deadline).await?;
     let details = run_at(&guest, head, deadline).await?;
     let shown = run::shown(&guest, head, &details).await?;
@@ -293,7 +364,7 @@ pub async fn begin(
     guest: &Guest,
     id: &str,
     request: RunRequest,
-    key: Option<String>,
+    key: Option<IdempotencyKey>,
     deadline: Instant,
 ) -> Result<Head, Problem> {
     // The limits and files cannot be copied, and each try needs them.
@@ -311,6 +382,7 @@ pub async fn begin(
             files: request.files,
             limits: request.limits,
             key: key.clone(),
+            once: request.repeat == Some(false),
             ..Step::default()
         }
     };
@@ -342,28 +414,34 @@ pub async fn change(
     step: impl Fn(&mut Settings) -> Step + Send + Sync,
 ) -> Result<Head, Problem> {
     let head = run::advance(guest, id, step, patience()).await?;
+    match failure(guest, head).await? {
+        Some(why) => Err(Problem::invalid(
+            "path",
+            format!("path: the session cannot be changed: {why}"),
+        )),
+        None => Ok(head),
+    }
+}
+
+/// Waits for a run without code, and returns the reason if it has failed.
+async fn failure(guest: &Guest, head: Head) -> Result<Option<String>, Problem> {
     let details = run::finished(guest, head.job, patience()).await?;
     let verdict = details.job.outcome.as_ref().map(|outcome| outcome.verdict);
     let report = Report::read(guest, &details).await?;
     let not_saved = state::not_saved(guest, &details, report.as_ref()).await?;
     if not_saved.is_none() && verdict == Some(Verdict::Accepted) {
-        return Ok(head);
+        return Ok(None);
     }
     let printed = String::from_utf8_lossy(&details.output.stderr);
     let message = details.job.outcome.and_then(|outcome| outcome.message);
     let why = printed.lines().last().map(str::to_owned);
-    let why = why.or(message).or(not_saved);
-    let text = format!(
-        "path: the session cannot be changed: {}",
-        why.unwrap_or_default()
-    );
-    Err(Problem::invalid("path", text))
+    Ok(Some(why.or(message).or(not_saved).unwrap_or_default()))
 }
 
 /// Get a run
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/runs/{run}", operation_id = "get_session_run", tag = "sessions",
-    description = "As it is now. `job.source` is its code or its command.",
+    description = "As it is now. `source` is its code or its command.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("run" = u32, Path, description = "Number of the run"),
@@ -375,10 +453,10 @@ pub async fn get_run(guest: Guest, of: Parts) -> Result<Json<SessionRun>, Proble
     let (id, run) = parts(of)?;
     let jobs = &guest.app.jobs;
     jobs.linearize().await?;
-    let head = run::find(&guest, &id).await?;
+    let head = chain::find(&guest, &id).await?;
     let number = run.parse::<u32>();
     let run = number.map_err(|_| Problem::no_such("run", &run, "the number of a run"))?;
-    let job = run::job_of(&guest, head, run).await?;
+    let job = chain::job_of(&guest, head, run).await?;
     let details = jobs.get(job, true).await?;
     let mut shown = run::shown(&guest, Head { run, job, ..head }, &details).await?;
     let request = run::request(&guest, &jobs.submitted(job).await?).await?;
@@ -395,11 +473,12 @@ pub async fn state_of(
     run: Option<u32>,
 ) -> Result<Vec<SourceFile>, Problem> {
     let job = match run {
-        Some(run) => run::job_of(guest, head, run).await?,
+        Some(run) => chain::job_of(guest, head, run).await?,
         None => head.job,
     };
     let details = run::finished(guest, job, patience()).await?;
-    state::after(guest, &details).await
+    let spec = chain::submitted(guest, job).await?;
+    Ok(state::after(guest, &details, spec).await?.0)
 }
 
 /// Copy a session
@@ -409,7 +488,7 @@ pub async fn state_of(
     params(("id" = String, Path, format = Uuid, description = "The session")),
     request_body(content = Option<PointRequest>, example = json!({ "run": 1 })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["unknown-session", "too-many-sessions", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn fork(
     guest: Guest,
@@ -419,7 +498,8 @@ pub async fn fork(
 ) -> Result<Response, Problem> {
     let app = &guest.app;
     let point: PointRequest = read(&guest, &headers, body).await?;
-    let head = run::find(&guest, &path(id)?).await?;
+    app.jobs.linearize().await?;
+    let head = chain::find(&guest, &path(id)?).await?;
     let step = Step {
         from: Some(state_of(&guest, head, point.run).await?),
         ..Step::default()
@@ -433,7 +513,7 @@ pub async fn fork(
     post, path = "/v1/sessions/{id}/rewind", operation_id = "rewind_session", tag = "sessions",
     description = "The files and variables become those after that run. This is a run too, so it can be undone in the same way.",
     params(("id" = String, Path, format = Uuid, description = "The session")),
-    request_body(content = PointRequest, example = json!({ "run": 0 })),
+    request_body(content = RewindRequest, example = json!({ "to": 0 })),
     responses((status = 200, description = "The session", body = Session, example = json!(example()))),
     extensions(("x-problems" = json!(["unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
@@ -443,12 +523,10 @@ pub async fn rewind(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Session>, Problem> {
-    let point: PointRequest = read(&guest, &headers, body).await?;
-    let run = point
-        .run
-        .ok_or_else(|| Problem::invalid("run", "run is missing"))?;
+    let RewindRequest { to: run } = read(&guest, &headers, body).await?;
+    guest.app.jobs.linearize().await?;
     let id = path(id)?;
-    let head = run::find(&guest, &id).await?;
+    let head = chain::find(&guest, &id).await?;
     let from = state_of(&guest, head, Some(run)).await?;
     let step = |_: &mut Settings| Step {
         from: Some(from.clone()),
@@ -456,148 +534,4 @@ pub async fn rewind(
     };
     let head = change(&guest, &id, step).await?;
     Ok(Json(session(&guest, head).await?))
-}
-
-/// Returns the files, folders and links of a session, with the archive that has them.
-pub async fn files<'a>(
-    guest: &'a Guest,
-    id: &str,
-) -> Result<Option<(Archive<'a>, Vec<Entry>)>, Problem> {
-    guest.app.jobs.linearize().await?;
-    let head = run::find(guest, id).await?;
-    let state = state_of(guest, head, None).await?;
-    if state.is_empty() {
-        return Ok(None);
-    }
-    let archive = Archive::new(&guest.app, state);
-    let files = archive.entries().await?;
-    Ok(Some((archive, files)))
-}
-
-/// List the files of a session
-#[utoipa::path(
-    get, path = "/v1/sessions/{id}/files", operation_id = "list_session_files", tag = "sessions",
-    params(("id" = String, Path, format = Uuid, description = "The session")),
-    responses((status = 200, description = "The files", body = SessionFiles, example = json!({ "files": [
-        { "modified_at": "2026-01-01T00:00:00.000Z", "path": "data.csv", "size": 8 }] }))),
-    extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),
-)]
-pub async fn list_files(
-    guest: Guest,
-    id: Result<Path<String>, PathRejection>,
-) -> Result<Json<SessionFiles>, Problem> {
-    let files = files(&guest, &path(id)?).await?;
-    let files = files.into_iter().flat_map(|(_, files)| files);
-    let files = files.filter(Entry::is_file).map(|file| SessionFile {
-        modified_at: values::time(file.mtime / 1_000_000),
-        path: file.path,
-        size: file.size,
-    });
-    Ok(Json(SessionFiles {
-        files: files.collect(),
-    }))
-}
-
-/// Get a file of a session
-#[utoipa::path(
-    get, path = "/v1/sessions/{id}/files/{path}", operation_id = "get_session_file", tag = "sessions",
-    params(
-        ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path of the file"),
-    ),
-    responses((status = 200, description = "Its content", body = String, content_type = "application/octet-stream")),
-    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "session-busy", "no-quorum", "node-failing"]))),
-)]
-pub async fn get_file(guest: Guest, of: Parts) -> Result<Response, Problem> {
-    let (id, path) = parts(of)?;
-    let content = read_file(&guest, &id, &path).await?;
-    let mut response = content.into_response();
-    let headers = response.headers_mut();
-    let kind = HeaderValue::from_static("application/octet-stream");
-    headers.insert(header::CONTENT_TYPE, kind);
-    let nosniff = HeaderValue::from_static("nosniff");
-    headers.insert(header::X_CONTENT_TYPE_OPTIONS, nosniff);
-    Ok(response)
-}
-
-/// Returns the content of a file of a session.
-pub async fn read_file(guest: &Guest, id: &str, path: &str) -> Result<bytes::Bytes, Problem> {
-    let found = files(guest, id).await?.and_then(|(archive, mut files)| {
-        let mut all = files.iter();
-        let place = all.position(|file| file.is_file() && file.path == path)?;
-        Some((archive, files.swap_remove(place)))
-    });
-    let Some((archive, file)) = found else {
-        let text = format!("the session has no file {}", quoted(path));
-        let problem = Problem::new(ErrorType::UnknownSessionFile, text);
-        return Err(problem.with("path", path));
-    };
-    archive.content(&file, 0, file.size).await
-}
-
-/// Write a file of a session
-#[utoipa::path(
-    put, path = "/v1/sessions/{id}/files/{path}", operation_id = "put_session_file", tag = "sessions",
-    description = "After the run that is under way.",
-    params(
-        ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path of the file"),
-    ),
-    request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
-    responses((status = 204, description = "Written")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
-)]
-pub async fn put_file(
-    guest: Guest,
-    of: Parts,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<StatusCode, Problem> {
-    let (id, path) = parts(of)?;
-    run::find(&guest, &id).await?;
-    let (_admission, content) = guest.read(&headers, body, false).await?;
-    write_file(&guest, &id, &path, content).await?;
-    Ok(StatusCode::NO_CONTENT)
-}
-
-/// Writes a file of a session.
-pub async fn write_file(
-    guest: &Guest,
-    id: &str,
-    path: &str,
-    content: bytes::Bytes,
-) -> Result<(), Problem> {
-    let stored = guest.store(content, None).await?;
-    let file = || FileRequest {
-        name: path.to_owned(),
-        content: None,
-        content_base64: None,
-        sha256: Some(stored.to_string()),
-    };
-    let step = |_: &mut Settings| Step {
-        files: Some(BoundedVec(vec![file()])),
-        ..Step::default()
-    };
-    change(guest, id, step).await.map(drop)
-}
-
-/// Remove a file of a session
-#[utoipa::path(
-    delete, path = "/v1/sessions/{id}/files/{path}", operation_id = "remove_session_file", tag = "sessions",
-    description = "Or a folder with all that is in it.",
-    params(
-        ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path of the file"),
-    ),
-    responses((status = 204, description = "It is not there any more")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
-)]
-pub async fn remove_file(guest: Guest, of: Parts) -> Result<StatusCode, Problem> {
-    let (id, path) = parts(of)?;
-    let step = |_: &mut Settings| Step {
-        removed: vec![path.clone()],
-        ..Step::default()
-    };
-    change(&guest, &id, step).await?;
-    Ok(StatusCode::NO_CONTENT)
 }

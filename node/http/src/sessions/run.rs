@@ -3,11 +3,8 @@
 //! Each run is a job that begins with the files and variables that the run before it has left, and
 //! leaves its own in its result. What a client has got an answer for is therefore as safe as the result
 //! of a job, any node can take the next run, and an idle session is only data.
-//!
-//! The idempotency key of the job contains the number of the run. The ledger accepts one job for each
-//! key, so two clients cannot both continue from the same run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use axum::body::Body;
@@ -15,7 +12,9 @@ use http::HeaderMap;
 use quorun_api::session::SessionRun;
 use quorun_api::submission::{FilesRequest, LimitsRequest};
 use quorun_engine::jobs::{Details, Error};
-use quorun_ledger::{IdempotencyKey, InSession, JobId, JobSpec, NodeId, SourceFile};
+use quorun_executor::kernel::{self, PARTS, REQUEST, RESULT, STATE, STDIN};
+use quorun_ledger::session::{InSession, Interpreter};
+use quorun_ledger::{Commands, IdempotencyKey, JobId, JobSpec, SourceFile};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -23,51 +22,15 @@ use uuid::Uuid;
 use super::super::admission::{self, Admission};
 use super::super::drop_in::program::{Guest, Program, read_content};
 use super::super::problem::{ErrorType, Problem};
-use super::super::{content, languages, submission, view};
-use super::state::{self, PARTS, RESULT, Report, STATE};
-
-/// Programs of the kernel. The first one is its beginning.
-const KERNEL: [(&str, &str); 5] = [
-    ("kernel.py", include_str!("kernel/kernel.py")),
-    ("__interpreter__.py", include_str!("kernel/interpreter.py")),
-    ("__notebook__.py", include_str!("kernel/notebook.py")),
-    ("__saved__.py", include_str!("kernel/saved.py")),
-    ("__variables__.py", include_str!("kernel/variables.py")),
-];
-const REQUEST: &str = "__session__/request.json";
-const STDIN: &str = "__session__/stdin";
+use super::super::{languages, submission, view};
+use super::chain::{self, Head};
+use super::state::{self, Report};
 
 /// Label of all jobs of sessions.
 const LABEL: &str = "session";
-/// Prefix of the keys of all runs. Clients cannot send keys with this character.
-const KEYS: &str = "\u{1}session:";
 
 /// Languages of sessions.
 pub const LANGUAGES: [&str; 3] = ["python", "javascript", "bash"];
-
-/// Returns the files that carry out a request in a sandbox.
-pub fn kernel(request: &Value) -> Vec<(String, Vec<u8>)> {
-    let programs = KERNEL.map(|(name, text)| (format!("__session__/{name}"), text.into()));
-    let request = (REQUEST.to_owned(), request.to_string().into_bytes());
-    programs.into_iter().chain([request]).collect()
-}
-
-/// A run that exists.
-#[derive(Clone, Copy, Debug)]
-pub struct Head {
-    pub session: Uuid,
-    pub run: u32,
-    pub job: JobId,
-}
-
-impl Head {
-    /// Returns the time at which the session was created, in Unix milliseconds.
-    pub fn created_ms(&self) -> u64 {
-        let created = self.session.get_timestamp();
-        let (seconds, nanoseconds) = created.map_or((0, 0), |time| time.to_unix());
-        seconds * 1000 + u64::from(nanoseconds) / 1_000_000
-    }
-}
 
 /// What a run does to its session.
 #[derive(Default)]
@@ -95,7 +58,9 @@ pub struct Step {
     /// State to begin with, if it is not that of the last run.
     pub from: Option<Vec<SourceFile>>,
     /// Key by which the client repeats the request.
-    pub key: Option<String>,
+    pub key: Option<IdempotencyKey>,
+    /// No other node repeats the run if its node dies.
+    pub once: bool,
 }
 
 /// Settings that a session passes on from run to run.
@@ -103,6 +68,7 @@ pub struct Step {
 #[serde(default)]
 pub struct Settings {
     pub language: String,
+    pub image: Option<String>,
     pub limits: LimitsRequest,
     pub env: BTreeMap<String, String>,
     /// What another API remembers of the session.
@@ -115,74 +81,6 @@ pub struct Settings {
     pub labels: Vec<String>,
     #[serde(skip)]
     pub network: Vec<String>,
-}
-
-fn run_key(session: Uuid, run: u32) -> String {
-    format!("{KEYS}{session}:{run:08x}")
-}
-
-fn parse(session: Option<Uuid>, key: &str, job: JobId) -> Option<Head> {
-    let (session, run) = match session {
-        Some(session) => (session, key),
-        None => {
-            let (session, run) = key.split_once(':')?;
-            (session.parse().ok()?, run)
-        }
-    };
-    let run = u32::from_str_radix(run, 16).ok()?;
-    Some(Head { session, run, job })
-}
-
-/// Returns the last run of a session of the client.
-pub async fn find(guest: &Guest, session: &str) -> Result<Head, Problem> {
-    let unknown = || {
-        let text = "there is no such session; it may have expired";
-        Problem::new(ErrorType::UnknownSession, text).with("session", session)
-    };
-    let id: Uuid = session.parse().map_err(|_| unknown())?;
-    let owner = guest.caller.owner().map(|owner| owner.name);
-    let prefix = format!("{KEYS}{id}:");
-    let jobs = &guest.app.jobs;
-    let mut last = jobs.last_with_key(owner.as_deref(), &prefix, None).await?;
-    if last.is_none() {
-        jobs.linearize().await?;
-        last = jobs.last_with_key(owner.as_deref(), &prefix, None).await?;
-    }
-    let head = last.and_then(|(run, job)| parse(Some(id), &run, job));
-    head.ok_or_else(unknown)
-}
-
-/// Returns the last runs of the client's newest sessions, or of those behind another one.
-pub async fn newest(
-    guest: &Guest,
-    most: usize,
-    behind: Option<Uuid>,
-) -> Result<Vec<Head>, Problem> {
-    let owner = guest.caller.owner().map(|owner| owner.name);
-    let jobs = &guest.app.jobs;
-    jobs.linearize().await?;
-    let mut heads: Vec<Head> = Vec::new();
-    let mut before = behind.map(|session| session.to_string());
-    while heads.len() < most
-        && let Some((key, job)) = jobs
-            .last_with_key(owner.as_deref(), KEYS, before.as_deref())
-            .await?
-    {
-        before = Some(key.split(':').next().unwrap_or_default().to_owned());
-        heads.extend(parse(None, &key, job));
-    }
-    Ok(heads)
-}
-
-/// Returns the job of a run.
-pub async fn job_of(guest: &Guest, head: Head, run: u32) -> Result<JobId, Problem> {
-    let owner = guest.caller.owner().map(|owner| owner.name);
-    let key = run_key(head.session, run);
-    let job = guest.app.jobs.with_key(owner.as_deref(), &key).await?;
-    job.ok_or_else(|| {
-        let text = format!("run: the session has no run {run}, or it has expired");
-        Problem::invalid("run", text).with("value", run)
-    })
 }
 
 /// Returns the details of a finished run, or an error if it does not finish in time.
@@ -224,9 +122,15 @@ pub async fn request(guest: &Guest, spec: &JobSpec) -> Result<Request, Problem> 
 
 /// Creates a session. Its run 0 packs the files that it begins with.
 pub async fn create(guest: &Guest, settings: Settings, step: Step) -> Result<Head, Problem> {
+    let limit = guest.app.options.sessions_per_owner;
+    if chain::look(guest, |view, owner| view.sessions(owner)).await? >= limit {
+        let text =
+            format!("this owner has {limit} sessions, which is the most (--sessions-per-owner)");
+        return Err(Problem::new(ErrorType::TooManySessions, text).with("limit", limit));
+    }
     let session = Uuid::now_v7();
     let state = step.from.clone().unwrap_or_default();
-    let job = submit(guest, (session, 0), settings, step, (state, None)).await?;
+    let job = submit(guest, (session, 0, None), settings, step, (state, None)).await?;
     match job {
         Ok(job) => Ok(Head {
             session,
@@ -238,7 +142,7 @@ pub async fn create(guest: &Guest, settings: Settings, step: Step) -> Result<Hea
 }
 
 /// Submits the next run of a session, after the one that is under way. A request that is repeated with
-/// its key joins the last run. `step` may change the settings from this run on.
+/// its key joins its run. `step` may change the settings from this run on.
 pub async fn advance(
     guest: &Guest,
     session: &str,
@@ -246,23 +150,31 @@ pub async fn advance(
     deadline: Instant,
 ) -> Result<Head, Problem> {
     loop {
-        let head = find(guest, session).await?;
-        let spec = guest.app.jobs.submitted(head.job).await?;
+        let head = chain::find(guest, session).await?;
+        let spec = chain::submitted(guest, head.job).await?;
         let mut settings = settings(guest, &spec).await?;
         let step = step(&mut settings);
+        // A run with this key that the ledger here lacks has the next number, which is then taken.
         if let Some(key) = &step.key
-            && spec.labels.contains(&key_label(key))
+            && let Some(first) = chain::repeated(guest, head.session, key).await?
         {
-            return Ok(head);
+            return Ok(first);
         }
         let before = finished(guest, head.job, deadline).await?;
         let state = match &step.from {
-            Some(state) => state.clone(),
-            None => state::after(guest, &before).await?,
+            Some(state) => (state.clone(), None),
+            None => state::after(guest, &before, spec).await?,
         };
         let run = head.run + 1;
-        let state = (state, before.job.node);
-        match submit(guest, (head.session, run), settings, step, state).await? {
+        match submit(
+            guest,
+            (head.session, run, Some(head.job)),
+            settings,
+            step,
+            state,
+        )
+        .await?
+        {
             Ok(job) => {
                 return Ok(Head { run, job, ..head });
             }
@@ -273,17 +185,12 @@ pub async fn advance(
     }
 }
 
-fn key_label(key: &str) -> String {
-    let hash = blake3::hash(key.as_bytes()).to_hex();
-    format!("session:key={}", &hash[..16])
-}
-
 async fn submit(
     guest: &Guest,
-    (session, run): (Uuid, u32),
+    (session, run, after): (Uuid, u32, Option<JobId>),
     settings: Settings,
     step: Step,
-    (state, node): (Vec<SourceFile>, Option<NodeId>),
+    (state, interpreter): (Vec<SourceFile>, Option<Interpreter>),
 ) -> Result<Result<JobId, Error>, Problem> {
     let new: Vec<String> = step
         .files
@@ -291,6 +198,13 @@ async fn submit(
         .flat_map(|files| &files.0)
         .map(|file| file.name.clone())
         .collect();
+    if let Some(n) = new.iter().position(|name| name.starts_with("__session__")) {
+        let field = format!("files[{n}].name");
+        return Err(Problem::invalid(
+            &field,
+            format!("{field}: names that begin with __session__ are reserved"),
+        ));
+    }
     let language = step.language.as_ref().unwrap_or(&settings.language);
     if !LANGUAGES.contains(&language.as_str()) {
         return Err(Problem::no_such(
@@ -309,19 +223,20 @@ async fn submit(
         "removed": step.removed, "settings": settings,
     });
     let mut labels = vec![LABEL.to_owned(), format!("session:{session}")];
-    labels.extend(step.key.as_deref().map(key_label));
     labels.extend(settings.labels);
-    let mut files = kernel(&request);
+    let mut files = vec![(REQUEST.to_owned(), request.to_string().into_bytes())];
     files.extend(
         step.stdin
             .map(|stdin| (STDIN.to_owned(), stdin.into_bytes())),
     );
+    let (language, commands) = kernel_in(guest, settings.image.as_deref())?;
     let program = Program {
-        language: "python".to_owned(),
+        language,
+        commands,
         files,
         added: step.files,
         limits: combined(&settings.limits, &step.limits),
-        outputs: vec![STATE.to_owned(), RESULT.to_owned(), format!("{PARTS}*")],
+        outputs: vec![RESULT.to_owned(), STATE.to_owned(), format!("{PARTS}*")],
         interactive: step.interactive,
         retention_s: settings.retention_s,
         labels,
@@ -329,23 +244,56 @@ async fn submit(
         ..Program::default()
     };
     let mut spec = guest.job(program).await?;
-    spec.session = Some(InSession { id: session, node });
-    if !state.is_empty() {
-        spec.files.extend(state);
-        // The last use of a stored file may be long ago.
-        content::find_stored(&guest.app, &guest.caller, (&mut spec, None)).await?;
+    let key = step.key.map(|key| chain::request_key(session, &key));
+    spec.session = Some(Box::new(InSession {
+        id: session,
+        after,
+        interpreter,
+        key,
+    }));
+    spec.files.extend(state);
+    if step.once {
+        spec.max_attempts = 1;
     }
     let client = (guest.client, &guest.caller);
     let headers = HeaderMap::new();
     let admitted = admission::admit(&guest.app, client, &headers, Body::empty(), 0, false).await?;
     let (Admission { place, .. }, _) = admitted;
     let key = IdempotencyKey {
-        key: run_key(session, run),
+        key: chain::run_key(session, run),
         // Every submission is another one.
         fingerprint: *Uuid::now_v7().as_bytes(),
     };
     let accepted = guest.app.jobs.submit(place, spec, Some(key)).await;
     Ok(accepted.map(|accepted| accepted.job))
+}
+
+/// Returns the language and the commands of a job that starts the kernel in an image. Admins decide
+/// which images there are, by defining languages.
+fn kernel_in(guest: &Guest, image: Option<&str>) -> Result<(String, Option<Commands>), Problem> {
+    let languages = guest.app.languages.current();
+    let standard = languages.find("python").map(|known| known.image.as_str());
+    let Some(image) = image.filter(|_| image != standard) else {
+        return Ok(("python".to_owned(), None));
+    };
+    let offered = || {
+        languages
+            .all()
+            .filter(|known| !known.disabled && languages.is_offered(known))
+    };
+    let Some(known) = offered().find(|known| known.image == image) else {
+        let images: BTreeSet<&str> = offered().map(|known| known.image.as_str()).collect();
+        let should = format!(
+            "the image of a language: {}",
+            Vec::from_iter(images).join(", ")
+        );
+        return Err(Problem::no_such("image", image, &should));
+    };
+    let run = ["python3", "-Bu", kernel::MAIN].map(str::to_owned).into();
+    Ok((
+        known.language.name.clone(),
+        Some(Commands { compile: None, run }),
+    ))
 }
 
 /// Returns the limits of a run: those that it asks for, and otherwise those of the session.
@@ -375,7 +323,7 @@ pub async fn shown(guest: &Guest, head: Head, details: &Details) -> Result<Sessi
             Some(_) => state::not_saved(guest, details, report.as_ref()).await?,
             None => None,
         },
-        restored: report.as_ref().map(|report| report.restored.clone()),
+        restored: report.as_ref().and_then(|report| report.restored.clone()),
         value: report.as_ref().and_then(|report| report.value),
         results: report.map(|report| report.display).unwrap_or_default(),
         run: head.run,

@@ -1,28 +1,28 @@
-//! State that a run leaves for the next one: files that its kernel has written (`kernel/saved.py`).
+//! State that a run leaves for the next one: files that its kernel has written (`sandbox/kernel/saved.py`).
 
 use std::collections::BTreeMap;
 
 use quorun_api::session::{CodeError, Restored};
 use quorun_engine::jobs::Details;
+use quorun_executor::kernel::{PARTS, RESULT, STATE, is_state};
+use quorun_ledger::session::Interpreter;
 use quorun_ledger::{Content, JobSpec, OutputFile, SourceFile, StoredContent};
 use serde::Deserialize;
 
 use super::super::drop_in::program::{Guest, read_content};
 use super::super::problem::Problem;
-
-/// File with the index, the small files and the variables.
-pub const STATE: &str = "__session__/state";
-/// Folder of the large files.
-pub const PARTS: &str = "__session__/parts/";
-/// File with the report of a run.
-pub const RESULT: &str = "__session__/result.json";
+use super::chain;
 
 /// What the kernel reports of a run.
 #[derive(Default, Deserialize)]
 pub struct Report {
     pub display: Vec<BTreeMap<String, String>>,
     error: Vec<ReportedError>,
-    pub restored: Restored,
+    pub restored: Option<Restored>,
+    /// Time for which the interpreter waits for the next run, in seconds.
+    waits_s: u32,
+    /// True if it has variables that are not saved.
+    unsaved: bool,
     /// Index of the value of the last expression in `display`.
     pub value: Option<usize>,
     /// Names and sizes of the large files that belong to the state.
@@ -94,7 +94,7 @@ pub async fn not_saved(
     report: Option<&Report>,
 ) -> Result<Option<String>, Problem> {
     if let Some(report) = report {
-        let spec = guest.app.jobs.submitted(details.job.id).await?;
+        let spec = chain::submitted(guest, details.job.id).await?;
         if left(details, &spec, report).is_some() {
             return Ok(None);
         }
@@ -106,13 +106,24 @@ pub async fn not_saved(
     })))
 }
 
-/// Returns the state after a run: its own, or that which it began with if it has left none.
-pub async fn after(guest: &Guest, details: &Details) -> Result<Vec<SourceFile>, Problem> {
-    let spec = guest.app.jobs.submitted(details.job.id).await?;
-    let report = Report::read(guest, details).await?;
-    let left = report.and_then(|report| left(details, &spec, &report));
-    Ok(left.unwrap_or_else(|| {
-        let is_state = |file: &SourceFile| file.name == STATE || file.name.starts_with(PARTS);
-        spec.files.into_iter().filter(is_state).collect()
-    }))
+/// Returns the state after a run: its own, or that which it began with if it has left none. The
+/// interpreter with this state may still wait.
+pub async fn after(
+    guest: &Guest,
+    details: &Details,
+    spec: JobSpec,
+) -> Result<(Vec<SourceFile>, Option<Interpreter>), Problem> {
+    if let Some(report) = Report::read(guest, details).await?
+        && let Some(left) = left(details, &spec, &report)
+    {
+        let until = details.job.finished_ms.unwrap_or(0) + u64::from(report.waits_s) * 1000;
+        let node = details
+            .job
+            .node
+            .filter(|_| guest.app.consensus.time_ms() < until);
+        let unsaved = report.unsaved;
+        return Ok((left, node.map(|node| Interpreter { node, unsaved })));
+    }
+    let before = spec.files.into_iter().filter(|file| is_state(&file.name));
+    Ok((before.collect(), None))
 }

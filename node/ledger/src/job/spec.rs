@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use super::groups::TestGroup;
 use super::judging::{Checker, Protocol, TestCase, is_lines};
@@ -13,13 +12,13 @@ use crate::codec::is_false;
 use crate::content::{Content, StoredContent};
 use crate::counters::{RULES_FILES, RULES_TEMPLATES};
 use crate::language::{Pinned, needed};
-use crate::node::NodeId;
 use crate::owner::Owner;
 use crate::priority::Priority;
 use crate::problem::JobProblem;
 use crate::program::{Commands, Limits, SourceFile};
 use crate::rejudging::Rejudge;
 use crate::requirement::with_requirements;
+use crate::session::InSession;
 
 /// Size of a terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,17 +27,6 @@ pub struct Terminal {
     pub rows: u16,
     /// Number of characters in a line.
     pub columns: u16,
-}
-
-/// Session that a job is a run of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct InSession {
-    /// ID of the session.
-    pub id: Uuid,
-    /// Node that may still have the interpreter of the run before. It gets the job if it can run it
-    /// at once.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<NodeId>,
 }
 
 /// A submission. The node that accepts the job fills in all defaults, so that every attempt on
@@ -136,7 +124,7 @@ pub struct JobSpec {
     pub rejudge: Option<Rejudge>,
     /// Session that the job is a run of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub session: Option<InSession>,
+    pub session: Option<Box<InSession>>,
     /// True if the result needs the [order](crate::Output::order) of the output.
     #[serde(default, skip_serializing_if = "is_false")]
     pub output_order: bool,

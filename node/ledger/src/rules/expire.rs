@@ -101,6 +101,7 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(),
     if let Some(value) = &job.key {
         tx.remove(keys::idempotency(job.owner.as_deref(), value))?;
     }
+    super::sessions::removed(tx, job)?;
     owners::expired(tx, job)?;
     callback::remove(tx, job)?;
     if let Some(expires) = job.expires_ms() {
@@ -117,6 +118,9 @@ pub(super) fn add_finished<S: Store>(
     job: &Job,
     undelivered: bool,
 ) -> Result<(), StoreError> {
+    if job.is_last_run() {
+        return Ok(());
+    }
     tx.counters.finished_bytes += job.weight;
     let Some(finished_ms) = job.finished_ms else {
         return Ok(());
@@ -146,6 +150,9 @@ pub(super) fn remove_finished<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,
 ) -> Result<(), StoreError> {
+    if job.is_last_run() {
+        return Ok(());
+    }
     tx.counters.finished_bytes -= job.weight;
     let Some(finished_ms) = job.finished_ms else {
         return Ok(());

@@ -51,6 +51,17 @@ pub(super) fn release_for_job<S: Store>(
         .collect();
     for hash in files {
         tx.remove(keys::file_user(hash, owner, job.id))?;
+        // The session can continue from this run with the files that it has not changed.
+        if job.run.is_some()
+            && let Some(file) = tx.view().file(owner, hash)?
+            && file.expires_ms <= tx.counters.time_ms.saturating_add(job.retention_ms)
+        {
+            extend(
+                tx,
+                (owner, hash),
+                job.retention_ms.saturating_add(POSTPONED_MS),
+            )?;
+        }
     }
     Ok(())
 }

@@ -19,6 +19,7 @@ mod rejudge;
 mod released;
 mod requirements;
 mod restore;
+mod sessions;
 mod submit;
 
 use crate::command::{Batch, Command, QueueBound, Reply};

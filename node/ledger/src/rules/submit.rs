@@ -10,7 +10,7 @@ use crate::stored_size;
 use crate::transaction::Transaction;
 use crate::view::KeyRecord;
 
-use super::{callback, files, jobs, owners, released, requirements};
+use super::{callback, files, jobs, owners, released, requirements, sessions};
 
 /// Accepts a job, unless it was accepted before.
 ///
@@ -209,7 +209,7 @@ fn accept<S: Store>(
     if let Some(callback) = &spec.callback {
         callback::create(tx, id, callback)?;
     }
-    let job = Job {
+    let mut job = Job {
         id,
         language: spec.language.clone(),
         definition: spec.definition.as_ref().map(|d| d.version),
@@ -217,7 +217,7 @@ fn accept<S: Store>(
         attempt: 0,
         max_attempts: spec.max_attempts,
         node: None,
-        near: spec.session.and_then(|session| session.node),
+        run: None,
         order: None,
         submitted_ms: tx.counters.time_ms,
         started_ms: None,
@@ -237,6 +237,9 @@ fn accept<S: Store>(
         rejudge: spec.rejudge,
         replaced_by: None,
     };
+    if let Some(session) = spec.session.as_ref().filter(|_| spec.rejudge.is_none()) {
+        sessions::accepted(tx, &mut job, session)?;
+    }
     files::hold_for_job(tx, &job, spec)?;
     jobs::enqueue_back(tx, job)
 }

@@ -15,6 +15,7 @@ mod rejudgings;
 mod released;
 mod requirements;
 mod retention;
+mod sessions;
 mod submissions;
 
 use common::{Ledger, id, spec};

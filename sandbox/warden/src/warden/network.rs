@@ -322,6 +322,11 @@ impl Warden {
         }
     }
 
+    /// Closes the connections of a run that has ended.
+    pub(super) fn close_network(&mut self) -> io::Result<()> {
+        self.network.as_mut().map_or(Ok(()), Network::close)
+    }
+
     /// Ends a step that has too many internet sockets.
     pub(super) fn limit_sockets(&mut self) {
         let (Some(network), true) = (&mut self.network, self.options.contained) else {

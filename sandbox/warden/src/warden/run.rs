@@ -391,6 +391,7 @@ impl Warden {
         self.send(&Event::Done(end))?;
         self.out.flush()?;
         if keeps && let Some(program) = job.kept.take() {
+            self.close_network()?;
             return self.keep(job.user, program);
         }
         if job.zygote.is_some() || job.kept.is_some() {
@@ -398,9 +399,7 @@ impl Warden {
         }
         let user = job.user;
         drop(job);
-        if let Some(network) = &mut self.network {
-            network.close()?;
-        }
+        self.close_network()?;
         let left = self.clean(user);
         self.send(&Event::Clean {
             ok: left.is_empty(),

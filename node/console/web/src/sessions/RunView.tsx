@@ -43,7 +43,7 @@ export function RunView({ session: id, run: number, isLast, isBusy, act }: RunVi
     isOver ? NEVER : REFRESH,
     `${id} ${number}`,
   );
-  const hasEnded = run?.job.state === "finished";
+  const hasEnded = run?.state === "finished";
   useEffect(() => {
     setOver(hasEnded || error !== undefined);
     if (hasEnded && isLast && isBusy) {
@@ -53,9 +53,9 @@ export function RunView({ session: id, run: number, isLast, isBusy, act }: RunVi
   }, [hasEnded, error]);
   const names = texts.sessions;
   const stop = (): Promise<unknown> =>
-    data(api.DELETE("/v1/jobs/{id}", { params: { path: { id: run?.job.id ?? "" } } }));
+    data(api.DELETE("/v1/jobs/{id}", { params: { path: { id: run?.id ?? "" } } }));
   const rewind = (): Promise<unknown> => {
-    const request = { params: { path: { id } }, body: { run: number } };
+    const request = { params: { path: { id } }, body: { to: number } };
     return data(api.POST("/v1/sessions/{id}/rewind", request));
   };
   return (
@@ -64,8 +64,8 @@ export function RunView({ session: id, run: number, isLast, isBusy, act }: RunVi
         <h2>{names.name(number)}</h2>
         {run && (
           <div class="result">
-            <JobBadge state={run.job.state} verdict={run.job.verdict} />
-            <Measures job={run.job} />
+            <JobBadge state={run.state} verdict={run.verdict} />
+            <Measures job={run} />
           </div>
         )}
         <span class="grow" />
@@ -118,7 +118,7 @@ interface ContentProps {
 
 function Content({ run, onEnd }: ContentProps) {
   const names = texts.sessions;
-  const { job, error, restored, not_saved: notSaved, results } = run;
+  const { error, restored, not_saved: notSaved, results, ...job } = run;
   const about = run.run === 0 ? names.created : names.noCode;
   const lost = restored?.lost ?? [];
   return (
@@ -148,7 +148,7 @@ function Text({ class: name, label, text }: { class: string; label: string; text
 }
 
 /** What a run has printed. One that is under way is followed. */
-function Output({ job, onEnd }: { job: SessionRun["job"]; onEnd: () => void }) {
+function Output({ job, onEnd }: { job: Omit<SessionRun, "error" | "restored" | "results">; onEnd: () => void }) {
   const [followed, setFollowed] = useState<Execution>();
   useEffect(() => {
     if (job.state === "finished") {

@@ -86,12 +86,7 @@ pub async fn read(guest: Guest, Query(Named { path }): Query<Named>, headers: He
     let found = inside(&guest, &headers).await?;
     let path = path.unwrap_or_default();
     let own = local(&path).ok_or_else(|| missing(&path))?;
-    let content = sessions::read_file(&guest, &found.id(), &own).await?;
-    let kind = [
-        (header::CONTENT_TYPE, "application/octet-stream"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
-    Ok((kind, content).into_response())
+    Ok(sessions::files::send(&guest, &found.id(), &own).await?)
 }
 
 pub async fn write(
@@ -231,8 +226,7 @@ pub async fn call(
 
 /// Returns all files, beginning with the home folder.
 async fn list(guest: &Guest, id: &str) -> Result<Vec<Entry>, Failure> {
-    let files = sessions::files(guest, id).await?;
-    let files = files.into_iter().flat_map(|(_, files)| files);
+    let (_, files) = sessions::files::all(guest, id).await?;
     Ok([Entry::home()].into_iter().chain(files).collect())
 }
 

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::super::super::json::Json;
 use super::super::super::list::moment;
 use super::super::super::problem::Problem;
-use super::super::super::sessions::run;
+use super::super::super::sessions::chain;
 use super::super::program::Guest;
 use super::Answer;
 use super::sandbox::{Found, load};
@@ -105,7 +105,7 @@ pub async fn list(guest: Guest, RawQuery(query): RawQuery) -> Answer {
     let mut page = Vec::new();
     let mut next = None;
     'page: loop {
-        let heads = run::newest(&guest, PAGE, behind).await?;
+        let heads = chain::newest(&guest, PAGE, behind).await?;
         if heads.is_empty() {
             break;
         }

@@ -23,7 +23,8 @@ use serde_json::{Value, json};
 use super::super::super::app::App;
 use super::super::super::json::Json;
 use super::super::super::problem::Problem;
-use super::super::super::sessions::run::{self, Head, Settings, Step};
+use super::super::super::sessions::chain::{self, Head};
+use super::super::super::sessions::run::{self, Settings, Step};
 use super::super::super::sessions::{self, patience};
 use super::super::super::{admission, body};
 use super::super::ended::Ended;
@@ -117,7 +118,7 @@ fn ended() -> Failure {
 /// Returns the job of the process that a request names.
 async fn job(guest: &Guest, head: Head, request: &Request) -> Result<JobId, Failure> {
     let pid = request.process.pid.ok_or_else(ended)?;
-    run::job_of(guest, head, pid).await.map_err(|_| ended())
+    chain::job_of(guest, head, pid).await.map_err(|_| ended())
 }
 
 /// Returns the command line for bash.

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 
 use super::super::super::json::Json;
 use super::super::super::problem::{ErrorType, Problem, quoted};
-use super::super::super::sessions::run::{self, Head, Settings, Step};
+use super::super::super::sessions::chain::{self, Head};
+use super::super::super::sessions::run::{self, Settings, Step};
 use super::super::super::{sessions, values};
 use super::super::Api;
 use super::super::program::Guest;
@@ -151,7 +152,7 @@ pub async fn load(guest: &Guest, head: Head) -> Result<Option<Found>, Problem> {
 /// Returns a sandbox of the client, unless it has ended.
 pub async fn find(guest: &Guest, id: &str) -> Result<Option<Found>, Problem> {
     guest.app.jobs.linearize().await?;
-    match run::find(guest, id).await {
+    match chain::find(guest, id).await {
         Ok(head) => load(guest, head).await,
         Err(problem) if problem.is(ErrorType::UnknownSession) => Ok(None),
         Err(problem) => Err(problem),

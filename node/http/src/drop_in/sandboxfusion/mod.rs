@@ -22,6 +22,7 @@ use quorun_engine::admission::Permit;
 use quorun_engine::jobs::Details;
 use quorun_engine::language_registry::Snapshot;
 use quorun_engine::limits::LEAST;
+use quorun_executor::kernel::{self, REQUEST, RESULT};
 use quorun_ledger::{Content, Language, Limits, StoredContent, Verdict};
 use serde_json::{Map, Value, json};
 
@@ -30,7 +31,6 @@ use super::super::app::App;
 use super::super::json::Json;
 use super::super::languages::rejection;
 use super::super::problem::{ErrorType, Problem};
-use super::super::sessions::{run::kernel, state::RESULT};
 use super::ended::Ended;
 use super::program::{Guest, Program, read_content};
 use super::{Answer, Api, Refusal};
@@ -375,12 +375,18 @@ async fn run_jupyter(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
     fields.check()?;
     let mut program = Program {
         language: "python".to_owned(),
-        files: kernel(&json!({ "cells": cells })),
+        files: kernel::PROGRAMS
+            .map(|(name, text)| (name.to_owned(), text.into()))
+            .into(),
         limits: limits(seconds, memory_mb, &app.options.ceilings.limits),
         outputs: vec![RESULT.to_owned()],
         labels: vec![Api::SandboxFusion.name().to_owned()],
         ..Program::default()
     };
+    program.files.push((
+        REQUEST.to_owned(),
+        json!({ "cells": cells }).to_string().into(),
+    ));
     program.files.extend(files);
     program.outputs.extend(outputs(&wanted));
     let patience = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or_default();

@@ -8,8 +8,10 @@ import json
 import os
 import select
 import signal
+import site
 import subprocess
 import sys
+from contextlib import suppress
 from typing import Any
 
 import __notebook__ as notebook
@@ -20,6 +22,10 @@ from __interpreter__ import Interpreter
 OWN = saved.OWN
 # Programs import their own modules from the folder of the session.
 sys.path[0] = ""
+# Packages are installed into the folder of the session, where they are saved like all files.
+os.environ.setdefault("PIP_BREAK_SYSTEM_PACKAGES", "1")
+os.environ["PATH"] += f":{site.getuserbase()}/bin"
+sys.path.insert(next((n for n, folder in enumerate(sys.path) if folder.endswith("-packages")), len(sys.path)), site.getusersitepackages())
 KEEP = os.environ.pop("QUORUN_KEEP", None)
 """File with which the kernel asks its sandbox to keep it."""
 WHOLE_S = 30
@@ -64,25 +70,25 @@ class Session:
         self.contexts: dict[str, variables.Context | Interpreter] = {}
         self.run: int | None = None
         """Number of the last run, as long as this process has carried one out."""
-        self.before: int | None = None
-        """Number of the run whose state the process has restored."""
         self.lost: dict[str, list[str]] = {}
         """Names of the variables that cannot be saved, by context."""
-        self.unsaid: dict[str, list[str]] = {}
-        """Those that were lost when the session was restored, until a run is told so."""
+        self.restored: dict[str, int] = {}
+        """Number of the run from whose state a context was restored, until code runs in it. Its unsaved variables are lost."""
 
     def restore(self, request: Report) -> None:
         """Restores the session, unless this process has it."""
         if self.run is None:
             about = self.folder.restore(set(request["new"]))
-            self.before, self.lost = about.get("run"), about.get("lost", {})
-            self.unsaid = dict(self.lost)
+            self.lost = about.get("lost", {})
+            if self.folder.variables:
+                self.restored = dict.fromkeys(self.folder.variables, about["run"])
             if request["code"] is not None or request["command"] is not None:
                 for name in self.folder.variables:
                     if name.startswith("python/"):
-                        self.contexts[name] = variables.restored(self.folder, name)
+                        self.contexts[name], lost = variables.restored(self.folder, name)
+                        self.lost[name] = sorted({*self.lost.get(name, []), *lost})
         if request["reset"]:
-            for part in (self.folder.variables, self.folder.buffers, self.contexts, self.lost, self.unsaid):
+            for part in (self.folder.variables, self.folder.buffers, self.contexts, self.lost, self.restored):
                 part.pop(request["context"], None)
 
     def execute(self, request: Report, has_stdin: bool) -> Report:
@@ -97,12 +103,16 @@ class Session:
             if not isinstance(context, variables.Context):
                 context = variables.Context()
             context.enter()
-            report: Report = notebook.run(code, "<session>", context.main.__dict__, context.classes)
+            report: Report = notebook.run(code, "<session>", context.main.__dict__, context.classes, context.imports)
             self.lost[name] = variables.save(self.folder, name)
         else:
             if not isinstance(context, Interpreter) or has_stdin or context.env != request["env"] or context.has_ended():
+                if isinstance(context, Interpreter) and self.run is not None:
+                    context.close()
+                    self.restored[name] = self.run
                 context = Interpreter(request["language"], self.folder.variables.get(name, b""), request["env"])
-            report, self.folder.variables[name], self.lost[name] = context.run(code)
+            report, self.folder.variables[name], lost = context.run(code)
+            self.lost[name] = self.lost.get(name, []) if lost is None else lost
         self.contexts[name] = context
         return report
 
@@ -113,6 +123,8 @@ class Session:
         saved.remove([OWN, *request["removed"]])
         home, env = os.getcwd(), dict(os.environ)
         report: Report = {"display": [], "error": [], "value": None}
+        context = request["context"]
+        lost, has_run = self.lost.get(context, []), False
         try:
             os.chdir(request["cwd"])
         except OSError as error:
@@ -121,50 +133,60 @@ class Session:
         else:
             os.environ.update(request["env"])
             report.update(self.execute(request, has_stdin))
-        sys.stdout.flush()
-        sys.stderr.flush()
+            has_run = request["code"] is not None
+        for stream in sys.stdout, sys.stderr:
+            # The code may have closed or replaced it.
+            with suppress(Exception):
+                stream.flush()
         for name in request["env"]:
             os.environ.pop(name, None)
             os.environ.update({name: env[name]} if name in env else {})
         os.chdir(home)
-        before = self.before if self.run is None else self.run
-        report["restored"] = {"from_run": before, "lost": self.unsaid.pop(request["context"], [])}
+        if context in self.restored:
+            lost = sorted([*lost, *report.get("unrestored", [])])
+            report["restored"] = {"from_run": self.restored[context], "files": True, "state": "partial" if lost else "full", "lost": lost}
+            if has_run:
+                del self.restored[context]
+        report["unsaved"] = any(names for name, names in self.lost.items() if name not in self.restored)
         self.run = request["run"]
         report["parts"] = self.folder.save({"lost": self.lost, "run": self.run})
         return report
 
-    def wait(self, code: int, most: int) -> None:
-        """Stops until the next request, or ends the process. `most` is the number of seconds for which unsaved state is kept."""
-        if KEEP is None:
-            # Other threads of the program end with it.
-            os._exit(code)
-        with open(KEEP, "w", encoding="utf-8") as file:
-            file.write(f"{code} {most if any(self.lost.values()) else min(most, WHOLE_S)}")
-        os.kill(os.getpid(), signal.SIGSTOP)
+
+def wait(code: int, seconds: int) -> None:
+    """Stops until the next request, for at most so many seconds, or ends the process."""
+    if KEEP is None or not seconds:
+        # Other threads of the program end with it.
+        os._exit(code)
+    with open(KEEP, "w", encoding="utf-8") as file:
+        file.write(f"{code} {seconds}")
+    os.kill(os.getpid(), signal.SIGSTOP)
 
 
 def answer(report: object) -> None:
     """Leaves the report of a request."""
     with open(f"{OWN}/result.json", "w", encoding="utf-8") as file:
-        json.dump(report, file)
+        file.write(json.dumps(report))
 
 
 def start() -> None:
     """Carries out requests until the sandbox ends the process."""
     session, is_live = Session(), False
+    # Interrupts are for the code. Programs would inherit SIG_IGN.
+    signal.signal(signal.SIGINT, lambda *_: None)
     while True:
         with open(f"{OWN}/request.json", encoding="utf-8") as file:
             request = json.load(file)
         if "cells" in request:
             return answer(notebook.run_all(request["cells"]))
         report = session.serve(request)
-        answer(report)
         failed = report["error"]
         code = report.get("code", failed[0].get("code", 1) if failed else 0) & 255
         is_live |= request["code"] is not None or request["command"] is not None
-        if not is_live:
-            os._exit(code)
-        session.wait(code, request["settings"]["idle_s"])
+        idle_s = request["settings"]["idle_s"] if is_live else 0
+        report["waits_s"] = idle_s if report["unsaved"] else min(idle_s, WHOLE_S)
+        answer(report)
+        wait(code, report["waits_s"])
 
 
 if __name__ == "__main__":

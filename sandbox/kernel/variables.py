@@ -5,6 +5,7 @@ import io
 import marshal
 import pickle
 import sys
+from contextlib import suppress
 from types import CellType, CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +20,8 @@ class Context:
         self.main = ModuleType("__main__")
         self.classes: dict[str, str] = {}
         """Source of the classes that cells have defined."""
+        self.imports: set[str] = set()
+        """Submodules that cells have imported. Their variable is that of the package."""
 
     def enter(self) -> None:
         """Makes the variables those of the program."""
@@ -34,6 +37,8 @@ LARGE = 256 << 10
 """Size in bytes from which a buffer is saved apart."""
 MOST = 50
 """Maximum number of such buffers."""
+broken: dict[int, object] = {}
+"""Objects that could not be restored, by their ids."""
 
 
 def make_function(code: bytes, name: str, cells: int) -> FunctionType:
@@ -59,11 +64,19 @@ def make_class(name: str, source: str, needs: dict[str, Any]) -> object:
     return current.main.__dict__[name]
 
 
+def fill_class(made: type, attributes: dict[str, Any]) -> None:
+    """Sets the attributes of a class, which may have changed since its definition."""
+    for name, value in attributes.items():
+        setattr(made, name, value)
+
+
 class Pickler(pickle.Pickler):
     """Saves functions and classes of the session by their content."""
 
     def reducer_override(self, value: Any) -> Any:
         """Returns how to make a value again."""
+        if id(value) in broken:
+            raise pickle.PicklingError
         name = getattr(value, "__name__", None)
         if isinstance(value, ModuleType):
             return importlib.import_module, (name,)
@@ -80,7 +93,9 @@ class Pickler(pickle.Pickler):
             bodies = [module, *(part for part in module.co_consts if isinstance(part, CodeType))]
             used = {used for body in bodies for used in body.co_names} - {name}
             needs = {need: current.main.__dict__[need] for need in sorted(used) if need in current.main.__dict__}
-            return make_class, (name, source, needs)
+            own = vars(value).items() if type(value) is type else ()
+            data = {key: item for key, item in own if not key.startswith("__") and not hasattr(item, "__get__")}
+            return make_class, (name, source, needs), data, None, None, fill_class
         return NotImplemented
 
 
@@ -111,15 +126,70 @@ def save(folder: "Folder", name: str) -> list[str]:
     if whole is None:
         lost = sorted(name for name, value in values.items() if pickled({name: value}) is None)
         whole = pickled({name: value for name, value in values.items() if name not in lost})
-    folder.variables[name], buffers = whole or (b"", [])
+    if whole is None:
+        lost, whole = sorted(values), (pickle.dumps({}), [])
+    saved, buffers = whole
+    folders = [str(folder) for folder in sys.path]
+    folder.variables[name] = pickle.dumps((sorted(values.keys() - lost), sorted(current.imports), folders, saved))
     folder.buffers[name] = [*buffers]
     return lost
 
 
-def restored(folder: "Folder", name: str) -> Context:
-    """Returns a context with the variables that were saved under its name."""
+class Missing:
+    """Stands for an object that cannot be restored, and ignores the items that are added to it."""
+
+    def __init__(self) -> None:
+        broken[id(self)] = self
+
+    def add(self, *_: object) -> None:
+        """Ignores an item."""
+
+    append = extend = __setitem__ = add
+
+
+def salvaged(saved: bytes, buffers: list[bytearray]) -> dict[str, Any]:
+    """Returns the variables that can be restored although others cannot, for example because their module was removed."""
+    # Only the implementation in Python can continue after an error.
+    loader: Any = pickle._Unpickler(io.BytesIO(saved), buffers=buffers)
+
+    def tolerant(step: Any, operands: int) -> Any:
+        def load(loader: Any) -> None:
+            first = len(loader.stack) - operands
+            subject = loader.stack[first]
+            try:
+                step(loader)
+            except Exception:  # noqa: BLE001 (objects may fail in any way)
+                loader.stack[first:] = [Missing()]
+                if step is pickle._Unpickler.dispatch[pickle.BUILD[0]]:
+                    broken[id(subject)] = subject
+
+        return load
+
+    steps = {pickle.STACK_GLOBAL: 2, pickle.REDUCE: 2, pickle.NEWOBJ: 2, pickle.NEWOBJ_EX: 3, pickle.BUILD: 2}
+    loader.dispatch = loader.dispatch | {code[0]: tolerant(loader.dispatch[code[0]], operands) for code, operands in steps.items()}
+    with suppress(Exception):
+        return {name: value for name, value in loader.load().items() if pickled({name: value})}
+    return {}
+
+
+def restored(folder: "Folder", name: str) -> tuple[Context, list[str]]:
+    """Returns a context with the variables that were saved under its name, and the names of those that cannot be made again."""
     context = Context()
     context.enter()
-    if folder.variables.get(name):
-        context.main.__dict__.update(pickle.loads(folder.variables[name], buffers=folder.read_buffers(name)))
-    return context
+    names, imports, folders, saved = pickle.loads(folder.variables[name])
+    for place, added in enumerate(folders):
+        if added not in sys.path:
+            sys.path.insert(place, added)
+    for module in imports:
+        with suppress(Exception):
+            importlib.import_module(module)
+            context.imports.add(module)
+    try:
+        values = pickle.loads(saved, buffers=folder.read_buffers(name))
+    except Exception:  # noqa: BLE001 (objects may fail in any way)
+        values = salvaged(saved, folder.read_buffers(name))
+    context.main.__dict__.update(values)
+    lost = [name for name in names if name not in values]
+    for variable in lost:
+        context.main.__dict__.pop(variable, None)
+    return context, lost

@@ -2,7 +2,7 @@
 
 It is one file: the length of its index, the index in JSON, the contents of the files, and the variables. Large files and
 buffers are parts of their own, in a folder where each has the name of its hash. A part that an earlier run has left is not left
-again.
+again. If there are many small files, such as those of a package, they share a part, a pack.
 """
 
 import hashlib
@@ -15,11 +15,13 @@ from typing import Any
 OWN = "__session__"
 """Folder of the kernel's own files. It is not part of the session."""
 STATE, PARTS = f"{OWN}/state", f"{OWN}/parts"
-SKIPPED = {"__pycache__", ".cache"}
+SKIPPED = {"__pycache__", ".cache", ".npm"}
 LARGE = 256 << 10
 """Size in bytes from which a file or a buffer is a part."""
 MOST_NEW, MOST = 100, 1000
 """Maximum number of parts that a run can leave, and that a session can have."""
+PACK, MOST_PACKS = 32 << 10, 64
+"""Size in bytes from which small files become a pack, and the number of packs at which all are merged."""
 
 
 def remove(paths: list[str]) -> None:
@@ -29,6 +31,12 @@ def remove(paths: list[str]) -> None:
             shutil.rmtree(path)
         elif os.path.lexists(path):
             os.remove(path)
+
+
+def read(entry: dict[str, Any]) -> bytes:
+    """Returns the content of a file, with the size that it is listed with: a thread may still write to it."""
+    with open(entry["path"], "rb") as file:
+        return file.read(entry["size"]).ljust(entry["size"], b"\0")
 
 
 class Folder:
@@ -41,6 +49,8 @@ class Folder:
         """Large buffers of the variables, or the hashes of those that have been saved."""
         self.parts: dict[str, int] = {}
         """Hashes and sizes of the parts of the last state."""
+        self.packed: dict[bytes, tuple[str, int]] = {}
+        """Pack and offset of contents, by their hash."""
 
     def restore(self, skipped: set[str]) -> dict[str, Any]:
         """Unpacks the files but those that the request brings. Returns what else was saved."""
@@ -48,11 +58,22 @@ class Folder:
             return {}
         with open(STATE, "rb") as state:
             index: dict[str, Any] = json.loads(state.read(int.from_bytes(state.read(8), "big")))
-            for entry in index.pop("files"):
+            files = index.pop("files")
+            for entry in files:
                 part = entry.get("part")
                 content = b"" if part else state.read(entry["size"])
+                if "offset" in entry:
+                    with open(f"{PARTS}/{part}", "rb") as pack:
+                        content = os.pread(pack.fileno(), entry["size"], entry["offset"])
+                    self.packed[hashlib.sha256(content).digest()] = part, entry["offset"]
+                    part = None
                 if entry["path"] not in skipped:
                     restore_file(entry, content, part and f"{PARTS}/{part}")
+            # A folder may be read-only, and its time changes with each file in it.
+            for entry in reversed(files):
+                if entry["path"] not in skipped and not stat.S_ISLNK(entry["mode"]):
+                    os.chmod(entry["path"], stat.S_IMODE(entry["mode"]))
+                    os.utime(entry["path"], ns=(entry["mtime"], entry["mtime"]))
             self.variables = {name: state.read(size) for name, size in index.pop("variables").items()}
         self.parts, self.buffers = index.pop("parts"), index.pop("buffers")
         return index
@@ -74,7 +95,8 @@ class Folder:
         parts: dict[str, int] = {}
         for buffers in self.buffers.values():
             buffers[:] = [self.add(buffer, parts) for buffer in buffers]
-        files = self.list(parts)
+        files = self.entries(parts)
+        self.pack([entry for entry in files if stat.S_ISREG(entry["mode"]) and entry["size"] and "part" not in entry], parts)
         sizes = {name: len(variables) for name, variables in self.variables.items()}
         about = {**about, "files": files, "parts": parts, "buffers": self.buffers, "variables": sizes}
         index = json.dumps(about).encode()
@@ -84,13 +106,37 @@ class Folder:
                 if stat.S_ISLNK(entry["mode"]):
                     state.write(os.fsencode(os.readlink(entry["path"])))
                 elif entry["size"] and "part" not in entry:
-                    with open(entry["path"], "rb") as file:
-                        shutil.copyfileobj(file, state)
+                    state.write(read(entry))
             state.writelines(self.variables.values())
         self.parts = parts
         return parts
 
-    def list(self, parts: dict[str, int]) -> list[dict[str, Any]]:
+    def pack(self, files: list[dict[str, Any]], parts: dict[str, int]) -> None:
+        """Finds the pack of each file. Those without one become a new pack, if they are large enough together."""
+        contents: dict[bytes, list[dict[str, Any]]] = {}
+        for entry in files:
+            contents.setdefault(hashlib.sha256(read(entry)).digest(), []).append(entry)
+        used: dict[str, int] = {}
+        for content in contents.keys() & self.packed.keys():
+            pack = self.packed[content][0]
+            used[pack] = used.get(pack, 0) + contents[content][0]["size"]
+        kept = {pack for pack, size in used.items() if 2 * size >= self.parts[pack] and len(used) < MOST_PACKS}
+        parts.update((pack, self.parts[pack]) for pack in kept)
+        self.packed = {content: place for content, place in self.packed.items() if place[0] in kept}
+        new = {content: entries[0] for content, entries in contents.items() if content not in self.packed}
+        if sum(entry["size"] for entry in new.values()) > PACK:
+            offsets = {}
+            with open(f"{OWN}/pack", "wb") as file:
+                for content, entry in new.items():
+                    offsets[content] = file.tell()
+                    file.write(read(entry))
+            name = self.add_file(file.name, parts)
+            self.packed.update((content, (name, offset)) for content, offset in offsets.items())
+        for content in contents.keys() & self.packed.keys():
+            for entry in contents[content]:
+                entry["part"], entry["offset"] = self.packed[content]
+
+    def entries(self, parts: dict[str, int]) -> list[dict[str, Any]]:
         """Returns all files and folders. Large files become parts, as long as there is room."""
         files: list[dict[str, Any]] = []
         for folder, folders, names in os.walk("."):
@@ -103,7 +149,7 @@ class Folder:
                     continue
                 size = status.st_size if kind != stat.S_IFDIR else 0
                 entry = {"path": path, "mode": status.st_mode, "size": size, "mtime": status.st_mtime_ns}
-                if kind == stat.S_IFREG and size >= LARGE and len(parts) < MOST and len(os.listdir(PARTS)) < MOST_NEW:
+                if kind == stat.S_IFREG and size >= LARGE and len(parts) < MOST and len(os.listdir(PARTS)) < MOST_NEW - 1:
                     entry["part"] = self.add_file(path, parts)
                 files.append(entry)
         return files
@@ -146,5 +192,3 @@ def restore_file(entry: dict[str, Any], content: bytes, part: str | None) -> Non
     else:
         # Another file has the same content.
         shutil.copyfile(part, path)
-    os.chmod(path, stat.S_IMODE(mode))
-    os.utime(path, ns=(entry["mtime"], entry["mtime"]))

@@ -2,11 +2,13 @@
 
 import ast
 import base64
+import importlib
 import inspect
 import io
 import linecache
 import os
 import re
+import signal
 import subprocess
 import sys
 import traceback
@@ -66,15 +68,30 @@ def shell(command: str) -> None:
     done = subprocess.run(command, shell=True, capture_output=True, text=True, check=False)
     sys.stdout.write(done.stdout)
     sys.stderr.write(done.stderr)
+    # It may have installed a package.
+    importlib.invalidate_caches()
 
 
-def compiled(source: str, name: str, classes: dict[str, str]) -> tuple[CodeType, CodeType | None]:
-    """Returns the statements of a cell, and its last expression. Notes the source of its classes."""
-    source = re.sub(r"^(\s*)!(.*)$", lambda m: f"{m[1]}__shell__({m[2]!r})", source, flags=re.MULTILINE)
-    source = re.sub(r"^%.*$", "", source, flags=re.MULTILINE)
-    lines = source.splitlines(keepends=True)
+def parsed(source: str, name: str) -> tuple[ast.Module, list[str]]:
+    """Returns a cell and its lines. Lines that are not Python and begin with `!` or `%pip` are commands; other magics do nothing."""
+    lines = io.StringIO(source, newline=None).readlines()
+    while True:
+        try:
+            return ast.parse("".join(lines), name), lines
+        except SyntaxError as error:
+            at = (error.lineno or 1) - 1
+            magic = re.match(r"(\s*)(?:(?:!|%(?=pip ))(.*)|%)", "".join(lines[at : at + 1]))
+            if not magic:
+                raise
+            lines[at] = magic[1] + (f"__shell__({magic[2]!r})\n" if magic[2] else "pass\n")
+
+
+def compiled(source: str, name: str, classes: dict[str, str], imports: set[str]) -> tuple[CodeType, CodeType | None]:
+    """Returns the statements of a cell, and its last expression. Notes the source of its classes, and the submodules that it imports."""
+    tree, lines = parsed(source, name)
     linecache.cache[name] = (len(source), None, lines, name)
-    tree = compile(source, name, "exec", ast.PyCF_ONLY_AST | ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
+    if "import" in source:
+        imports.update(alias.name for node in ast.walk(tree) if isinstance(node, ast.Import) for alias in node.names if "." in alias.name)
     for node in tree.body:
         if isinstance(node, ast.ClassDef):
             first = min([node.lineno, *(decorator.lineno for decorator in node.decorator_list)])
@@ -99,14 +116,16 @@ def execute(code: CodeType, namespace: dict[str, Any]) -> object:
     return loop.run_until_complete(value)
 
 
-def run(source: str, name: str, namespace: dict[str, Any], classes: dict[str, str]) -> dict[str, Any]:
+def run(source: str, name: str, namespace: dict[str, Any], classes: dict[str, str], imports: set[str]) -> dict[str, Any]:
     """Runs a cell, and returns what it has shown besides its output."""
     shown.clear()
     errors: list[dict[str, Any]] = []
     place = None
     namespace.update(display=display, __shell__=shell)
+    importlib.invalidate_caches()
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
-        statements, expression = compiled(source, name, classes)
+        statements, expression = compiled(source, name, classes, imports)
         execute(statements, namespace)
         value = execute(expression, namespace) if expression else None
         if value is not None:
@@ -123,6 +142,7 @@ def run(source: str, name: str, namespace: dict[str, Any], classes: dict[str, st
         errors.append({"ename": type(error).__name__, "evalue": str(error), "traceback": lines})
         if isinstance(error, SystemExit):
             errors[0]["code"] = error.code if isinstance(error.code, int) else int(error.code is not None)
+    signal.signal(signal.SIGINT, before)
     return {"display": list(shown), "error": errors, "value": place}
 
 
@@ -133,7 +153,7 @@ def run_all(cells: list[str]) -> list[dict[str, Any]]:
     for n, cell in enumerate(cells, 1):
         stdout, stderr = io.StringIO(), io.StringIO()
         with redirect_stdout(stdout), redirect_stderr(stderr):
-            result = run(cell, f"<cell {n}>", namespace, {})
+            result = run(cell, f"<cell {n}>", namespace, {}, set())
         del result["value"]
         results.append({"stdout": stdout.getvalue(), "stderr": stderr.getvalue(), **result})
     return results

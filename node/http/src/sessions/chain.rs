@@ -1,0 +1,165 @@
+//! The runs of a session in the ledger.
+//!
+//! The idempotency key of a run's job contains the number of the run. The ledger accepts one job for
+//! each key, so two clients cannot both continue from the same run.
+
+use quorun_consensus::LedgerStore;
+use quorun_engine::jobs::Error;
+use quorun_engine::ledger;
+use quorun_ledger::{IdempotencyKey, JobId, JobSpec, StoreError, View};
+use uuid::Uuid;
+
+use super::super::drop_in::program::Guest;
+use super::super::problem::{ErrorType, Problem};
+
+/// Prefixes of the keys that number runs, and of the clients' keys for them. Clients cannot send keys
+/// with this character.
+const RUNS: &str = "\u{1}session:";
+const REQUESTS: &str = "\u{1}request:";
+
+/// A run that exists.
+#[derive(Clone, Copy, Debug)]
+pub struct Head {
+    pub session: Uuid,
+    pub run: u32,
+    pub job: JobId,
+}
+
+impl Head {
+    /// Returns the time at which the session was created, in Unix milliseconds.
+    pub fn created_ms(&self) -> u64 {
+        let created = self.session.get_timestamp();
+        let (seconds, nanoseconds) = created.map_or((0, 0), |time| time.to_unix());
+        seconds * 1000 + u64::from(nanoseconds) / 1_000_000
+    }
+}
+
+/// Returns the key of a run's job.
+pub fn run_key(session: Uuid, run: u32) -> String {
+    format!("{RUNS}{session}:{run:08x}")
+}
+
+/// Returns a client's key as the ledger has it: each session has its own.
+pub fn request_key(session: Uuid, key: &IdempotencyKey) -> IdempotencyKey {
+    IdempotencyKey {
+        key: format!("{REQUESTS}{session}:{}", key.key),
+        fingerprint: key.fingerprint,
+    }
+}
+
+fn parse(key: &str, job: JobId) -> Option<Head> {
+    let (session, run) = key.split_once(':')?;
+    Some(Head {
+        session: session.parse().ok()?,
+        run: u32::from_str_radix(run, 16).ok()?,
+        job,
+    })
+}
+
+/// Reads records of the client's owner from this node's ledger.
+pub async fn look<T: Send + 'static>(
+    guest: &Guest,
+    question: impl FnOnce(&View<LedgerStore>, Option<&str>) -> Result<T, StoreError> + Send + 'static,
+) -> Result<T, Problem> {
+    let owner = guest.caller.owner().map(|owner| owner.name);
+    let read = ledger::look(&guest.app.consensus, move |view| {
+        question(view, owner.as_deref())
+    });
+    Ok(read.await.map_err(Error::from)?)
+}
+
+/// Returns the submission of a run.
+pub async fn submitted(guest: &Guest, job: JobId) -> Result<JobSpec, Problem> {
+    let spec = look(guest, move |view, _| view.spec(job)).await?;
+    Ok(spec.ok_or(Error::NotFound(job))?)
+}
+
+/// Returns the newest run of a session whose number is below `run`.
+pub async fn before(guest: &Guest, session: Uuid, run: u32) -> Result<Option<Head>, Problem> {
+    let (prefix, run) = (format!("{RUNS}{session}:"), format!("{run:08x}"));
+    let last = look(guest, move |view, owner| {
+        view.last_key(owner, &prefix, Some(&run))
+    })
+    .await?;
+    Ok(last.and_then(|(run, job)| parse(&format!("{session}:{run}"), job)))
+}
+
+/// Returns the last run of a session. If that was removed, earlier ones do not take its place.
+async fn last(guest: &Guest, session: Uuid) -> Result<Option<Head>, Problem> {
+    let mut seen = None;
+    // Another run may follow between the two reads.
+    while let Some(head) = before(guest, session, u32::MAX).await?
+        && seen.replace(head.job) != Some(head.job)
+    {
+        let job = look(guest, move |view, _| view.job(head.job)).await?;
+        if job.is_some_and(|job| job.is_last_run()) {
+            return Ok(Some(head));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the last run of a session of the client.
+pub async fn find(guest: &Guest, session: &str) -> Result<Head, Problem> {
+    let unknown = || {
+        let text = "there is no such session; it may have expired";
+        Problem::new(ErrorType::UnknownSession, text).with("session", session)
+    };
+    let id: Uuid = session.parse().map_err(|_| unknown())?;
+    if let Some(head) = last(guest, id).await? {
+        return Ok(head);
+    }
+    guest.app.jobs.linearize().await?;
+    last(guest, id).await?.ok_or_else(unknown)
+}
+
+/// Returns the last runs of the client's newest sessions, or of those behind another one.
+pub async fn newest(
+    guest: &Guest,
+    most: usize,
+    mut behind: Option<Uuid>,
+) -> Result<Vec<Head>, Problem> {
+    guest.app.jobs.linearize().await?;
+    let mut heads = Vec::new();
+    while heads.len() < most {
+        let end = behind.map(|session| session.to_string());
+        let next = look(guest, move |view, owner| {
+            view.last_key(owner, RUNS, end.as_deref())
+        })
+        .await?;
+        let Some(next) = next.and_then(|(key, job)| parse(&key, job)) else {
+            break;
+        };
+        behind = Some(next.session);
+        heads.extend(last(guest, next.session).await?);
+    }
+    Ok(heads)
+}
+
+/// Returns the job of a run.
+pub async fn job_of(guest: &Guest, head: Head, run: u32) -> Result<JobId, Problem> {
+    let key = run_key(head.session, run);
+    let record = look(guest, move |view, owner| view.key(owner, &key)).await?;
+    record.map(|record| record.job).ok_or_else(|| {
+        let text = format!("run: the session has no run {run}, or it has expired");
+        Problem::invalid("run", text).with("value", run)
+    })
+}
+
+/// Returns the run that a client has begun with this key, or an error if that was another request.
+pub async fn repeated(
+    guest: &Guest,
+    session: Uuid,
+    key: &IdempotencyKey,
+) -> Result<Option<Head>, Problem> {
+    let name = request_key(session, key).key;
+    let Some(first) = look(guest, move |view, owner| view.key(owner, &name)).await? else {
+        return Ok(None);
+    };
+    let job = first.job;
+    if first.fingerprint != key.fingerprint {
+        return Err(Error::KeyConflict { job }.into());
+    }
+    let record = look(guest, move |view, _| view.job(job)).await?;
+    Ok(record.and_then(|record| parse(record.key?.strip_prefix(RUNS)?, job)))
+}
