@@ -203,9 +203,14 @@ impl Jobs {
     pub fn get(&self, job: JobId, stale: bool) -> BoxFuture<'_, Result<Details, Error>> {
         Box::pin(async move {
             let local = self.inner.local(job).await?;
+            // Only a rejudging changes a finished job. Its removal may be missing here.
+            let is_final = !stale
+                && local
+                    .as_ref()
+                    .is_some_and(|details| details.job.state == JobState::Finished)
+                && !ledger::look(&self.inner.consensus, move |view| view.is_rejudged(job)).await?;
             let mut details = match local {
-                // The result of a finished job does not change. Only its removal may be missing here.
-                Some(details) if stale || details.job.state == JobState::Finished => details,
+                Some(details) if stale || is_final => details,
                 None if stale => return Err(Error::NotFound(job)),
                 _ => {
                     self.inner.linearize().await?;

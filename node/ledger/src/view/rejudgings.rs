@@ -30,6 +30,24 @@ impl<S: Store> View<S> {
         pairs.try_fold(0, |count, pair| pair.map(|_| count + 1))
     }
 
+    /// Returns whether a job is part of a rejudging.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn is_rejudged(&self, job: JobId) -> Result<bool, StoreError> {
+        for pair in self.pairs(keys::rejudgings()) {
+            let (key, _) = pair?;
+            let id = keys::id_of_rejudging(&key).ok_or_else(|| malformed(&key))?;
+            if self
+                .read::<RejudgedJob>(&keys::rejudged(id, job))?
+                .is_some()
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns all rejudgings, oldest first.
     ///
     /// # Errors
