@@ -8,6 +8,7 @@ pub mod tls;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
@@ -16,8 +17,8 @@ use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri, 
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client as Hyper;
 use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::{Client as Hyper, ResponseFuture};
 use hyper_util::rt::TokioExecutor;
 use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
@@ -29,6 +30,9 @@ use self::tls::certificates;
 
 /// Header that makes it safe to repeat a request.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+
+/// Time after which a node that accepts no connection is passed over.
+const CONNECT: Duration = Duration::from_secs(10);
 
 /// Error for a response of another type.
 const UNEXPECTED: &str = "the answer is not what was expected; does the node run another version?";
@@ -123,11 +127,15 @@ impl Client {
         let bases: Vec<String> = urls.iter().map(|url| base(url)).collect::<Result<_, _>>()?;
         let secure = bases.iter().any(|base| is_secure(base));
         let tls = credentials.tls(secure)?;
+        let mut tcp = HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(CONNECT));
         let connector = HttpsConnectorBuilder::new()
             .with_tls_config(tls.clone())
             .https_or_http()
             .enable_http1()
-            .build();
+            .wrap_connector(tcp);
         Ok(Self {
             bases: bases.into(),
             current: Arc::default(),
@@ -195,6 +203,15 @@ impl Client {
             self.try_nodes(&method, path, &headers, repeatable, &whole)
                 .await
         })
+    }
+
+    /// Sends a request as it is, to the URL that it has.
+    pub fn pass_on(&self, request: Request<Bytes>) -> ResponseFuture {
+        self.hyper.request(request.map(|body| {
+            Full::new(body)
+                .map_err(|never| match never {})
+                .boxed_unsync()
+        }))
     }
 
     /// Stores content of any size, which `open` returns for each node that is tried.

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use http::{Method, StatusCode};
 use quorun_client::Client;
 use quorun_client::error::problem;
@@ -18,6 +18,8 @@ use tracing::{info, warn};
 
 /// Pause between two rounds of requests to the members.
 const RETRY: Duration = Duration::from_millis(500);
+/// Time limit of one request. A member gives up sooner if it reaches no leader.
+const PATIENCE: Duration = Duration::from_secs(25);
 /// Time for which a conflict with the former owner of the address is tolerated.
 const FORMER_OWNER: Duration = Duration::from_secs(30);
 
@@ -48,6 +50,7 @@ pub async fn join(
             let client = Client::new(url)?;
             let asked = tokio::select! {
                 asked = client.json(Method::POST, "/v1/cluster/nodes", Some(&request)) => asked,
+                () = tokio::time::sleep(PATIENCE) => Err(anyhow!("no answer within {PATIENCE:?}")),
                 () = stop.cancelled() => bail!("told to end before a place in the cluster was found"),
             };
             match asked {
