@@ -1,53 +1,156 @@
 //! The command `quorun token`.
 
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::Context;
-use clap::Subcommand;
+use anyhow::{Context, ensure};
+use clap::{Args, Subcommand};
 use quorun_cli::{print, println};
 use quorun_client::error::usage;
-use quorun_http::access::tokens::{self, Role, Table};
+use quorun_http::access::tokens::{self, Role, Table, Token};
+use quorun_text::document::text_of;
 
-/// Create API tokens.
+/// Create, list and revoke API tokens.
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
     /// Create a token. It is printed once and stored nowhere; the nodes' file of tokens (quorun
     /// serve --tokens) has its hash
-    New {
-        /// Owner of the token: letters, digits, dots, underscores and hyphens. An owner may have
-        /// several tokens
-        #[arg(long, value_name = "NAME")]
-        name: String,
-        /// Role: read the owner's jobs; submit and cancel jobs too; or everything
-        #[arg(long, value_enum, value_name = "ROLE")]
-        role: Role,
-        /// Requests per second at each node [default: unlimited]
-        #[arg(long, value_name = "N")]
-        requests_per_s: Option<u32>,
-        /// Requests that may come at once after a pause [default: as --requests-per-s]
-        #[arg(long, value_name = "N", requires = "requests_per_s")]
-        burst: Option<u32>,
-        /// Unfinished jobs that the owner may have in the cluster [default: unlimited]
-        #[arg(long, value_name = "N")]
-        max_jobs: Option<u64>,
-        /// Share of the queue that the owner's jobs may fill, percent [default: 100]
-        #[arg(long, value_name = "PERCENT")]
-        queue_percent: Option<u8>,
-        /// Highest priority of the owner's jobs [default: high]
-        #[arg(long, value_name = "PRIORITY", value_parser = ["high", "normal", "low"])]
-        max_priority: Option<String>,
-        /// File of tokens to which the entry is added; then only the token is printed
-        #[arg(long, value_name = "FILE")]
-        file: Option<PathBuf>,
+    New(NewToken),
+    /// List the tokens of a file, with their ids, owners and roles
+    List {
+        /// File of tokens
+        #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
+        file: PathBuf,
     },
+    /// Remove tokens from a file. Nodes that read it reject them within seconds
+    Revoke {
+        /// Id of a token, or an owner for all of its tokens
+        #[arg(value_name = "ID|NAME")]
+        which: String,
+        /// File of tokens
+        #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
+        file: PathBuf,
+    },
+}
+
+/// A token to create.
+#[derive(Args, Debug)]
+pub struct NewToken {
+    /// Owner of the token: letters, digits, dots, underscores and hyphens. An owner may have
+    /// several tokens
+    #[arg(long, value_name = "NAME")]
+    name: String,
+    /// Role: read the owner's jobs; submit and cancel jobs too; or everything
+    #[arg(long, value_enum, value_name = "ROLE")]
+    role: Role,
+    /// Requests per second at each node [default: unlimited]
+    #[arg(long, value_name = "N")]
+    requests_per_s: Option<u32>,
+    /// Requests that may come at once after a pause [default: as --requests-per-s]
+    #[arg(long, value_name = "N", requires = "requests_per_s")]
+    burst: Option<u32>,
+    /// Unfinished jobs that the owner may have in the cluster [default: unlimited]
+    #[arg(long, value_name = "N")]
+    max_jobs: Option<u64>,
+    /// Share of the queue that the owner's jobs may fill, percent [default: 100]
+    #[arg(long, value_name = "PERCENT")]
+    queue_percent: Option<u8>,
+    /// Highest priority of the owner's jobs [default: high]
+    #[arg(long, value_name = "PRIORITY", value_parser = ["high", "normal", "low"])]
+    max_priority: Option<String>,
+    /// File of tokens to which the entry is added; then only the token is printed
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
 }
 
 /// Runs `quorun token`.
 pub fn token(command: TokenCommand) -> anyhow::Result<ExitCode> {
-    let TokenCommand::New {
+    match command {
+        TokenCommand::New(command) => create(command)?,
+        TokenCommand::List { file } => show(&read(&file).map_err(|error| usage(&error))?.1.all()),
+        TokenCommand::Revoke { which, file } => {
+            revoke(&which, &file).map_err(|error| usage(&error))?
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn read(file: &Path) -> anyhow::Result<(String, Table)> {
+    let text = text_of(file)?;
+    let table =
+        Table::parse(&text, &Table::default()).with_context(|| file.display().to_string())?;
+    Ok((text, table))
+}
+
+fn show(tokens: &[&Token]) {
+    for token in tokens {
+        println!("{}  {:<6}  {}", token.id(), token.role.name(), token.name);
+    }
+}
+
+fn revoke(which: &str, file: &Path) -> anyhow::Result<()> {
+    let (text, table) = read(file)?;
+    let is_meant = |token: &&Token| token.name == which || token.id().eq_ignore_ascii_case(which);
+    let (revoked, others): (Vec<_>, Vec<_>) = table.all().into_iter().partition(is_meant);
+    // The argument may be a token, so the error does not repeat it.
+    ensure!(
+        !revoked.is_empty(),
+        "no token has this id or owner; `quorun token list` shows them"
+    );
+    ensure!(
+        !others.is_empty(),
+        "no token would be left, and nodes ignore such a file; create another one first"
+    );
+    let lines: Vec<&str> = text.split_inclusive('\n').collect();
+    let mut rest = String::new();
+    for entry in lines.chunk_by(|_, next| !next.trim_start().starts_with("[[")) {
+        let parsed = Table::parse(&entry.concat(), &Table::default());
+        let goes = parsed.is_ok_and(|one| one.all().iter().all(is_meant));
+        // A comment may be about the next entry.
+        rest.extend(
+            entry
+                .iter()
+                .copied()
+                .filter(|line| !goes || line.starts_with('#')),
+        );
+    }
+    let left = Table::parse(&rest, &Table::default());
+    ensure!(
+        left.is_ok_and(|left| left.all().len() == others.len()),
+        "the entries do not begin with [[token]]; remove it with an editor"
+    );
+    replace(file, &rest).with_context(|| format!("write {}", file.display()))?;
+    println!("revoked:");
+    show(&revoked);
+    Ok(())
+}
+
+/// Replaces a file at once, and keeps who may read it.
+fn replace(file: &Path, text: &str) -> std::io::Result<()> {
+    let file = file.canonicalize()?;
+    let (about, path) = (
+        file.metadata()?,
+        file.with_added_extension(std::process::id().to_string()),
+    );
+    let mut new = std::fs::OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&path)?;
+    let mut write = || {
+        new.write_all(text.as_bytes())?;
+        fchown(&new, Some(about.uid()), Some(about.gid()))?;
+        new.set_permissions(about.permissions())?;
+        new.sync_all()?;
+        std::fs::rename(&path, &file)
+    };
+    write().inspect_err(|_| drop(std::fs::remove_file(&path)))
+}
+
+fn create(command: NewToken) -> anyhow::Result<()> {
+    let NewToken {
         name,
         role,
         requests_per_s,
@@ -103,5 +206,5 @@ pub fn token(command: TokenCommand) -> anyhow::Result<ExitCode> {
             print!("{entry}");
         }
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }

@@ -157,6 +157,14 @@ impl Table {
         bool::from(token.hash.ct_eq(&hash)).then_some(token)
     }
 
+    /// Returns all tokens, by name and id.
+    #[must_use]
+    pub fn all(&self) -> Vec<&Token> {
+        let mut all: Vec<&Token> = self.0.values().map(Arc::as_ref).collect();
+        all.sort_by_key(|token| (token.name.clone(), token.hash));
+        all
+    }
+
     fn len(&self) -> usize {
         self.0.len()
     }
@@ -181,6 +189,15 @@ fn without_source(error: &toml::de::Error) -> anyhow::Error {
 }
 
 impl Token {
+    /// Returns the beginning of the token's hash, by which lists and the audit log name it.
+    #[must_use]
+    pub fn id(&self) -> String {
+        self.hash[..6]
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect()
+    }
+
     fn new(entry: Entry, former: &Table) -> anyhow::Result<Self> {
         check_name(&entry.name)?;
         let hash = unhex(&entry.sha256).context(
