@@ -45,6 +45,7 @@ pub mod settings;
 mod simulation;
 pub mod stream_cursor;
 pub mod throughput;
+pub mod traces;
 pub mod watchers;
 pub mod worker;
 

@@ -29,6 +29,7 @@ use crate::ledger;
 use crate::membership::Membership;
 use crate::metrics::Metrics;
 use crate::output_log::OutputLogs;
+use crate::traces::{Context, Span};
 
 /// Time limit of one proposal of a report. After it the report is proposed again.
 const REPORT_DEADLINE: Duration = Duration::from_secs(5);
@@ -270,7 +271,8 @@ impl Inner {
     ) {
         let began = Instant::now();
         info!("attempt started");
-        let execution = self.execute(job, attempt, assigned, cancel, output);
+        let mut span = None;
+        let execution = self.execute((job, attempt), assigned, cancel, output, &mut span);
         let report = match AssertUnwindSafe(execution).catch_unwind().await {
             Ok(report) => report,
             // Without a report, the job would stay assigned and occupy the slot for as long as this
@@ -296,6 +298,12 @@ impl Inner {
                 let ran = Duration::from_micros(result.outcome.wall_us);
                 self.metrics.program.took(ran);
                 let ended = Instant::now();
+                let _commit = span.as_mut().map(|span| {
+                    span.set("quorun.verdict", verdict.as_str());
+                    span.set("quorun.wall_us", result.outcome.wall_us);
+                    span.has_failed = verdict == Verdict::InternalError;
+                    span.context.span("commit result")
+                });
                 let completion = self.report_result(job, attempt, result).await;
                 if completion.is_some() {
                     self.metrics.result.since(ended);
@@ -312,6 +320,10 @@ impl Inner {
             Report::Release(reason) => {
                 warn!(reason, "attempt given back");
                 self.metrics.given_back();
+                if let Some(span) = &mut span {
+                    span.set("quorun.given_back", reason.as_str());
+                    span.has_failed = true;
+                }
                 // The leader must know that this node accepts no work before the job can be
                 // assigned again.
                 self.membership.report_now(REPORT_DEADLINE).await;
@@ -329,19 +341,35 @@ impl Inner {
         }
     }
 
+    /// Records how long a traced job has waited, and begins the span of its attempt.
+    async fn trace(&self, job: JobId, spec: &JobSpec) -> Option<Span> {
+        let request = Context::parse(spec.trace.as_ref()?)?;
+        let record = ledger::look(&self.consensus, move |view| view.job(job))
+            .await
+            .ok()??;
+        request.span("wait").began -=
+            Duration::from_millis(record.started_ms?.saturating_sub(record.submitted_ms));
+        let mut span = request.span("attempt");
+        span.set("quorun.job", job.to_string());
+        span.set("quorun.attempt", record.attempt);
+        span.set("quorun.language", record.language);
+        Some(span)
+    }
+
     async fn execute(
         &self,
-        job: JobId,
-        attempt: u32,
+        (job, attempt): (JobId, u32),
         assigned: Instant,
         cancel: CancellationToken,
         output: OutputLog,
+        span: &mut Option<Span>,
     ) -> Report {
         let mut spec = match ledger::look(&self.consensus, move |view| view.spec(job)).await {
             Ok(Some(spec)) => spec,
             Ok(None) => return Report::Release("its submission is not in the ledger".to_owned()),
             Err(error) => return Report::Release(error.to_string()),
         };
+        *span = self.trace(job, &spec).await;
         match self.executor.complete(&mut spec).await {
             Ok(()) => {}
             Err(error @ files::Error::NotFound(_)) => {
@@ -423,6 +451,7 @@ impl Inner {
                 None => std::future::pending().await,
             }
         };
+        let _execution = span.as_ref().map(|span| span.context.span("execute"));
         let result = tokio::select! {
             result = self.executor.execute(task, streams, cancel) => result,
             never = abandoned => match never {},

@@ -23,6 +23,7 @@ use quorun_ledger::NodeId;
 use tokio_util::sync::CancellationToken;
 
 use super::access::config::Access;
+use super::federation::Federation;
 use super::language_reports::ReportCache;
 use super::rules::Rules;
 
@@ -52,6 +53,12 @@ pub struct Options {
     pub private_callbacks: bool,
     /// Maximum number of sessions of an owner.
     pub sessions_per_owner: u64,
+    /// File to which administrative calls are appended.
+    pub audit_log: Option<std::path::PathBuf>,
+    /// Share of the requests without a `traceparent` that are traced. `None` disables traces.
+    pub trace_percent: Option<u8>,
+    /// Clusters that share an address with this one.
+    pub federation: Option<Arc<Federation>>,
     /// Hosts that jobs may reach.
     pub network: Arc<network::Rules>,
 }

@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use std::time::Instant;
 
 use axum::RequestExt as _;
-use axum::extract::{MatchedPath, Query, RawPathParams, Request, State};
+use axum::extract::{Extension, MatchedPath, Query, RawPathParams, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::uri::Authority;
@@ -96,7 +96,7 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
             Role::Read
         }
         Some(route) if Api::of(route).is_some() => Role::Submit,
-        // `authorize` also checks the job that these paths name.
+        // `only_own_jobs` checks the job that these paths name.
         Some(route) if is_job_route(route) && looks => Role::Read,
         Some(route) if is_job_route(route) => Role::Submit,
         // Every token may learn that a path does not exist.
@@ -132,14 +132,35 @@ pub async fn authorize(State(app): State<App>, mut request: Request, next: Next)
         Ok(identified) => identified,
         Err(refusal) => return refusal.answer(request).await,
     };
-    if route.is_some_and(is_job_route)
+    request.extensions_mut().insert(caller);
+    with_rate_limit(next.run(request).await, rate)
+}
+
+/// Middleware that rejects requests for the jobs of other owners.
+pub async fn only_own_jobs(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let route = request.extensions().get::<MatchedPath>();
+    if route.is_some_and(|route| is_job_route(route.as_str()))
         && caller.only().is_some()
         && let Err(problem) = check_owner(&app, &caller, &mut request).await
     {
-        return Refusal::new(problem).rate(rate).answer(request).await;
+        return Refusal::new(problem).answer(request).await;
     }
-    request.extensions_mut().insert(caller);
-    with_rate_limit(next.run(request).await, rate)
+    next.run(request).await
+}
+
+/// Returns who has sent a request, unless it lacks a valid token.
+pub fn caller(access: &Access, headers: &HeaderMap) -> Option<Caller> {
+    let Some(tokens) = &access.tokens else {
+        return Some(Caller::Anybody);
+    };
+    let mut headers = headers.clone();
+    token_protocol::take(&mut headers);
+    bearer(&tokens.now(), &headers).ok()
 }
 
 /// Returns an error if the job in the path does not exist or the caller may not see it. The read is

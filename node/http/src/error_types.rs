@@ -371,6 +371,13 @@ error_types! {
         retry true
         example r#"{"detail": "no leader was reached within 10s; nothing was changed; try again, at any node"}"#
 
+    ClusterUnreachable "cluster-unreachable" SERVICE_UNAVAILABLE "Another cluster does not answer"
+        means "Several clusters share this address. One that is the home of the `Idempotency-Key`, or may have the job, does not answer. It may have taken the request."
+        remedy "Send the request again when `Retry-After` says, with the same key."
+        retry true
+        member "cluster" "its name"
+        example r#"{"detail": "the cluster west does not answer, and this request needs it", "cluster": "west"}"#
+
     Unconfirmed "unconfirmed" SERVICE_UNAVAILABLE "The cluster did not confirm the request in time"
         means "Whether the request was taken is not known: it may have been, or still be."
         remedy "Send a submission again with the same `Idempotency-Key`, or look for `job`. Changes of the cluster or of a language can be sent again."

@@ -66,7 +66,7 @@ use crate::access::Caller;
     ),
     extensions(("x-problems" = json!([
         "unknown-language", "unknown-file", "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "idempotency-conflict", "older-nodes", "owner-busy", "queue-full",
-        "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "disk-full", "cluster-unreachable", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn submit(

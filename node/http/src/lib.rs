@@ -9,6 +9,7 @@
 //! - `access` holds the tokens and the other access rules, and `authorization` applies them.
 //! - `problem` holds the error responses, and `error_types` the registry of their types.
 //! - `rules` and `submission` validate jobs.
+//! - `federation` passes requests on to other clusters.
 //! - `drop_in` translates the APIs of other systems.
 
 pub mod access;
@@ -17,6 +18,7 @@ mod admission;
 mod app;
 mod attach;
 mod attempts;
+pub mod audit;
 mod authorization;
 mod backup;
 mod batch;
@@ -36,6 +38,7 @@ mod error_pages;
 mod error_types;
 mod etag;
 mod events;
+pub mod federation;
 mod files;
 #[cfg(test)]
 mod fuzz;
@@ -89,6 +92,7 @@ mod source_files;
 mod submission;
 mod suggestions;
 mod token_protocol;
+mod traces;
 mod values;
 mod view;
 mod waiting;
@@ -219,10 +223,22 @@ pub fn router(routes: Routes, app: App) -> Router {
         .layer(option_layer(cors::listed(&app.options.access.origins)))
         .layer(middleware::from_fn(drop_in::adapt))
         .layer(middleware::from_fn_with_state(app.clone(), health::serving))
+        .layer(option_layer(app.options.audit_log.is_some().then(|| {
+            middleware::from_fn_with_state(app.clone(), audit::record)
+        })))
         .layer(middleware::from_fn_with_state(
             app.clone(),
             authorization::authorize,
         ))
+        .layer(option_layer(app.options.trace_percent.is_some().then(
+            || middleware::from_fn_with_state(app.clone(), traces::trace),
+        )))
+        .layer(option_layer(app.options.federation.clone().map(|all| {
+            middleware::from_fn_with_state((app.clone(), all), federation::route)
+        })))
+        .layer(option_layer(app.options.access.tokens.is_some().then(
+            || middleware::from_fn_with_state(app.clone(), authorization::only_own_jobs),
+        )))
         .layer(middleware::from_fn_with_state(
             app.clone(),
             response_memory::limit,

@@ -179,6 +179,7 @@ impl Rules<'_> {
             rejudge: None,
             session: None,
             output_order: false,
+            trace: None,
             network,
         })
     }

@@ -17,8 +17,9 @@ use quorun_consensus::{ClusterId, Member, PeerAccess};
 use quorun_engine::admission::Bounds;
 use quorun_engine::files::{FileLimits, Objects};
 use quorun_engine::limits::{Ceilings, split_host_port};
-use quorun_engine::{callbacks, languages};
+use quorun_engine::{callbacks, languages, traces};
 use quorun_http::access::config::{Access, is_loopback};
+use quorun_http::federation::Federation;
 use quorun_ledger::{Labels, Language, NodeId};
 use rustls::RootCertStore;
 
@@ -81,6 +82,10 @@ pub struct Config {
     pub callback_roots: Arc<RootCertStore>,
     /// Hosts that jobs may reach.
     pub network: Arc<quorun_engine::network::Rules>,
+    /// Clusters that share an address with this one.
+    pub federation: Option<Arc<Federation>>,
+    /// Client of the collector of traces.
+    pub collector: Option<quorun_client::Client>,
     /// Peer addresses to replace when dialling, for tests.
     pub dial: BTreeMap<String, String>,
 }
@@ -114,6 +119,10 @@ impl Config {
             "--election-ms {election} must be at least twice --heartbeat-ms {heartbeat}, which must be at least 10"
         );
         let ceilings = ceilings(&settings);
+        let federation = settings
+            .federation
+            .as_deref()
+            .map(|list| Federation::parse(list, &settings.cluster));
         let pulls = settings.pull == PullPolicy::Missing;
         Ok(Self {
             id: peer_settings.id,
@@ -145,6 +154,15 @@ impl Config {
             peer_access: access::peers(&settings)?,
             callback_roots: Arc::new(callbacks::trusted(settings.callback_ca_file.as_deref())?),
             network: Arc::new(self::network::rules(&settings)?),
+            federation: federation
+                .transpose()
+                .context("--federation")?
+                .map(Arc::new),
+            collector: settings
+                .otlp_url
+                .as_deref()
+                .map(traces::collector)
+                .transpose()?,
             dial: parse_dial(settings.dial_override.as_deref().unwrap_or_default())?,
             settings,
         })

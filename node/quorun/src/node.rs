@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
 use quorun_cli::local::ExecutorKind;
-use quorun_consensus::{Handle, Member, Notice};
+use quorun_consensus::{Handle, Member};
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::callbacks::{Callbacks, Sender};
-use quorun_engine::clock::now_ms;
 use quorun_engine::disk_space;
 use quorun_engine::files::{Files, FilesService, Problems};
 use quorun_engine::history::History;
@@ -29,20 +28,21 @@ use quorun_engine::reconciler::MembershipReconciler;
 use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::scheduler::Scheduler;
 use quorun_engine::settings::{ClusterSettings, Effective};
-use quorun_engine::throughput::{Counted, Throughput};
+use quorun_engine::throughput::Throughput;
 use quorun_engine::watchers::Watchers;
 use quorun_engine::worker::Worker;
 use quorun_executor::{Executor, Kind, Labels, Options};
 use quorun_files::FileStore;
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, Server};
-use quorun_ledger::{Command, Event, JobSpec, Manifest, NodeId};
-use tokio::sync::{Notify, mpsc, watch};
+use quorun_ledger::{Command, JobSpec, Manifest, NodeId};
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::config::Config;
+use crate::dispatch::dispatch;
 use crate::{file_store, identity, join};
 
 /// Time that a stopping node waits for its running jobs.
@@ -52,6 +52,8 @@ const HAND_BACK: Duration = Duration::from_secs(3);
 /// Time that it then waits for its last responses. It is slightly longer than a request may still
 /// wait for its job.
 const LAST_ANSWERS: Duration = Duration::from_secs(8);
+/// Time that it then has to export its last spans.
+const LAST_SPANS: Duration = Duration::from_secs(1);
 
 /// Runs a node until it is told to end.
 ///
@@ -62,6 +64,9 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let node_timeout = Duration::from_millis(config.settings.node_timeout_ms);
     let election = Duration::from_millis(config.settings.election_ms);
     let folder = identity::lock(&config.settings.data)?;
+    if let Some(file) = &config.settings.audit_log {
+        http::audit::open(file).with_context(|| format!("--audit-log {}", file.display()))?;
+    }
     let peer_listener = listen(config.peer, "peers", "--peer")?;
     let http_listener = listen(config.settings.http, "clients", "--http")?;
     http_listener
@@ -106,6 +111,15 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let (executor, upkeep) = start_executor(&config, incarnation)?;
     let mut tasks = JoinSet::new();
     tasks.spawn(upkeep);
+    let stop_traces = CancellationToken::new();
+    let traces = config.collector.clone().map(|collector| {
+        tokio::spawn(quorun_engine::traces::export(
+            collector,
+            &config.settings.cluster,
+            config.id,
+            stop_traces.clone(),
+        ))
+    });
     let told_by = config.settings.free_mb_file.as_deref();
     let (guard, disk) =
         disk_space::Guard::new(&config.settings.data, config.settings.min_free_mb, told_by);
@@ -323,6 +337,12 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             pulls: config.pulls,
             private_callbacks: config.settings.callback_allow_private,
             sessions_per_owner: config.settings.sessions_per_owner,
+            audit_log: config.settings.audit_log.clone(),
+            trace_percent: config
+                .collector
+                .is_some()
+                .then_some(config.settings.trace_percent),
+            federation: config.federation,
             network: config.network,
         },
     });
@@ -350,6 +370,10 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     closing.cancel();
     if tokio::time::timeout(LAST_ANSWERS, http_done).await.is_err() {
         debug!("clients were still being answered when the node ended");
+    }
+    stop_traces.cancel();
+    if let Some(traces) = traces {
+        let _ = tokio::time::timeout(LAST_SPANS, traces).await;
     }
     executor.shutdown().await;
     consensus.shutdown().await;
@@ -467,126 +491,6 @@ fn serve_http(
         router: http::router(calls, app),
     };
     Ok(tokio::spawn(server.run(closing)))
-}
-
-/// Passes events of the ledger to the parts of the node that need them.
-async fn dispatch(
-    mut notices: mpsc::UnboundedReceiver<Notice>,
-    worker: Worker,
-    watchers: Watchers,
-    membership: Membership,
-    (settings, consensus): (ClusterSettings, Handle),
-    (metrics, throughput, history, due): (Metrics, Throughput, History, Arc<Notify>),
-    (catalogue, files, rejudgings): (LanguageRegistry, Files, Rejudgings),
-) {
-    while let Some(notice) = notices.recv().await {
-        let result = match notice {
-            Notice::Events(events, at) => {
-                let mut result = Ok(());
-                for event in events {
-                    if matches!(event, Event::Assigned { attempt: 2.., .. }) {
-                        metrics.retried();
-                    }
-                    if matches!(event, Event::Finished { .. }) {
-                        metrics.finished();
-                    }
-                    // Events that are replayed after a start do not count.
-                    if membership.announced() {
-                        match event {
-                            Event::Assigned { .. } => throughput.count(Counted::Started, at),
-                            Event::Finished { job } => {
-                                throughput.count(Counted::Finished, at);
-                                history.finished(job, now_ms());
-                            }
-                            Event::Revoked { job, attempt, node } => {
-                                history.revoked(job, attempt, node, now_ms());
-                            }
-                            _ => {}
-                        }
-                    }
-                    let done = match event {
-                        Event::LanguagesChanged => catalogue.changed(&consensus).await,
-                        Event::NodeChanged { node } => {
-                            let known = membership.node_changed(node).await;
-                            known.and(catalogue.changed(&consensus).await)
-                        }
-                        Event::SettingsChanged => settings.changed(&consensus).await,
-                        Event::CallbackDue { .. } => {
-                            due.notify_one();
-                            Ok(())
-                        }
-                        Event::RejudgingChanged => {
-                            rejudgings.changed();
-                            Ok(())
-                        }
-                        Event::FileChanged { hash } => {
-                            files.changed(hash);
-                            Ok(())
-                        }
-                        event => {
-                            event_of(&event, at, &worker, &watchers);
-                            Ok(())
-                        }
-                    };
-                    result = result.and(done);
-                }
-                result
-            }
-            Notice::Reset | Notice::Resumed => {
-                if notice == Notice::Reset {
-                    info!("the ledger was replaced by a snapshot");
-                }
-                let known = membership.all_changed().await;
-                let reconciled = worker.reconcile().await;
-                files.all_changed();
-                rejudgings.changed();
-                // Notify the watchers after the worker, so that they find its attempts.
-                watchers.all_changed();
-                known
-                    .and(reconciled)
-                    .and(settings.changed(&consensus).await)
-                    .and(catalogue.changed(&consensus).await)
-            }
-        };
-        if let Err(error) = result {
-            warn!(%error, "the ledger could not be read after a change");
-        }
-    }
-}
-
-fn event_of(event: &Event, at: Instant, worker: &Worker, watchers: &Watchers) {
-    match *event {
-        Event::Queued { job } => {
-            debug!(%job, "job queued");
-            watchers.changed(job);
-        }
-        Event::Assigned {
-            job,
-            attempt,
-            node,
-            incarnation,
-        } => {
-            debug!(%job, attempt, node, "job assigned");
-            // Notify the worker first, so that a watcher finds the attempt.
-            worker.assigned(job, attempt, node, incarnation, at);
-            watchers.changed(job);
-        }
-        Event::Revoked { job, attempt, node } => {
-            debug!(%job, attempt, node, "attempt revoked");
-            worker.revoked(job, attempt, node);
-        }
-        Event::Finished { job } => {
-            debug!(%job, "job finished");
-            watchers.finished(job, at);
-        }
-        // `dispatch` handles these events itself.
-        Event::NodeChanged { .. }
-        | Event::LanguagesChanged
-        | Event::SettingsChanged
-        | Event::FileChanged { .. }
-        | Event::RejudgingChanged
-        | Event::CallbackDue { .. } => {}
-    }
 }
 
 /// Leaves the cluster's work to the other nodes: accepts nothing new, finishes the running jobs and

@@ -100,6 +100,9 @@ pub struct Settings {
     /// Name of the cluster. Nodes with another name are rejected [default: quorun]
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+    /// All clusters behind one address, each by its --cluster with the URLs of its nodes: a=http://a1:8080,a=http://a2:8080,b=http://b1:8080
+    #[arg(long, value_name = "LIST")]
+    pub federation: Option<String>,
     /// Time without a report after which a node counts as lost, milliseconds
     #[arg(long, value_name = "MS", value_parser = value_parser!(u64).range(200..), default_value_t = 2000)]
     pub node_timeout_ms: u64,
@@ -353,6 +356,15 @@ pub struct Settings {
     /// Write the log as JSON, one object per line
     #[arg(long)]
     pub log_json: bool,
+    /// File to which administrative calls are appended, one JSON object per line
+    #[arg(long, value_name = "FILE")]
+    pub audit_log: Option<PathBuf>,
+    /// OpenTelemetry collector for traces of jobs, OTLP over HTTP: http://collector:4318
+    #[arg(long, value_name = "URL")]
+    pub otlp_url: Option<String>,
+    /// Share of the submissions without a traceparent header that are traced, percent
+    #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u8).range(..=100), default_value_t = 100)]
+    pub trace_percent: u8,
 }
 
 impl Settings {

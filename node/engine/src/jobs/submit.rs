@@ -15,6 +15,7 @@ use super::{Error, Inner, Jobs, key_of_item};
 use crate::admission::Permit;
 use crate::language_registry::Refused;
 use crate::ledger;
+use crate::traces::{self, Context};
 use crate::watchers::Watch;
 
 /// A submission that was accepted.
@@ -37,17 +38,19 @@ pub struct SubmissionPermit {
     pub(super) owner: Option<Owner>,
     max_priority: Priority,
     body: Permit,
+    trace: Option<Context>,
     under_way: Arc<(AtomicU64, AtomicU64)>,
 }
 
 impl SubmissionPermit {
-    /// Sets the owner of a job that is submitted with this reservation, and caps its priority at
-    /// the owner's maximum.
+    /// Sets the owner and the trace of a job that is submitted with this reservation, and caps its
+    /// priority at the owner's maximum.
     ///
     /// Call it only after the fingerprint of the idempotency key was taken. Otherwise an owner
     /// could not repeat a request after its limits have changed.
     fn set_owner(&self, spec: &mut JobSpec) {
         spec.owner.clone_from(&self.owner);
+        spec.trace = self.trace.map(|trace| trace.to_string());
         // A higher value is a lower priority.
         spec.priority = spec.priority.max(self.max_priority);
     }
@@ -97,6 +100,7 @@ impl Jobs {
             let inner = Arc::clone(&self.inner);
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
+                let _span = permit.trace.map(|trace| trace.span("commit submission"));
                 let submitted = inner.submit(spec, key).await;
                 drop(permit);
                 submitted
@@ -141,6 +145,7 @@ impl Jobs {
                 owner,
                 max_priority,
                 body,
+                trace: traces::REQUEST.try_with(|request| *request).ok(),
                 under_way,
             })
         })

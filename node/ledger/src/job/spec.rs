@@ -132,6 +132,9 @@ pub struct JobSpec {
     /// `*.example.com`, `host:8080`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub network: Vec<String>,
+    /// Span of the request, as a W3C `traceparent`, if the job is traced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trace: Option<String>,
 }
 
 impl JobSpec {
@@ -153,6 +156,7 @@ impl JobSpec {
             && self.commands.is_none()
             && self.session.is_none()
             && !self.output_order
+            && self.trace.is_none()
             && self.network.is_empty()
     }
 
@@ -171,6 +175,7 @@ impl JobSpec {
             || self.commands.is_some()
             || self.session.is_some()
             || self.output_order
+            || self.trace.is_some()
             || !self.network.is_empty()
             || self
                 .callback
@@ -384,6 +389,7 @@ mod tests {
             |spec| spec.requires.push("gpu".to_owned()),
             |spec| spec.commands = Some(Box::default()),
             |spec| spec.output_order = true,
+            |spec| spec.trace = Some(String::new()),
             |spec| spec.network.push("host".to_owned()),
         ];
         for (n, change) in changes.iter().enumerate() {

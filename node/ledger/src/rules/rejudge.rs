@@ -96,6 +96,7 @@ fn add_job<S: Store>(
     spec.priority = Priority::Low;
     spec.labels = Vec::new();
     spec.callback = None;
+    spec.trace = None;
     let job = new.of;
     spec.rejudge = Some(Rejudge { rejudging, job });
     if !submit::accept_new(tx, new.id, &spec)? {

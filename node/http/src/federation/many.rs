@@ -1,0 +1,91 @@
+//! Requests that name several jobs. Every cluster answers for those that it has.
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use http::request::Parts;
+use http::{Method, StatusCode};
+use serde_json::{Value, json};
+
+use super::super::drop_in::program::Guest;
+use super::super::job_ids::MAX_BODY;
+use super::super::json::Json;
+use super::super::problem::Problem;
+use super::super::{admission, body};
+use super::clusters::Federation;
+use super::credentials;
+
+/// Waits for jobs or cancels them in all clusters, and merges the answers.
+pub async fn ask_all(
+    guest: &Guest,
+    federation: &Federation,
+    head: &Parts,
+    body: Body,
+) -> Result<Response, Problem> {
+    let _waits = admission::waiting_slot(&guest.app, guest.client)?;
+    let mut request: Value = body::json(&body::read(&head.headers, body, MAX_BODY).await?)?;
+    let (path, headers) = (
+        head.uri.path_and_query().map_or("/", |path| path.as_str()),
+        &credentials(head),
+    );
+    let is_any = request["until"]
+        .as_str()
+        .is_some_and(|until| until.eq_ignore_ascii_case("any"));
+    let is_finished = |job: &Value| job["state"] == "finished";
+    let is_missing = |job: &Value| job["problem"]["status"] == 404;
+    let (mut jobs, mut failure): (Vec<Value>, _) = (Vec::new(), None);
+    'again: loop {
+        let mut asked = FuturesUnordered::new();
+        for cluster in federation.others.iter().chain([&federation.own]) {
+            let body = request.to_string().into();
+            asked.push(async move {
+                let answer = cluster
+                    .send(&Method::POST, path, headers, body)
+                    .await
+                    .map_err(Problem::into_response)?;
+                if answer.status() != StatusCode::OK {
+                    return Err(answer.map(Body::new));
+                }
+                let read = quorun_client::read(answer).await;
+                Ok(read.map_err(|_| cluster.unreachable().into_response())?.1["jobs"].take())
+            });
+        }
+        while let Some(answer) = asked.next().await {
+            match answer {
+                Ok(Value::Array(items)) if jobs.is_empty() => jobs = items,
+                Ok(Value::Array(items)) => {
+                    for (job, item) in jobs
+                        .iter_mut()
+                        .zip(items)
+                        .filter(|(_, item)| !is_missing(item))
+                    {
+                        *job = item;
+                    }
+                }
+                other => failure = other.err(),
+            }
+            if !jobs.is_empty() && !jobs.iter().any(is_missing) {
+                failure = None;
+                break;
+            }
+            if is_any && jobs.iter().any(is_finished) && request["timeout_s"] != 0 {
+                // The other clusters need not wait any longer.
+                request["timeout_s"] = 0.into();
+                continue 'again;
+            }
+        }
+        break;
+    }
+    if let Some(failure) = failure {
+        return Ok(failure);
+    }
+    let merged = if path.starts_with("/v1/jobs/cancel") {
+        json!({ "cancelled": jobs.iter().filter(|job| job["status"] == 200).count(), "jobs": jobs })
+    } else {
+        let done = is_any && jobs.iter().any(is_finished)
+            || jobs.iter().all(|job| is_finished(job) || is_missing(job));
+        json!({ "done": done, "jobs": jobs })
+    };
+    Ok(Json(merged).into_response())
+}

@@ -1,0 +1,194 @@
+//! Several clusters behind one address. They share no state: a node passes a request on to the cluster
+//! that has its job or session, or that is the home of its idempotency key.
+
+mod clusters;
+mod many;
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts as _, MatchedPath, Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use http::request::Parts;
+use http::{HeaderMap, Method, StatusCode, header};
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use quorun_client::IDEMPOTENCY_KEY;
+use quorun_engine::admission::Resource;
+use quorun_ledger::JobId;
+use uuid::Uuid;
+
+use super::app::App;
+use super::drop_in::program::Guest;
+use super::problem::{ErrorType, Problem};
+use super::sessions::chain;
+use super::{admission, body};
+use clusters::{Cluster, PASSED_TO};
+
+pub use clusters::Federation;
+
+/// Middleware that lets the responsible cluster answer.
+pub(crate) async fn route(
+    State((app, federation)): State<(App, Arc<Federation>)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (mut head, body) = request.into_parts();
+    let routed = async {
+        if let Some(name) = head.headers.get(PASSED_TO) {
+            if *name != federation.own.name {
+                let own = federation.own.name.as_str();
+                let text = format!(
+                    "a request for another cluster has reached {own}; --federation has a wrong URL"
+                );
+                return Err(Problem::new(ErrorType::ClusterUnreachable, text)
+                    .with("cluster", String::from_utf8_lossy(name.as_bytes()))
+                    .retry_after(1));
+            }
+            return Ok(next.run(Request::from_parts(head, body)).await);
+        }
+        let guest = Guest::from_request_parts(&mut head, &app).await?;
+        let route = head
+            .extensions
+            .get::<MatchedPath>()
+            .map_or("", MatchedPath::as_str);
+        let other = match (&head.method, route) {
+            (&Method::POST, "/v1/jobs" | "/v1/jobs/batch" | "/lang/{language}") => head
+                .headers
+                .get(IDEMPOTENCY_KEY)
+                .and_then(|key| federation.home(key.as_bytes())),
+            (&Method::POST, "/v1/jobs/wait" | "/v1/jobs/cancel") => {
+                return many::ask_all(&guest, &federation, &head, body).await;
+            }
+            _ => locate(&guest, &federation, &head).await?,
+        };
+        match other {
+            Some(cluster) => pass_on(&guest, cluster, head, body).await,
+            None => Ok(next.run(Request::from_parts(head, body)).await),
+        }
+    };
+    Box::pin(routed).await.into_response()
+}
+
+/// Returns the other cluster that has the job or session in the path, if there is one.
+async fn locate<'a>(
+    guest: &Guest,
+    federation: &'a Federation,
+    head: &Parts,
+) -> Result<Option<&'a Cluster>, Problem> {
+    let parts: Vec<&str> = head.uri.path().split('/').skip(1).take(3).collect();
+    let (kind, id) = match parts[..] {
+        ["v1", kind @ ("jobs" | "sessions"), id] => (kind, id),
+        ["submissions", id] | ["judge0", "submissions", id] => ("jobs", id),
+        _ => return Ok(None),
+    };
+    let Ok(id) = id.parse::<Uuid>() else {
+        return Ok(None);
+    };
+    let is_here = async || -> Result<bool, Problem> {
+        if kind == "sessions" {
+            return Ok(chain::before(guest, id, u32::MAX).await?.is_some());
+        }
+        let job = chain::look(guest, move |view, _| view.job(JobId::new(id))).await?;
+        Ok(job.is_some_and(|job| guest.caller.sees(&job)))
+    };
+    if is_here().await? {
+        return Ok(None);
+    }
+    let _waits = admission::waiting_slot(&guest.app, guest.client)?;
+    let (path, headers) = (&format!("/v1/{kind}/{id}"), &credentials(head));
+    let mut asked = FuturesUnordered::new();
+    for cluster in &federation.others {
+        asked.push(async move {
+            (
+                cluster,
+                cluster
+                    .send(&Method::HEAD, path, headers, Bytes::new())
+                    .await,
+            )
+        });
+    }
+    let mut silent = None;
+    while let Some((cluster, answer)) = asked.next().await {
+        match answer.map(|answer| answer.status()) {
+            Ok(StatusCode::OK) => return Ok(Some(cluster)),
+            // A cluster that does not know the token has nothing for it.
+            Ok(StatusCode::NOT_FOUND | StatusCode::UNAUTHORIZED) => {}
+            _ => silent = Some(cluster),
+        }
+    }
+    if let Some(cluster) = silent {
+        guest.app.jobs.linearize().await?;
+        if !is_here().await? {
+            return Err(cluster.unreachable());
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the headers with which this node asks on behalf of a client.
+fn credentials(head: &Parts) -> HeaderMap {
+    let token = head.headers.get(header::AUTHORIZATION).cloned();
+    token
+        .map(|token| (header::AUTHORIZATION, token))
+        .into_iter()
+        .collect()
+}
+
+/// Passes a request on, and returns the answer as it arrives. Connects the two sides of a WebSocket.
+async fn pass_on(
+    guest: &Guest,
+    cluster: &Cluster,
+    mut head: Parts,
+    body: Body,
+) -> Result<Response, Problem> {
+    let Guest { app, client, .. } = guest;
+    let waits = admission::waiting_slot(app, *client)?;
+    let limit = app.options.ceilings.largest_json();
+    let size = http_body::Body::size_hint(&body)
+        .upper()
+        .unwrap_or(u64::MAX)
+        .min(limit as u64);
+    let memory = app.admission.acquire(*client, Resource::BodyBytes, size);
+    let mut memory = memory.inspect_err(|full| app.metrics.refused(full))?;
+    let body = body::whole(&head.headers, body, limit).await?;
+    memory.shrink(body.len() as u64);
+    let upgrade = head.extensions.remove::<OnUpgrade>();
+    // This node has checked where the request comes from.
+    for name in [
+        header::EXPECT,
+        header::HOST,
+        header::ORIGIN,
+        header::TRANSFER_ENCODING,
+    ] {
+        head.headers.remove(name);
+    }
+    if upgrade.is_none() {
+        head.headers.remove(header::CONNECTION);
+    }
+    let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
+    let mut answer = tokio::select! {
+        answer = cluster.send(&head.method, path, &head.headers, body) => answer?,
+        () = app.shutdown_grace_over() => return Err(quorun_engine::jobs::Error::Stopped.into()),
+    };
+    if let Some(near) = upgrade.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS) {
+        let far = hyper::upgrade::on(&mut answer);
+        tokio::spawn(async move {
+            if let Ok((near, far)) = tokio::try_join!(near, far) {
+                // Each side notices an error by the end of its connection.
+                let _ =
+                    tokio::io::copy_bidirectional(&mut TokioIo::new(near), &mut TokioIo::new(far))
+                        .await;
+            }
+            drop(waits);
+        });
+    } else {
+        answer.headers_mut().remove(header::CONNECTION);
+        answer.headers_mut().remove(header::TRANSFER_ENCODING);
+    }
+    Ok(answer.map(Body::new))
+}

@@ -1,0 +1,159 @@
+//! Traces, the audit log, and the tokens that it names.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use http_body_util::BodyExt as _;
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use quorun_tests::{Cluster, Executor, LONG, Plan, Tokens, eventually, program};
+use reqwest::Method;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc;
+
+/// Starts a collector. Returns its URL and what each request has of one node.
+async fn collector() -> (String, mpsc::UnboundedReceiver<Value>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let (sender, received) = mpsc::unbounded_channel();
+    let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
+        let sender = sender.clone();
+        async move {
+            assert_eq!(request.uri(), "/v1/traces");
+            let mut body: Value =
+                serde_json::from_slice(&request.collect().await.unwrap().to_bytes()).unwrap();
+            let _ = sender.send(body["resourceSpans"][0].take());
+            Ok::<_, Infallible>(http::Response::new("{}".to_owned()))
+        }
+    });
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(
+                hyper::server::conn::http1::Builder::new()
+                    .serve_connection(TokioIo::new(stream), service.clone()),
+            );
+        }
+    });
+    (url, received)
+}
+
+#[test]
+async fn trace_follows_job_to_another_node() {
+    let (url, mut received) = collector().await;
+    let cluster = Cluster::start(
+        Plan::new(Executor::Process)
+            .arg(format!("--otlp-url={url}"))
+            .arg("--trace-percent=0"),
+    )
+    .await;
+    cluster.last_rules().await;
+    let client = cluster.client(1);
+    client
+        .post_json("/v1/cluster/nodes/1/drain", &json!({}))
+        .await
+        .expect(200);
+    let (trace, parent) = ("ab".repeat(16), "cd".repeat(8));
+    for context in [
+        format!("00-{:032}-{parent}-00", 1),
+        format!("00-{trace}-{parent}-01"),
+    ] {
+        let request = client
+            .request(Method::POST, "/lang/bash")
+            .header("traceparent", context);
+        assert_eq!(client.send(request.body("echo 1")).await.text(), "1\n");
+    }
+    let mut spans = BTreeMap::new();
+    while spans.len() < 6 {
+        let of_node = tokio::time::timeout(LONG, received.recv())
+            .await
+            .unwrap()
+            .unwrap();
+        let is_first = of_node["resource"]["attributes"][3]["value"]["stringValue"] == "1";
+        for span in of_node["scopeSpans"][0]["spans"].as_array().unwrap() {
+            assert_eq!(span["traceId"], trace);
+            spans.insert(
+                span["name"].as_str().unwrap().to_owned(),
+                (span.clone(), is_first),
+            );
+        }
+    }
+    let request = "POST /lang/{language}";
+    assert_eq!(spans[request].0["parentSpanId"], parent);
+    for (name, above, is_first) in [
+        ("commit submission", request, true),
+        ("wait", request, false),
+        ("attempt", request, false),
+        ("execute", "attempt", false),
+        ("commit result", "attempt", false),
+    ] {
+        assert_eq!(
+            (&spans[name].0["parentSpanId"], spans[name].1),
+            (&spans[above].0["spanId"], is_first),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+async fn audit_log_names_token_that_can_be_revoked() {
+    let tokens = Tokens::new();
+    let [user, root] =
+        [("user", "submit"), ("root", "admin")].map(|(name, role)| tokens.draw(name, role, &[]));
+    let log = tokens.file().with_file_name("audit");
+    let cluster = Cluster::start(
+        tokens
+            .plan()
+            .nodes(1)
+            .bearing(&root)
+            .arg(format!("--audit-log={}", log.display())),
+    )
+    .await;
+    let (admin, user) = (cluster.any(), cluster.any().bearing(&user));
+    user.lang("bash", "true").await;
+    for client in [&user, &admin.bearing("invalid"), admin] {
+        client.delete("/v1/cluster/nodes/9").await;
+        client.delete("/v1/jobs?label=a").await;
+    }
+    let lines = std::fs::read_to_string(log).unwrap();
+    let calls: Vec<Value> = lines
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect();
+    let seen: Value = calls
+        .iter()
+        .map(|call| json!([call["owner"], call["path"], call["status"]]))
+        .collect();
+    assert_eq!(
+        seen,
+        json!([
+            ["user", "/v1/cluster/nodes/9", 403],
+            ["root", "/v1/cluster/nodes/9", 404],
+            ["root", "/v1/jobs?label=a", 200]
+        ])
+    );
+
+    let token = |words: &[&str]| {
+        let output = program::command()
+            .arg("token")
+            .args(words)
+            .arg("--file")
+            .arg(tokens.file())
+            .output()
+            .unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let ids = [0, 1].map(|n| calls[n]["token"].as_str().unwrap());
+    assert_eq!(
+        token(&["revoke", ids[0]]),
+        format!("revoked:\n{}  submit  user\n", ids[0])
+    );
+    assert!(token(&["revoke", "user"]).contains("no token has this id"));
+    assert!(token(&["revoke", "root"]).contains("no token would be left"));
+    assert_eq!(token(&["list"]), format!("{}  admin   root\n", ids[1]));
+    eventually("the token is rejected", async || {
+        let status = user.get("/v1/jobs").await.status;
+        (status == 401).then_some(()).ok_or(status)
+    })
+    .await;
+}
