@@ -72,8 +72,7 @@ async fn node(executor: Executor, servers: &[&Packages], more: &[String]) -> Clu
     for option in more {
         plan = plan.arg(option);
     }
-    let cluster = Cluster::start(plan).await;
-    cluster
+    Cluster::start(plan).await
 }
 
 /// Returns a job with high limits that can reach these servers.

@@ -122,7 +122,7 @@ impl Config {
         let federation = settings
             .federation
             .as_deref()
-            .map(|list| Federation::parse(list, &settings.cluster));
+            .map(|list| Federation::parse(list, settings.cluster_name()));
         let pulls = settings.pull == PullPolicy::Missing;
         Ok(Self {
             id: peer_settings.id,

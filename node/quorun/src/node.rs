@@ -115,7 +115,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let traces = config.collector.clone().map(|collector| {
         tokio::spawn(quorun_engine::traces::export(
             collector,
-            &config.settings.cluster,
+            config.settings.cluster_name(),
             config.id,
             stop_traces.clone(),
         ))

@@ -368,6 +368,11 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns the name of the cluster.
+    pub fn cluster_name(&self) -> &str {
+        self.cluster.as_deref().unwrap_or("quorun")
+    }
+
     /// Reads the settings from a file, if there is one. Its keys are the long options, and the
     /// values have the same format as theirs.
     ///

@@ -71,7 +71,7 @@ pub fn token(command: TokenCommand) -> anyhow::Result<ExitCode> {
         TokenCommand::New(command) => create(command)?,
         TokenCommand::List { file } => show(&read(&file).map_err(|error| usage(&error))?.1.all()),
         TokenCommand::Revoke { which, file } => {
-            revoke(&which, &file).map_err(|error| usage(&error))?
+            revoke(&which, &file).map_err(|error| usage(&error))?;
         }
     }
     Ok(ExitCode::SUCCESS)

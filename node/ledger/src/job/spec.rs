@@ -376,7 +376,7 @@ mod tests {
     fn is_plain_detects_new_fields() {
         let plain = JobSpec::default();
         assert!(plain.is_plain());
-        let changes: [fn(&mut JobSpec); 13] = [
+        let changes: [fn(&mut JobSpec); 14] = [
             |spec| spec.priority = Priority::High,
             |spec| spec.callback = Some(Callback::default()),
             |spec| spec.owner = Some(Owner::default()),

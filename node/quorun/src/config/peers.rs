@@ -63,7 +63,7 @@ impl PeerSettings {
         let advertise_peer = own.peer.clone();
         let (own_host, own_port) = split_host_port(&advertise_peer)?;
         let peers = canonical(&members);
-        let name = settings.cluster.as_deref().unwrap_or("quorun");
+        let name = settings.cluster_name();
         Ok(Self {
             id,
             cluster: cluster_id(name, &peers),
@@ -81,7 +81,11 @@ impl PeerSettings {
         let given = [
             ("--id", settings.id.is_some()),
             ("--peers", settings.peers.is_some()),
-            ("--cluster", settings.cluster.is_some()),
+            // In a federation, the name says which cluster of the list this is.
+            (
+                "--cluster",
+                settings.cluster.is_some() && settings.federation.is_none(),
+            ),
         ];
         for (option, is_given) in given {
             ensure!(
