@@ -41,7 +41,7 @@ END
 while read -r name meant; do
     printf '\xef\xbb\xbf# settings\r\nexport %s = 1 # no such name\r\n' "$name" > .env
     message=$(check_names 2>&1) && die "$name was accepted"
-    equal "$name" "$message" "deploy.sh: $name is not a setting of this deployment; did you mean $meant?"
+    equal "$name" "$message" "${0##*/}: $name is not a setting of this deployment; did you mean $meant?"
     rm .env
     message=$(export "$name=1" && check_names 2>&1) && die "$name was accepted in the environment"
 done << 'END'

@@ -1,0 +1,65 @@
+# Messages, root and Debian's packages. Scripts that source this file run at the top of the tree,
+# and set WORK to a temporary folder.
+
+# the engine and iptables live where an ordinary user's PATH may not lead
+PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
+
+readonly BASE=debian:trixie-slim
+VERSION=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
+SANDBOX_IMAGE=$(sed -n 's/^image = "\(.*\)"/\1/p' sandbox/image/languages.toml | head -n 1)
+
+say() { printf '==> %3d s  %s\n' "$SECONDS" "$*"; }
+
+die() {
+    printf '%s: %s\n' "${0##*/}" "$*" >&2
+    exit 1
+}
+
+misuse() {
+    printf '%s: %s (see --help)\n' "${0##*/}" "$*" >&2
+    exit 2
+}
+
+have() { command -v "$1" > /dev/null 2>&1; }
+
+at_most() { # A B: A is not a later version than B
+    [[ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" == "$1" ]]
+}
+
+can_be_root() { ((EUID == 0)) || { have sudo && sudo -n true 2> /dev/null; }; }
+
+as_root() {
+    if ((EUID == 0)); then
+        "$@"
+    else
+        sudo -n "$@"
+    fi
+}
+
+apt_update() {
+    [[ ! -e $WORK/apt-updated ]] || return 0
+    have apt-get || die "cannot install anything: this machine has no apt-get"
+    can_be_root || die "cannot install anything: run as root, or let sudo work without a password"
+    logged "$WORK/apt-update.log" as_root apt-get -o DPkg::Lock::Timeout=300 update \
+        || die "apt-get update failed; what it said is above"
+    : > "$WORK/apt-updated"
+}
+
+apt_install() { # PACKAGE...
+    apt_update
+    say "installing $*"
+    logged "$WORK/apt-install.log" as_root env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 \
+        apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends "$@" \
+        || die "apt-get install $* failed; what it said is above"
+}
+
+packaged() { apt-cache show "$1" > /dev/null 2>&1; }
+
+# Runs a talkative command and shows what it said only if it fails.
+logged() { # LOG COMMAND...
+    local log=$1
+    shift
+    "$@" > "$log" 2>&1 < /dev/null && return
+    tail -n 40 "$log" >&2
+    return 1
+}

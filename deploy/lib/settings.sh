@@ -1,0 +1,121 @@
+# Reads and checks the settings of the compose deployment.
+
+declare -A SETTING=()
+
+# Names that a file of settings sets.
+names_in() { # FILE
+    sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?([A-Za-z0-9_.-]+)[ \t\r]*([=:].*)?$/\\2/p' "$1"
+}
+
+# Prints the known name that another one was probably meant to be. A letter that is missing in it weighs less than a wrong one.
+nearest() { # NAME KNOWN...
+    printf '%s\n' "$@" | awk '
+        NR == 1 { name = toupper($0); next }
+        {
+            for (j = 0; j <= length($0); j++) row[j] = j
+            for (i = 1; i <= length(name); i++) {
+                corner = row[0]
+                row[0] = 2 * i
+                for (j = 1; j <= length($0); j++) {
+                    best = substr(name, i, 1) == substr($0, j, 1) ? corner : corner + 3
+                    if (row[j] + 2 < best) best = row[j] + 2
+                    if (row[j - 1] + 1 < best) best = row[j - 1] + 1
+                    corner = row[j]
+                    row[j] = best
+                }
+            }
+            if (NR == 2 || row[length($0)] < least) { least = row[length($0)]; meant = $0 }
+        }
+        END { print meant }'
+}
+
+# Compose ignores a variable that no compose file mentions.
+check_names() {
+    local name known
+    [[ ! -f .env || "$(head -c 2 .env | od -An -tx1)" != @(' ff fe'|' fe ff') ]] || die ".env is UTF-16; save it as UTF-8"
+    mapfile -t known < <({
+        sed -nE 's/^ *(QUORUN_[A-Z0-9_]+): *$/\1/p' ./*.y*ml
+        grep -ohE '\$\{QUORUN_[A-Z0-9_]+' ./*.y*ml | cut -c 3-
+        printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE
+    } | sort -u)
+    while IFS= read -r name; do
+        # the variables of the command line `quorun` and of builds may be set for all programs
+        if [[ ${name^^} == QUORUN_* && " ${known[*]} " != *" $name "* ]] \
+            && [[ ! $name =~ ^QUORUN_(URL|CA_FILE|CLIENT_CONFIG|WARDEN|OLD_BIN|REQUIRE_.*)$ ]]; then
+            die "$name is not a setting of this deployment; did you mean $(nearest "$name" "${known[@]}")?"
+        fi
+    done < <(
+        [[ ! -f .env ]] || names_in .env
+        compgen -e
+    )
+}
+
+# Reads settings as compose does: a container prints what it was given.
+read_settings() {
+    local line names=(QUORUN_NODE_IMAGE QUORUN_DOCKER_SOCKET QUORUN_RUNTIME QUORUN_FILES QUORUN_TOKEN QUORUN_TOKEN_FILE
+        QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3)
+    {
+        printf 'services:\n  settings:\n    image: %s\n    network_mode: none\n' "$BASE"
+        printf '    entrypoint: ["env", "-0"]\n    environment:\n'
+        printf '      %s:\n' "${names[@]}"
+    } | "${COMPOSE[@]}" -p "quorun-settings-$$" -f - run --rm -T settings > "$WORK/settings" 2> "$WORK/settings.log" \
+        || die "compose cannot read the settings: $(tail -n 1 "$WORK/settings.log")"
+    # docker-compose 1 goes on without such a line
+    if grep 'could not parse' "$WORK/settings.log" >&2; then
+        die "a line of .env is not NAME=VALUE"
+    fi
+    SETTING=()
+    while IFS= read -r -d '' line; do
+        SETTING[${line%%=*}]=${line#*=}
+    done < "$WORK/settings"
+}
+
+# What the nodes are told to read has to be where they will find it; compose would make an empty folder, or a volume.
+check_host() {
+    local folder=${SETTING[QUORUN_FILES]-} socket=${SETTING[QUORUN_DOCKER_SOCKET]-} runtime=${SETTING[QUORUN_RUNTIME]-}
+    if [[ $folder ]]; then
+        [[ $folder == /* || $folder == ./* || $folder == ../* ]] \
+            || die "QUORUN_FILES is \"$folder\"; a folder of this machine begins with / or ./"
+        [[ -d $folder ]] || die "QUORUN_FILES is \"$folder\", and there is no such folder"
+    fi
+    [[ -z $socket || -S $socket || ${DOCKER_HOST-} ]] \
+        || die "QUORUN_DOCKER_SOCKET is \"$socket\", and there is no such socket"
+    [[ -z $runtime ]] || docker info --format '{{range $name, $_ := .Runtimes}}{{println $name}}{{end}}' | grep -qxF -e "$runtime" \
+        || die "QUORUN_RUNTIME is \"$runtime\", which the Docker engine does not know (docker info lists its runtimes)"
+
+    local number port taken=' '
+    for number in 1 2 3; do
+        port=${SETTING[QUORUN_HTTP_PORT_$number]:-$((8079 + number))}
+        if [[ $taken == *" $port "* ]] \
+            || { [[ "$(address_of "node$number")" != *":$port" ]] && (exec 3<> "/dev/tcp/127.0.0.1/$port") 2> /dev/null; }; then
+            die "port $port is taken; set QUORUN_HTTP_PORT_$number to a free one"
+        fi
+        taken+="$port "
+    done
+}
+
+# Has the new program check its settings, files and data folder, as each node will find them.
+check_nodes() {
+    local node
+    say "checking the settings"
+    for node in node1 node2 node3; do
+        if ! compose run --rm --no-deps -T "$node" serve --check < /dev/null > "$WORK/check.log" 2>&1; then
+            grep -v -e '^Creating ' -e '^$' "$WORK/check.log" >&2
+            die "$node would not start with these settings, so nothing was changed; --max-queue, for example, is QUORUN_MAX_QUEUE here"
+        fi
+    done
+}
+
+# The token that jobs are posted with, if one is named.
+TOKEN=
+find_token() {
+    local file=${SETTING[QUORUN_TOKEN_FILE]-}
+    TOKEN=${SETTING[QUORUN_TOKEN]-}
+    [[ -z $TOKEN && $file ]] || return 0
+    # compose leaves the tilde of a value as it is
+    file=${file/#\~\//$HOME/}
+    [[ -r $file ]] || die "QUORUN_TOKEN_FILE is \"$file\", which cannot be read"
+    read -r TOKEN < "$file" || true
+    TOKEN=${TOKEN#$'\xef\xbb\xbf'}
+    TOKEN=${TOKEN%$'\r'}
+}
