@@ -1,0 +1,252 @@
+#!/usr/bin/env python3
+"""Validates the chart against the schemas of Kubernetes, and runs its pods as processes on loopback.
+
+Usage: check.py QUORUN HTTP_PORT PEER_PORT PROMETHEUS_PORT
+Each pod gets a loopback address in place of its name, and folders in place of its volumes. helm and prometheus are on the PATH.
+"""
+
+import base64
+import json
+import os
+import re
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.parse
+import urllib.request
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import kubernetes_validate
+import yaml
+
+HERE = Path(__file__).resolve().parent
+PATIENCE_S = 60
+KUBERNETES_VERSIONS = ("1.29", "1.37")
+# Their schemas are not part of Kubernetes.
+CUSTOM_KINDS = ("ScaledObject", "PodMonitor")
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+Values = dict[str, Any]
+# Rendered objects by KIND/NAME.
+Objects = dict[str, Any]
+
+RUNNING: Values = {
+    "settings": {"executor": "process", "election-ms": 1000, "node-timeout-ms": 5000, "max-queue": 1000000, "log-json": False},
+    "tokens": [{"name": "judge", "role": "submit", "sha256": "a" * 64, "max_jobs": 500}],
+    "executors": {"settings": {"label": "executor", "slots": 1}},
+    "autoscaling": {"kind": "keda", "prometheus": "http://prometheus:9090"},
+    "podMonitor": {"enabled": True},
+}
+ALTERNATIVES: Values = {
+    "image": {"registry": "registry.example", "pullSecret": "registry"},
+    "existingSecret": "own",
+    "envFrom": [{"secretRef": {"name": "storage"}}],
+    "settings": {"runtime": "runsc"},
+    "voters": {"replicas": 5, "storageClass": "fast", "antiAffinity": "preferred", "rejoin": True},
+    "engine": {"hostSocket": "/run/user/1000/docker.sock"},
+    "autoscaling": {"kind": "hpa"},
+    "networkPolicy": {"clients": [{"podSelector": {}}], "egress": []},
+}
+# A word of the error message, and the values that cause it.
+INVALID: dict[str, Values] = {
+    "image.registry": {"image": {}},
+    "replicas": {"voters": {"replicas": 4}},
+    "executers": {"executers": {}},
+    "peers": {"settings": {"peers": "1=host:7000"}},
+    "autoscaling.prometheus": {"autoscaling": {"kind": "keda"}},
+    "existingSecret": {"existingSecret": "own", "tokens": RUNNING["tokens"]},
+}
+
+
+def helm(values: Values) -> subprocess.CompletedProcess[str]:
+    command = ["helm", "template", "quorun", str(HERE / "quorun"), "-n", "test", "--kube-version", KUBERNETES_VERSIONS[0], "-f", "-"]
+    text = json.dumps({"image": {"registry": "registry.example"}} | values)
+    return subprocess.run(command, input=text, text=True, capture_output=True, check=False)
+
+
+def render(values: Values) -> Objects:
+    result = helm(values)
+    assert result.returncode == 0, result.stderr
+    return {f"{item['kind']}/{item['metadata']['name']}": item for item in yaml.safe_load_all(result.stdout) if item}
+
+
+def validate() -> None:
+    for values in ({}, RUNNING, ALTERNATIVES):
+        for item in render(values).values():
+            if item["kind"] not in CUSTOM_KINDS:
+                for version in KUBERNETES_VERSIONS:
+                    kubernetes_validate.validate(item, version, strict=True)
+    for word, values in INVALID.items():
+        result = helm(values)
+        assert result.returncode != 0 and word in result.stderr, f"{values} is not rejected: {result.stderr}"
+
+
+def wait(what: str, condition: Callable[[], Any]) -> Any:
+    end = time.monotonic() + PATIENCE_S
+    while time.monotonic() < end:
+        with suppress(OSError):
+            if result := condition():
+                return result
+        time.sleep(0.1)
+    raise TimeoutError(f"waited in vain until {what}")
+
+
+class Release:
+    """The rendered chart, with this machine in the role of the kubelet."""
+
+    def __init__(self, program: Path, ports: list[str], folder: Path, cleanup: ExitStack) -> None:
+        self.objects = render(RUNNING)
+        self.http_port, self.peer_port, self.prometheus_port = ports
+        self.folder = folder
+        self.cleanup = cleanup
+        (folder / "quorun").symlink_to(program)
+        for key, value in self.objects["Secret/quorun"]["data"].items():
+            (folder / key).write_bytes(base64.b64decode(value))
+
+    def spawn(self, name: str, command: list[str], env: dict[str, str]) -> subprocess.Popen[bytes]:
+        with (self.folder / f"{name}.log").open("a") as log:
+            process = subprocess.Popen(command, env=env | {"PATH": f"{self.folder}:{os.environ['PATH']}"}, stdout=log, stderr=log)
+        self.cleanup.enter_context(process)
+        self.cleanup.callback(process.kill)
+        return process
+
+
+class Pod:
+    def __init__(self, release: Release, role: str, index: int) -> None:
+        self.release = release
+        self.name = f"quorun-{role}-{index}"
+        self.address = self.localize("127.0.0.1:8080")
+        self.container = release.objects[f"StatefulSet/quorun-{role}"]["spec"]["template"]["spec"]["containers"][0]
+        fields = {"metadata.name": self.name, "metadata.labels['apps.kubernetes.io/pod-index']": str(index)}
+        self.env: dict[str, str] = {}
+        for variable in self.container["env"]:
+            match variable.get("valueFrom"):
+                case {"fieldRef": {"fieldPath": path}}:
+                    value = fields[path]
+                case {"configMapKeyRef": {"name": name, "key": key}}:
+                    value = release.objects[f"ConfigMap/{name}"]["data"][key]
+                case _:
+                    value = re.sub(r"\$\((\w+)\)", lambda found: self.env[found[1]], variable["value"])
+            self.env[variable["name"]] = self.localize(value)
+        # The command of an executor removes this folder.
+        assert Path(self.env["QUORUN_DATA"]).is_relative_to(release.folder)
+        self.process = self.execute(self.container["command"])
+
+    def localize(self, text: str) -> str:
+        for pattern, replacement in {
+            r"0\.0\.0\.0|127\.0\.0\.1": f"{self.name}.quorun-nodes.test.svc",
+            r"quorun-voter-(\d)\.quorun-nodes\.test\.svc": r"127.0.10.\1",
+            r"quorun-executor-(\d)\.quorun-nodes\.test\.svc": r"127.0.11.\1",
+            r"quorun\.test\.svc": "127.0.10.1",
+            r":8080\b": f":{self.release.http_port}",
+            r":7000\b": f":{self.release.peer_port}",
+            r"^/data": str(self.release.folder / self.name),
+            r"^/etc/quorun": str(self.release.folder),
+        }.items():
+            text = re.sub(pattern, replacement, text)
+        return text
+
+    def execute(self, command: list[str]) -> subprocess.Popen[bytes]:
+        return self.release.spawn(self.name, [self.localize(word) for word in command], self.env)
+
+    def pre_stop(self) -> subprocess.Popen[bytes]:
+        return self.execute(self.container["lifecycle"]["preStop"]["exec"]["command"])
+
+    def ask(self, path: str, body: Values | None = None) -> Any:
+        headers = {"Authorization": f"Bearer {Path(self.env['QUORUN_TOKEN_FILE']).read_text()}"}
+        request = urllib.request.Request(f"http://{self.address}{path}", json.dumps(body).encode() if body else None, headers)
+        with DIRECT.open(request, timeout=PATIENCE_S) as answer:
+            return json.load(answer) if answer.headers.get_content_subtype() == "json" else answer.read()
+
+    def wait_until_ready(self) -> None:
+        paths = [self.container[f"{probe}Probe"]["httpGet"]["path"] for probe in ("startup", "liveness", "readiness")]
+        wait(f"{self.name} is ready", lambda: all(self.ask(path) for path in paths))
+
+
+def autoscaling_queries(release: Release) -> list[str]:
+    """Returns the queries of KEDA, which have to equal those that the adapter makes for the HPA."""
+    rules = yaml.safe_load((HERE / "prometheus-adapter.yaml").read_text())["rules"]["external"]
+    templates = {rule["name"]["as"]: rule["metricsQuery"] for rule in rules}
+    queries = []
+    for source in render(ALTERNATIVES)["HorizontalPodAutoscaler/quorun-executor"]["spec"]["metrics"]:
+        metric = source["external"]["metric"]
+        labels = f'namespace="test",job="{metric["selector"]["matchLabels"]["job"]}"'
+        queries.append(templates[metric["name"]].replace("<<.LabelMatchers>>", labels))
+    triggers = release.objects["ScaledObject/quorun-executor"]["spec"]["triggers"]
+    assert queries == [trigger["metadata"]["query"] for trigger in triggers], (queries, triggers)
+    return queries
+
+
+def start_prometheus(release: Release, pods: list[Pod]) -> Callable[[str], list[float]]:
+    """Scrapes the pods as the PodMonitor says. Returns a function that evaluates a query."""
+    endpoint = release.objects["PodMonitor/quorun"]["spec"]["podMetricsEndpoints"][0]
+    scrape = {
+        "job_name": endpoint["relabelings"][0]["replacement"],
+        "scrape_interval": "1s",
+        "authorization": {"credentials_file": endpoint["authorization"]["credentials"]["key"]},
+        "static_configs": [{"targets": [pod.address for pod in pods], "labels": {"namespace": "test"}}],
+    }
+    config = release.folder / "prometheus.yaml"
+    config.write_text(json.dumps({"scrape_configs": [scrape]}))
+    address = f"127.0.0.1:{release.prometheus_port}"
+    options = [f"--config.file={config}", f"--storage.tsdb.path={release.folder / 'series'}", f"--web.listen-address={address}"]
+    release.spawn("prometheus", ["prometheus", *options], {})
+
+    def evaluate(query: str) -> list[float]:
+        with DIRECT.open(f"http://{address}/api/v1/query?query={urllib.parse.quote(query)}", timeout=PATIENCE_S) as answer:
+            return [float(series["value"][1]) for series in json.load(answer)["data"]["result"]]
+
+    return evaluate
+
+
+def scale(release: Release) -> None:
+    """Fills the queue, removes an executor while it runs a job, and lets it come back."""
+    pods = [*(Pod(release, "voter", index) for index in (1, 2, 3)), Pod(release, "executor", 1)]
+    voter, executor = pods[0], pods[-1]
+    evaluate = start_prometheus(release, pods)
+    unfinished_jobs, queue_wait = autoscaling_queries(release)
+    for pod in pods:
+        pod.wait_until_ready()
+        assert pod.execute(["quorun", "serve", "--check"]).wait(PATIENCE_S) == 0, f"{pod.name} has a wrong setting"
+    version = wait("the version is known", lambda: voter.ask("/v1/cluster")["nodes"][0]["version"])
+    assert voter.container["image"].endswith(f":{version}"), f"the appVersion of the chart is not {version}"
+    wait("the metrics are 0", lambda: evaluate(unfinished_jobs) == evaluate(queue_wait) == [0])
+
+    gate = release.folder / "gate"
+    source = f"until [ -e {gate} ]; do sleep 0.2; done"
+    job = {"language": "bash", "source": source, "requires": ["executor"], "limits": {"wall_ms": 60000}}
+    first, *_ = [f"/v1/jobs/{executor.ask('/v1/jobs', job)['id']}" for _ in range(5)]
+    wait("the first job runs", lambda: voter.ask(first)["state"] == "running")
+    wait("the metrics show the queue", lambda: evaluate(unfinished_jobs) == [5] and sum(evaluate(queue_wait)) > 10)
+
+    executor.pre_stop()
+    wait("the executor drains", lambda: voter.ask("/v1/cluster")["nodes"][-1]["draining"])
+    gate.touch()
+    executor.process.wait(PATIENCE_S)
+    wait("the executor has left", lambda: len(voter.ask("/v1/cluster")["nodes"]) == 3)
+    assert voter.ask(first)["state"] == "finished", "the executor has left before the end of its job"
+
+    Pod(release, "executor", 1).wait_until_ready()
+    wait("the queue is empty again", lambda: evaluate(unfinished_jobs) == evaluate(queue_wait) == [0])
+
+
+def main() -> None:
+    if len(sys.argv) != 5:
+        sys.exit(__doc__)
+    validate()
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder, ExitStack() as cleanup:
+        try:
+            scale(Release(Path(sys.argv[1]).resolve(), sys.argv[2:], Path(folder), cleanup))
+        except Exception:
+            for log in sorted(Path(folder).glob("*.log")):
+                print(log.stem, *log.read_text().splitlines()[-6:], sep="\n  ", file=sys.stderr)
+            raise
+    print("the chart is valid, its pods form a cluster, the autoscalers see the queue, and a scale-in drains first")
+
+
+if __name__ == "__main__":
+    main()

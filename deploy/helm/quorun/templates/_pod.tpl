@@ -1,0 +1,176 @@
+{{/* Specification of a pod. Takes the top context with `role` (voter, executor) and `group` (its values). */}}
+{{- define "quorun.pod" -}}
+{{- $registry := required "set image.registry to the HOST/PATH of the released images" .Values.image.registry | trimSuffix "/" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{- $engine := .Values.engine -}}
+{{- $socket := print "unix:///run/engine/" ($engine.hostSocket | default "docker.sock" | base) -}}
+{{- $voter := eq .role "voter" -}}
+automountServiceAccountToken: false
+# A Service named quorun would add variables that look like settings.
+enableServiceLinks: false
+terminationGracePeriodSeconds: {{ add 45 (.group.drainSeconds | default 0) }}
+{{- with .Values.image.pullSecret }}
+imagePullSecrets:
+  - name: {{ . }}
+{{- end }}
+nodeSelector: {{ toJson .group.nodeSelector }}
+tolerations: {{ toJson .group.tolerations }}
+affinity:
+  podAntiAffinity:
+    {{- $labels := set (include "quorun.selector" . | fromYaml) "app.kubernetes.io/component" .role }}
+    {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) }}
+    {{- if eq .group.antiAffinity "required" }}
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - {{ toJson $term }}
+    {{- else }}
+    preferredDuringSchedulingIgnoredDuringExecution:
+      - weight: 100
+        podAffinityTerm: {{ toJson $term }}
+    {{- end }}
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: {{ toJson $labels }}
+initContainers:
+  {{- if not $engine.hostSocket }}
+  # A sidecar starts before the node, and stops after the node has finished its jobs.
+  - name: engine
+    image: {{ $engine.image }}
+    restartPolicy: Always
+    # Sandboxes have no network, and the daemon has no TCP port.
+    args: {{ concat (list "dockerd" (print "--host=" $socket) "--bridge=none" "--iptables=false" "--ip6tables=false") $engine.args | toJson }}
+    securityContext:
+      privileged: true
+    startupProbe:
+      exec:
+        command: [docker, "--host={{ $socket }}", version]
+      periodSeconds: 2
+      timeoutSeconds: 10
+      failureThreshold: 60
+    resources: {{ toJson $engine.resources }}
+    volumeMounts:
+      - { name: engine-socket, mountPath: /run/engine }
+      - { name: engine-data, mountPath: /var/lib/docker }
+  {{- end }}
+  # Nodes never pull the image of the built-in languages.
+  - name: sandbox-image
+    image: {{ $engine.image }}
+    command: [sh, -c, 'docker pull -q "$RELEASED" && docker tag "$RELEASED" "$LOCAL"']
+    env:
+      - { name: RELEASED, value: "{{ $registry }}/sandbox:{{ $tag }}" }
+      - { name: LOCAL, value: "quorun/sandbox:{{ $tag }}" }
+      - { name: DOCKER_HOST, value: {{ quote $socket }} }
+      - { name: DOCKER_CONFIG, value: /etc/registry }
+    securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
+    resources: {{ toJson .group.resources }}
+    volumeMounts:
+      - { name: engine-socket, mountPath: /run/engine }
+      {{- if .Values.image.pullSecret }}
+      - { name: registry, mountPath: /etc/registry, readOnly: true }
+      {{- end }}
+containers:
+  - name: node
+    image: {{ $registry }}/node:{{ $tag }}
+    {{- if $voter }}
+    command: [quorun, serve]
+    lifecycle:
+      preStop:
+        exec:
+          # The Service drops the pod meanwhile. On SIGTERM, the node drains itself.
+          command: [sleep, "5"]
+    {{- else }}
+    # The hook also runs before a restart of the container, and a node that has left needs a new id.
+    command: [sh, -c, 'rm -rf "$QUORUN_DATA" && exec quorun serve']
+    lifecycle:
+      preStop:
+        exec:
+          command: [quorun, cluster, leave, "--url=http://127.0.0.1:8080", "--wait-s={{ int .group.drainSeconds }}"]
+    {{- end }}
+    envFrom: {{ toJson .Values.envFrom }}
+    env:
+      - name: POD
+        valueFrom:
+          fieldRef: { fieldPath: metadata.name }
+      {{- if $voter }}
+      - name: QUORUN_ID
+        valueFrom:
+          fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
+      - { name: QUORUN_PEERS, value: {{ include "quorun.peers" . | quote }} }
+      - name: QUORUN_JOIN
+        valueFrom:
+          configMapKeyRef: { name: {{ include "quorun.name" . }}, key: join }
+      {{- else }}
+      - { name: QUORUN_JOIN, value: {{ include "quorun.url" . | quote }} }
+      - { name: QUORUN_LEARNER, value: "true" }
+      - { name: QUORUN_ADVERTISE_PEER, value: "$(POD).{{ include "quorun.domain" . }}:7000" }
+      {{- end }}
+      - { name: QUORUN_ADVERTISE_HTTP, value: "$(POD).{{ include "quorun.domain" . }}:8080" }
+      - { name: QUORUN_HTTP, value: "0.0.0.0:8080" }
+      - { name: QUORUN_PEER, value: "0.0.0.0:7000" }
+      - { name: QUORUN_DATA, value: /data/node }
+      - { name: QUORUN_CLUSTER_SECRET_FILE, value: /etc/quorun/cluster-secret }
+      - { name: QUORUN_TOKENS, value: /etc/quorun/tokens.toml }
+      - { name: QUORUN_TOKEN_FILE, value: /etc/quorun/admin-token }
+      - { name: DOCKER_HOST, value: {{ quote $socket }} }
+      {{- range $option, $value := mergeOverwrite (deepCopy .Values.settings) .group.settings }}
+      - name: QUORUN_{{ $option | upper | replace "-" "_" }}
+        {{- /* Without toJson, a million would be written as 1e+06. */}}
+        value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+      {{- end }}
+    ports:
+      - { name: http, containerPort: 8080 }
+      - { name: peer, containerPort: 7000 }
+    # A node may convert its data folder, or wait to be admitted, before it answers.
+    startupProbe:
+      httpGet: { path: /healthz, port: http }
+      periodSeconds: 2
+      failureThreshold: 900
+    livenessProbe:
+      httpGet: { path: /healthz, port: http }
+      timeoutSeconds: 5
+      failureThreshold: 6
+    readinessProbe:
+      httpGet: { path: /readyz, port: http }
+      periodSeconds: 2
+      timeoutSeconds: 2
+    securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
+    resources: {{ toJson .group.resources }}
+    volumeMounts:
+      - { name: data, mountPath: /data }
+      - { name: secret, mountPath: /etc/quorun, readOnly: true }
+      - { name: engine-socket, mountPath: /run/engine }
+      {{- if not $engine.hostSocket }}
+      # for the sockets between the node and its sandboxes
+      - { name: engine-data, mountPath: /var/lib/docker/volumes, subPath: volumes }
+      {{- end }}
+volumes:
+  - name: secret
+    secret: { secretName: {{ include "quorun.secret" . }}, defaultMode: 256 }
+  {{- if not $voter }}
+  - { name: data, emptyDir: {} }
+  {{- end }}
+  {{- if $engine.hostSocket }}
+  # The folder, because a restarted engine has a new socket.
+  - name: engine-socket
+    hostPath: { path: {{ dir $engine.hostSocket | quote }}, type: Directory }
+  {{- else }}
+  - { name: engine-socket, emptyDir: {} }
+  - { name: engine-data, emptyDir: {} }
+  {{- end }}
+  {{- with .Values.image.pullSecret }}
+  - name: registry
+    secret:
+      secretName: {{ . }}
+      items: [{ key: .dockerconfigjson, path: config.json }]
+  {{- end }}
+{{- end }}
+
+{{/* The socket of a rootless engine, or a volume, may belong to another user than root. */}}
+{{- define "quorun.securityContext" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: { drop: [ALL], add: [DAC_OVERRIDE] }
+seccompProfile: { type: RuntimeDefault }
+{{- end }}
