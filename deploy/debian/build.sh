@@ -17,21 +17,17 @@ END
     exit
 }
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. deploy/lib/common.sh
 program=${1:-target/release/quorun}
 folder=${2:-target/dist}
 parts=deploy/debian
-
-die() {
-    printf 'build.sh: %s\n' "$*" >&2
-    exit 1
-}
 
 [[ -x $program ]] || die "$program is missing; build it first: cargo build --release --locked -p quorun"
 version=${PACKAGE_VERSION:-$("$program" --version | cut -d ' ' -f 2)}
 # 1.0.0-rc.1 comes before 1.0.0
 version=${version/-/\~}
 architecture=$(dpkg --print-architecture)
-glibc=$(objdump -T "$program" | grep -o 'GLIBC_[0-9.]*' | sort -V | tail -n 1)
+glibc=$(needed_glibc "$program")
 libraries=$(objdump -p "$program" | awk '$1 == "NEEDED" { print $2 }' | grep -vE '^(ld-linux.*|lib(c|m|dl|rt|pthread|gcc_s))\.so' || true)
 [[ -z $libraries ]] || die "the package does not depend on the libraries of the program: $libraries"
 
@@ -43,8 +39,7 @@ install -D "$program" "$root/usr/bin/quorun"
 strip --strip-unneeded "$root/usr/bin/quorun"
 install -D -m 644 -t "$root/usr/lib/systemd/system" "$parts/quorun.service"
 install -d "$root/etc/default" "$root/etc/quorun" "$root/usr/share/quorun" "$root/DEBIAN"
-sed "s/@VERSION@/$(sed -n 's/^image = ".*:\(.*\)"/\1/p' sandbox/image/languages.toml | head -n 1)/" "$parts/quorun.default" \
-    > "$root/etc/default/quorun"
+sed "s/@VERSION@/${SANDBOX_IMAGE#*:}/" "$parts/quorun.default" > "$root/etc/default/quorun"
 cp -R sandbox/image "$root/usr/share/quorun/sandbox"
 install -D -m 644 LICENSE "$root/usr/share/doc/quorun/copyright"
 gzip -9n < CHANGELOG.md > "$root/usr/share/doc/quorun/changelog.gz"
@@ -61,7 +56,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: Quorun maintainers <maintainers@quorun.invalid>
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f 1)
-Depends: adduser, libc6 (>= ${glibc#GLIBC_}), libgcc-s1, init-system-helpers (>= 1.54~)
+Depends: passwd, libc6 (>= $glibc), libgcc-s1, init-system-helpers (>= 1.54~)
 Recommends: docker.io | docker-ce
 Section: net
 Priority: optional

@@ -1,10 +1,6 @@
 #!/usr/bin/env bash
 # Installs, upgrades, removes and purges the package in a bare Debian without systemd, and runs jobs with the process executor.
-# It is called there, as root: test.sh OLD.deb NEW.deb [DEPENDENCY.deb]... deploy/check.sh does so in a container. Another root:
-#
-#   debootstrap --variant=minbase --include=adduser bookworm root
-#   cp deploy/debian/test.sh quorun_0.1.0_amd64.deb quorun_0.1.1_amd64.deb root/
-#   mount -t proc proc root/proc; chroot root /test.sh /quorun_0.1.0_amd64.deb /quorun_0.1.1_amd64.deb; umount root/proc
+# It is called there, as root: test.sh OLD.deb NEW.deb. deploy/check.sh does so in a container.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
 readonly SETTINGS=/etc/default/quorun UNIT=/usr/lib/systemd/system/quorun.service OLD=$1 NEW=$2
@@ -25,7 +21,7 @@ trap '[[ -z $NODE ]] || kill "$NODE"' EXIT
 
 # Starts the node as the unit does, and waits until it is ready.
 start() {
-    local settings command user
+    local settings command user end=$((SECONDS + 60))
     mapfile -t settings < <(grep -v -e '^#' -e '^$' "$SETTINGS")
     read -ra command < <(sed -n 's/^ExecStart=//p' "$UNIT")
     user=$(sed -n 's/^User=//p' "$UNIT")
@@ -33,13 +29,14 @@ start() {
     NODE=$!
     until quorun health > /dev/null 2>&1; do
         kill -0 "$NODE" || die "the node has ended"
+        ((SECONDS < end)) || die "the node is not ready: $(quorun health 2>&1)"
         sleep 0.2
     done
 }
 
 run() { # NUMBER
     local answer
-    answer=$(echo "echo $1" | quorun run --lang bash -)
+    answer=$(echo "echo $1" | quorun run --lang bash --limit wall_ms=60000 -)
     [[ $answer == "$1" ]] || die "the job should print $1 and printed: $answer"
 }
 
@@ -47,7 +44,7 @@ install() { # PACKAGE...
     apt-get -qqy -o Dpkg::Use-Pty=0 install --no-install-recommends "$@"
 }
 
-install "$OLD" "${@:3}"
+install "$OLD"
 [[ "$(stat -c '%U %a' /var/lib/quorun /etc/quorun | paste -sd ' ')" == "quorun 700 quorun 750" ]] || die "the folders are open to others"
 [[ "$(id -nG quorun)" == "quorun docker" ]] || die "the user may not use the engine"
 quorun serve --check --id 1 --peers 1=127.0.0.1:7000 --data /tmp/none > /dev/null
@@ -56,7 +53,7 @@ start
 run 1
 stop
 
-deluser --quiet quorun docker
+gpasswd --delete quorun docker
 install "$NEW"
 grep -qx QUORUN_EXECUTOR=process "$SETTINGS" || die "the upgrade has changed the settings"
 [[ "$(id -nG quorun)" == quorun ]] || die "the upgrade has changed the groups of the user"

@@ -1,4 +1,5 @@
-# Messages, root and Debian's packages. Scripts that source this file run at the top of the tree,
+# shellcheck disable=SC2034 # not every script uses every constant
+# Messages, ports, root and Debian's packages. Scripts that source this file run at the top of the tree,
 # and set WORK to a temporary folder.
 
 # the engine and iptables live where an ordinary user's PATH may not lead
@@ -26,6 +27,20 @@ at_most() { # A B: A is not a later version than B
     [[ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" == "$1" ]]
 }
 
+# Prints the oldest version of glibc with which a program runs.
+needed_glibc() { objdump -T "$1" | sed -nE 's/.*GLIBC_([0-9.]+).*/\1/p' | sort -V | tail -n 1; }
+
+# Prints different ports on which nothing answers, below those that the kernel hands out.
+free_ports() { # NUMBER
+    local port=$((20000 + RANDOM % 12000)) left
+    for ((left = $1; left > 0; port++)); do
+        if ! (exec 3<> "/dev/tcp/127.0.0.1/$port") 2> /dev/null; then
+            echo "$port"
+            left=$((left - 1))
+        fi
+    done
+}
+
 can_be_root() { ((EUID == 0)) || { have sudo && sudo -n true 2> /dev/null; }; }
 
 as_root() {
@@ -36,22 +51,30 @@ as_root() {
     fi
 }
 
-apt_update() {
+# Steps that run side by side take turns: apt does not wait for the locks of its lists and its cache.
+lock_apt() {
+    exec 9> "$WORK/apt.lock"
+    flock 9
+}
+
+apt_update() (
+    lock_apt
     [[ ! -e $WORK/apt-updated ]] || return 0
     have apt-get || die "cannot install anything: this machine has no apt-get"
     can_be_root || die "cannot install anything: run as root, or let sudo work without a password"
     logged "$WORK/apt-update.log" as_root apt-get -o DPkg::Lock::Timeout=300 update \
         || die "apt-get update failed; what it said is above"
     : > "$WORK/apt-updated"
-}
+)
 
-apt_install() { # PACKAGE...
-    apt_update
+apt_install() ( # PACKAGE...
+    apt_update || exit
+    lock_apt
     say "installing $*"
     logged "$WORK/apt-install.log" as_root env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 \
-        apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends "$@" \
+        apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends "$@" 9>&- \
         || die "apt-get install $* failed; what it said is above"
-}
+)
 
 packaged() { apt-cache show "$1" > /dev/null 2>&1; }
 

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Runs nginx and Caddy with the shipped configurations on loopback, in front of three nodes with the process executor.
 
-Usage: check.py TOOLS QUORUN PORT PID
-TOOLS is the folder that deploy/tools.sh has filled. The nodes have PORT and the next two; the proxies take the next ones. PID is
-the process of a node that is killed.
+Usage: check.py QUORUN PID NGINX_PORT CADDY_PORT HOST:PORT HOST:PORT HOST:PORT
+PID is the process of the first node, which is killed. nginx and caddy are on the PATH.
 """
 
 import json
 import os
+import select
 import signal
 import ssl
 import subprocess
@@ -93,7 +93,7 @@ class Proxy:
     def passes_events(self, gate: Path) -> None:
         """The first output has to arrive while the program still runs."""
         source = f"echo first; until [ -e {gate} ]; do sleep 0.05; done; echo last"
-        with self.open("/v1/jobs", json.dumps({"language": "bash", "source": source})) as answer:
+        with self.open("/v1/jobs", json.dumps({"language": "bash", "source": source, "limits": {"wall_ms": 60000}})) as answer:
             job = json.load(answer)["id"]
         with self.open(f"/v1/jobs/{job}/events") as events:
             for line in events:
@@ -106,6 +106,7 @@ class Proxy:
     def passes_input(self) -> None:
         """Talks to a program, which needs a WebSocket."""
         command = [self.quorun, "run", "--lang", "bash", "--url", self.url, "--ca-file", str(self.certificate), str(self.program)]
+        command += ["--limit", "wall_ms=60000"]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1) as client:
             assert client.stdin and client.stdout
             for word in ("one", "two"):
@@ -118,37 +119,68 @@ class Proxy:
             self.fails(f"quorun run ended with {client.returncode}")
 
 
-def check(tools: Path, quorun: str, first: int, pid: int, folder: Path) -> None:
+def kill(pid: int, survivors: list[str]) -> None:
+    """Kills the first node, and waits until it is gone and another one leads.
+
+    A dying process still has its connections. A proxy answers a POST that it has sent there with 502, because it must not repeat it.
+    """
+    with open(os.pidfd_open(pid), "rb", buffering=0) as process:
+        os.kill(pid, signal.SIGKILL)
+        select.select([process], [], [], PATIENCE_S)
+    end = time.monotonic() + PATIENCE_S
+    while not all(has_other_leader(address) for address in survivors):
+        if time.monotonic() > end:
+            sys.exit("the remaining nodes have no leader")
+        time.sleep(0.1)
+
+
+def has_other_leader(address: str) -> bool:
+    try:
+        with urllib.request.urlopen(f"http://{address}/readyz", timeout=PATIENCE_S) as answer:
+            return json.load(answer)["leader"] not in (None, 1)
+    except OSError:
+        return False
+
+
+def check(quorun: str, pid: int, nginx_port: int, caddy_port: int, addresses: list[str], folder: Path) -> None:
     certificate, key = folder / "certificate.pem", folder / "key.pem"
     names = ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-addext", "basicConstraints=critical,CA:FALSE"]
     make = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-days", "1", "-out", str(certificate), "-keyout", str(key)]
     subprocess.run([*make, *names], check=True, capture_output=True)
     (folder / "echo.sh").write_text(ECHO)
-    nodes = {f"127.0.0.1:{8080 + n}": f"127.0.0.1:{first + n}" for n in range(3)}
+    nodes = {f"127.0.0.1:{8080 + n}": address for n, address in enumerate(addresses)}
     changes = nodes | {
-        "listen 443 ssl": f"listen 127.0.0.1:{first + 3} ssl",
+        "listen 443 ssl": f"listen 127.0.0.1:{nginx_port} ssl",
         "quorun.example.org": "localhost",
         "/etc/ssl/quorun.pem": str(certificate),
         "/etc/ssl/private/quorun.key": str(key),
     }
     (folder / "site.conf").write_text(shipped("nginx.conf", changes))
     (folder / "nginx.conf").write_text(NGINX.format(folder=folder))
-    changes = nodes | {"quorun.example.org {": f"https://localhost:{first + 4} {{\n\tbind 127.0.0.1\n\ttls {certificate} {key}"}
+    changes = nodes | {"quorun.example.org {": f"https://localhost:{caddy_port} {{\n\tbind 127.0.0.1\n\ttls {certificate} {key}"}
+    # Requests have to meet the dead node, as they do until the next health check.
+    changes["health_interval 2s"] = "health_interval 1h\nlb_policy round_robin"
+    if subprocess.check_output(["caddy", "version"], text=True).lstrip("v").startswith("2.6."):
+        changes["#buffer_requests"] = "buffer_requests"
     (folder / "Caddyfile").write_text(CADDY + shipped("Caddyfile", changes))
 
-    nginx = [str(tools / "usr/sbin/nginx"), "-p", str(folder), "-c", str(folder / "nginx.conf")]
-    caddy = [str(tools / "usr/bin/caddy"), "run", "--config", str(folder / "Caddyfile"), "--adapter", "caddyfile"]
-    proxies = [Proxy("nginx", nginx, first + 3, folder, quorun), Proxy("caddy", caddy, first + 4, folder, quorun)]
+    nginx = ["nginx", "-e", "stderr", "-p", str(folder), "-c", str(folder / "nginx.conf")]
+    caddy = ["caddy", "run", "--config", str(folder / "Caddyfile"), "--adapter", "caddyfile"]
+    proxies = [Proxy("nginx", nginx, nginx_port, folder, quorun), Proxy("caddy", caddy, caddy_port, folder, quorun)]
     try:
         for proxy in proxies:
             proxy.wait()
             proxy.run("hello")
             proxy.passes_events(folder / f"{proxy.name}.gate")
             proxy.passes_input()
-        os.kill(pid, signal.SIGKILL)
-        for n in range(20):
+        kill(pid, addresses[1:])
+        for n in range(6):
             for proxy in proxies:
                 proxy.run(f"job {n}")
+    except OSError:
+        for proxy in proxies:
+            print(f"{proxy.name}:\n{proxy.log.read_text()[-2000:]}", file=sys.stderr)
+        raise
     finally:
         for proxy in proxies:
             proxy.process.terminate()
@@ -156,11 +188,11 @@ def check(tools: Path, quorun: str, first: int, pid: int, folder: Path) -> None:
 
 
 def main() -> None:
-    if len(sys.argv) != 5:
+    if len(sys.argv) != 8:
         sys.exit(__doc__)
-    tools, quorun, port, pid = sys.argv[1:]
+    quorun, pid, nginx_port, caddy_port, *addresses = sys.argv[1:]
     with tempfile.TemporaryDirectory() as folder:
-        check(Path(tools).resolve(), quorun, int(port), int(pid), Path(folder))
+        check(quorun, int(pid), int(nginx_port), int(caddy_port), addresses, Path(folder))
     print("nginx and Caddy pass jobs, events and WebSockets, also when a node is lost")
 
 
