@@ -9,6 +9,8 @@ Usage: ./deploy.sh [COMMAND] [OPTION]...
 Commands:
   up          (the default) build what is missing, start three nodes, run a first job, print the URLs
   rebuild     the same, with the program and all images built anew; data is kept
+  upgrade     bring a running cluster to this version and these settings: drain and replace one node after the other,
+              the leader last, and stop at the first problem
   down        stop and remove the nodes and their sandboxes; data is kept
   images      build the images alone; --extra adds those of more languages (docs/languages.md)
   replace N   start node N (1, 2 or 3) anew with an empty data folder, while the two others work: after it was removed
@@ -23,14 +25,16 @@ Options:
   --help             this text
 
 Needed: a Docker engine with compose (or --install-engine), and cargo with a C compiler and make (or a registry of images, to build
-in a container); for test also python3 with venv, and node with npm. The base image is taken from the registry; where none
-is reached, it is made from Debian's packages.
+in a container); for test also python3 with venv, node with npm, and helm or micromamba. The base image is taken from the
+registry; where none is reached, it is made from Debian's packages.
 
 From the environment, or from a file .env in this folder, all optional:
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
   QUORUN_PUBLISH               address of the ports: 127.0.0.1, or 0.0.0.0 for other machines as well, which needs tokens
   QUORUN_CLUSTER               name of the cluster (quorun); two clusters on one engine need two names
   COMPOSE_PROJECT_NAME         prefix of the containers (the name of this folder); two clusters need two
+  QUORUN_REGISTRY              where released images are, as HOST/PATH; what is not there is built
+  QUORUN_PROGRAM               a released program, to use instead of compiling one
   QUORUN_FILES                 a folder of this machine that the nodes see as /etc/quorun, such as ./conf
   QUORUN_TOKENS                API tokens, by their path there: /etc/quorun/tokens.toml
   QUORUN_SLOTS, QUORUN_LOG, QUORUN_CALLBACK_ALLOW_PRIVATE, QUORUN_MAX_QUEUE, ...
@@ -48,6 +52,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 . deploy/lib/images.sh
 . deploy/lib/settings.sh
 . deploy/lib/cluster.sh
+. deploy/lib/upgrade.sh
 . deploy/lib/steps.sh
 . deploy/lib/test.sh
 
@@ -57,8 +62,6 @@ VOLUMES=0
 EXTRA=
 WORK=
 BUILDER=
-COMPOSE=()
-COMPOSE_OPTIONS=()
 
 # Reads and checks the settings of the user's cluster.
 prepare_settings() {
@@ -71,12 +74,27 @@ prepare_settings() {
     find_token
 }
 
-up() {
-    begin_program
+prepare_deployment() {
+    is_named QUORUN_REGISTRY || is_named QUORUN_PROGRAM || begin_program
     prepare_settings
-    prepare_sandbox
-    finish_program
-    prepare_node
+    pull_released "${SANDBOX_IMAGE#*/}" "$SANDBOX_IMAGE" || prepare_sandbox
+    if [[ ${SETTING[QUORUN_PROGRAM]-} ]]; then
+        prepare_node "${SETTING[QUORUN_PROGRAM]}"
+    elif ! pull_released "node:$VERSION" "$QUORUN_NODE_IMAGE"; then
+        finish_program
+        prepare_node "$(cat "$WORK/program")"
+    fi
+}
+
+upgrade() {
+    prepare_deployment
+    start_cluster --rolling
+    first_job node1
+    say "all nodes run $QUORUN_NODE_IMAGE"
+}
+
+up() {
+    prepare_deployment
     start_cluster
     first_job node1
     local node urls=() name header=
@@ -125,7 +143,8 @@ images() {
     done
     require_engine
     prepare_base
-    prepare_sandbox
+    read_settings
+    pull_released "${SANDBOX_IMAGE#*/}" "$SANDBOX_IMAGE" || prepare_sandbox
     prepare_extra "${names[@]}"
 }
 
@@ -162,18 +181,14 @@ down() {
 RESULT=
 
 clean_up() {
-    local code=$? mount process
+    local code=$? mount
     trap - EXIT INT TERM HUP
     set +e
     if ((${#STEP[@]} > 0)); then
-        for process in "${STEP[@]}"; do
-            kill -TERM -- "-$process" 2> /dev/null
-            (sleep 15 && kill -KILL -- "-$process") 2> /dev/null &
-            wait "$process" 2> /dev/null
-            kill "$!" 2> /dev/null
-        done
+        stop_steps
         RESULT="$PASSED passed, $((FAILED + ${#STEP[@]})) failed"
     fi
+    [[ -z $DRAINED ]] || set_draining "$DRAINED" false > /dev/null
     if [[ $BUILDER ]]; then
         kill -TERM -- "-$BUILDER" 2> /dev/null
         wait "$BUILDER" 2> /dev/null
@@ -197,7 +212,7 @@ main() {
     local command='' argument node=
     for argument in "$@"; do
         case $argument in
-            up | rebuild | down | images | replace | test)
+            up | rebuild | upgrade | down | images | replace | test)
                 [[ -z $command ]] || misuse "one command at a time: $command or $argument"
                 command=$argument
                 ;;
@@ -219,7 +234,7 @@ main() {
     command=${command:-up}
     [[ $command == down ]] || ((! VOLUMES)) || misuse "--volumes goes with down only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
-    [[ $command != @(down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
+    [[ $command != @(upgrade|down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
     [[ $command != replace || $node ]] || misuse "replace which node: 1, 2 or 3?"
 
     ((BASH_VERSINFO[0] * 100 + BASH_VERSINFO[1] >= 404)) || die "bash 4.4 or later is needed, and this is $BASH_VERSION"
@@ -236,6 +251,7 @@ main() {
             FORCE=1
             up
             ;;
+        upgrade) upgrade ;;
         down) down ;;
         images) images ;;
         replace)

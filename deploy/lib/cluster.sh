@@ -3,8 +3,6 @@
 readonly READY_SECONDS=120
 readonly PYTHON_JOB='print(sum(range(10)))'
 
-compose() { "${COMPOSE[@]}" "${COMPOSE_OPTIONS[@]}" "$@"; }
-
 # One HTTP exchange with a node: the status on the first line, then the body. bash is enough, curl may be missing. A token
 # is in AUTHORIZATION: the environment of a process is its user's alone, its arguments are not.
 http() { # SECONDS METHOD HOST:PORT PATH [BODY]
@@ -42,30 +40,40 @@ start_nodes() { # OPTION|SERVICE...
         fi
         die "compose could not start the nodes; what it said is above"
     fi
-    local end=$((SECONDS + READY_SECONDS)) node missing
+    wait_for_nodes
+}
+
+# Prints the nodes that are not ready, one on each line.
+unready_nodes() { # [SERVICE to leave out]
+    local node
+    for node in node1 node2 node3; do
+        [[ $node == "${1-}" ]] || is_ready "$node" || echo "$node"
+    done
+}
+
+wait_for_nodes() { # [SERVICE to leave out]
+    local end=$((SECONDS + READY_SECONDS)) missing
     while :; do
-        missing=
-        for node in node1 node2 node3; do
-            is_ready "$node" || missing="$missing $node"
-        done
-        [[ $missing ]] || return 0
+        mapfile -t missing < <(unready_nodes "${1-}")
+        ((${#missing[@]} > 0)) || return 0
         if ((SECONDS >= end)); then
             compose ps >&2 || true
-            compose logs --tail=30 >&2 || true
-            die "not ready after $READY_SECONDS s:$missing; the logs are above"
+            compose logs --tail=30 "${missing[@]}" >&2 || true
+            die "not ready after $READY_SECONDS s: ${missing[*]}; the logs are above"
         fi
         sleep 0.5
     done
 }
 
-start_cluster() {
+# Brings all nodes to the current image and settings. A cluster that works keeps working.
+start_cluster() { # [--rolling]: fail unless it works
+    local missing
     check_nodes
-    if is_ready node1 && is_ready node2 && is_ready node3; then
-        # the others go on working, also if the first one fails
-        say "updating the nodes, one after the other"
-        start_nodes --no-deps node1
-        start_nodes --no-deps node2
-        start_nodes --no-deps node3
+    mapfile -t missing < <(unready_nodes)
+    if ((${#missing[@]} <= 1)); then
+        upgrade_nodes "${missing[@]}"
+    elif [[ ${1-} ]]; then
+        die "not ready: ${missing[*]}. An upgrade needs two ready nodes; ./deploy.sh up starts all at once"
     else
         say "starting three nodes"
         start_nodes --remove-orphans

@@ -1,5 +1,8 @@
 # Finds, installs and starts the Docker engine and compose.
 
+COMPOSE=()
+COMPOSE_OPTIONS=()
+
 engine_answers() { timeout 20 docker version --format '{{.Server.Version}}' > /dev/null 2>&1; }
 
 wait_for_engine() { # SECONDS
@@ -42,6 +45,8 @@ find_compose() {
         have docker-compose && COMPOSE=(docker-compose)
     fi
 }
+
+compose() { "${COMPOSE[@]}" "${COMPOSE_OPTIONS[@]}" "$@"; }
 
 compose_package() {
     if packaged docker-compose-v2; then

@@ -133,6 +133,20 @@ build_image() { # NAME CONTEXT NOTE [BASE]
 
 label_of() { docker image inspect --format '{{index .Config.Labels "quorun.inputs"}}' "$1" 2> /dev/null || true; }
 
+# Pulls a released image and gives it a local name. Fails if it has to be built instead.
+pull_released() { # NAME:TAG LOCAL_NAME
+    local registry=${SETTING[QUORUN_REGISTRY]-}
+    [[ $registry ]] && ((! FORCE)) || return 1
+    local image=${registry%/}/$1
+    say "getting the image $image"
+    if ! docker pull -q "$image" > "$WORK/pull.log" 2>&1; then
+        say "the registry gave none ($(tail -n 1 "$WORK/pull.log"))"
+        image_exists "$image" || return 1
+        say "using the copy on this machine"
+    fi
+    docker tag "$image" "$2"
+}
+
 prepare_sandbox() { build_image "$SANDBOX_IMAGE" sandbox/image ", with twelve languages: this takes some minutes"; }
 
 # Builds images of more languages, on top of the standard one. Some packages come from npm and PyPI, and a proxy on the way may
@@ -203,7 +217,7 @@ finish_program() {
 
 # Builds the program and notes where it is.
 build_program() {
-    local reason container
+    local reason
     reason=$(why_not_on_host)
     if [[ -z $reason ]]; then
         find_cargo
@@ -218,21 +232,26 @@ build_program() {
         timeout 900 docker pull -q "$RUST_IMAGE" > "$WORK/pull.log" 2>&1 \
             || die "$reason, and the image $RUST_IMAGE cannot be had: install Rust (https://rustup.rs) with a C compiler and make, or give the engine a registry"
     fi
-    local proxy options=()
+    build_in_container "$RUST_IMAGE"
+    echo "$WORK/quorun" > "$WORK/program"
+}
+
+# Builds the program as $WORK/quorun.
+build_in_container() { # IMAGE with Rust
+    local container proxy options=()
     for proxy in "${PROXIES[@]}"; do
         options+=(--build-arg "$proxy")
     done
-    docker build --network host "${options[@]}" --build-arg "RUST=$RUST_IMAGE" -f node/Dockerfile.build \
+    docker build --network host "${options[@]}" --build-arg "RUST=$1" -f node/Dockerfile.build \
         -t "quorun/build:$VERSION" . || die "the program could not be built in a container"
     container=$(docker create "quorun/build:$VERSION")
     docker cp "$container:/quorun" "$WORK/quorun" > /dev/null
     docker rm "$container" > /dev/null
-    echo "$WORK/quorun" > "$WORK/program"
 }
 
-prepare_node() {
+prepare_node() { # PROGRAM
     mkdir -p "$WORK/node"
     cp node/Dockerfile "$WORK/node/Dockerfile"
-    cp "$(cat "$WORK/program")" "$WORK/node/quorun"
+    install "$1" "$WORK/node/quorun"
     build_image "$QUORUN_NODE_IMAGE" "$WORK/node" ""
 }

@@ -7,6 +7,11 @@ names_in() { # FILE
     sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?([A-Za-z0-9_.-]+)[ \t\r]*([=:].*)?$/\\2/p' "$1"
 }
 
+# Succeeds if the environment or .env has a setting. Unlike read_settings, it needs no engine.
+is_named() { # NAME
+    [[ ${!1-} ]] || { [[ -f .env ]] && grep -qx "$1" <(names_in .env); }
+}
+
 # Prints the known name that another one was probably meant to be. A letter that is missing in it weighs less than a wrong one.
 nearest() { # NAME KNOWN...
     printf '%s\n' "$@" | awk '
@@ -36,7 +41,7 @@ check_names() {
     mapfile -t known < <({
         sed -nE 's/^ *(QUORUN_[A-Z0-9_]+): *$/\1/p' ./*.y*ml
         grep -ohE '\$\{QUORUN_[A-Z0-9_]+' ./*.y*ml | cut -c 3-
-        printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE
+        printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE QUORUN_REGISTRY QUORUN_PROGRAM
     } | sort -u)
     while IFS= read -r name; do
         # the variables of the command line `quorun` and of builds may be set for all programs
@@ -53,7 +58,7 @@ check_names() {
 # Reads settings as compose does: a container prints what it was given.
 read_settings() {
     local line names=(QUORUN_NODE_IMAGE QUORUN_DOCKER_SOCKET QUORUN_RUNTIME QUORUN_FILES QUORUN_TOKEN QUORUN_TOKEN_FILE
-        QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3)
+        QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 QUORUN_REGISTRY QUORUN_PROGRAM)
     {
         printf 'services:\n  settings:\n    image: %s\n    network_mode: none\n' "$BASE"
         printf '    entrypoint: ["env", "-0"]\n    environment:\n'
@@ -78,6 +83,8 @@ check_host() {
             || die "QUORUN_FILES is \"$folder\"; a folder of this machine begins with / or ./"
         [[ -d $folder ]] || die "QUORUN_FILES is \"$folder\", and there is no such folder"
     fi
+    local program=${SETTING[QUORUN_PROGRAM]-}
+    [[ -z $program || -f $program ]] || die "QUORUN_PROGRAM is \"$program\", and there is no such file"
     [[ -z $socket || -S $socket || ${DOCKER_HOST-} ]] \
         || die "QUORUN_DOCKER_SOCKET is \"$socket\", and there is no such socket"
     [[ -z $runtime ]] || docker info --format '{{range $name, $_ := .Runtimes}}{{println $name}}{{end}}' | grep -qxF -e "$runtime" \

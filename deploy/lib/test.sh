@@ -3,16 +3,6 @@
 TEST_PROJECT=
 TEST_IMAGE=
 
-free_port() {
-    local port
-    while :; do
-        port=$((20000 + RANDOM % 12000))
-        # taken, if something answers
-        (exec 3<> "/dev/tcp/127.0.0.1/$port") 2> /dev/null || break
-    done
-    echo "$port"
-}
-
 first_jobs() {
     local node
     for node in node1 node2 node3; do
@@ -31,6 +21,20 @@ replace_removed_node() {
     replace node2
 }
 
+# A changed setting has to reach every node, and a second run has to replace none.
+upgrade_all_nodes() {
+    local node containers
+    export QUORUN_MAX_QUEUE=4321
+    upgrade_nodes
+    for node in node1 node2 node3; do
+        [[ "$(compose exec -T "$node" printenv QUORUN_MAX_QUEUE)" == 4321 ]] || die "the upgrade has left out $node"
+    done
+    containers=$(compose ps -q)
+    upgrade_nodes
+    [[ "$(compose ps -q)" == "$containers" ]] || die "an upgrade without a change has replaced nodes"
+    first_job node1
+}
+
 # Gives the deployment that is tested names, ports, volumes and an image of its own: a cluster that the user runs is not
 # touched.
 separate_deployment() {
@@ -39,20 +43,21 @@ separate_deployment() {
     unset "${!QUORUN_@}" COMPOSE_PROJECT_NAME COMPOSE_FILE
     [[ -z $socket ]] || export QUORUN_DOCKER_SOCKET=$socket
     export QUORUN_NODE_IMAGE=$TEST_IMAGE QUORUN_CLUSTER=$TEST_PROJECT
-    QUORUN_HTTP_PORT_1=$(free_port) QUORUN_HTTP_PORT_2=$(free_port) QUORUN_HTTP_PORT_3=$(free_port)
+    read -r QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 < <(free_ports 3 | xargs)
     export QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3
     : > "$WORK/empty.env"
     COMPOSE_OPTIONS=(--env-file "$WORK/empty.env" -p "$TEST_PROJECT" -f docker-compose.yaml)
 }
 
-# Deploys three nodes, has each run a job, lets a removed one come back, and removes them.
+# Deploys three nodes, has each run a job, lets a removed one come back, upgrades them, and removes them.
 try_deployment() {
     local id ids left
     separate_deployment
-    prepare_node
+    prepare_node "$(cat "$WORK/program")"
     start_cluster
     first_jobs
     replace_removed_node
+    upgrade_all_nodes
     ids=$(cluster_ids)
     stop_cluster --volumes
     left=$(
@@ -239,6 +244,7 @@ run_tests() {
     else
         skipped "deployment"
         skipped "console"
+        skipped "package, chart, monitoring and proxies"
     fi
     step "tests and lints are built" build_tests
     finish "scripts and links"
@@ -246,6 +252,8 @@ run_tests() {
         finish "console"
         finish "deployment"
         ((! STEP_OK)) || TEST_PROJECT=
+        # alone, because it uses apt and has no second try
+        step "package, chart, monitoring and proxies" deploy/check.sh "$(cat "$WORK/program")"
     fi
     beside "settings of deploy.sh" tests/scripts/deploy_settings.sh
     # the first ones mostly compute, and the others mostly wait, but not for long without some test running out of time
@@ -255,8 +263,7 @@ run_tests() {
     finish "settings of deploy.sh"
     [[ ! -s $WORK/failed-tests ]] || step "tests that failed, alone" run_again
 
-    printf '\n'
-    printf '%s\n' "${SUMMARY[@]}"
+    summarize
     [[ ! -s $WORK/unsteady ]] || sed 's/^/unsteady         /' "$WORK/unsteady"
     printf '\n%d s in all\n' "$SECONDS"
     RESULT="$PASSED passed, $FAILED failed"
