@@ -1,6 +1,6 @@
 # shellcheck disable=SC2034 # not every script uses every constant
-# Messages, ports, root and Debian's packages. Scripts that source this file run at the top of the tree,
-# and set WORK to a temporary folder.
+# Messages, ports, root and Debian's packages. Scripts that source this file run at the top of the
+# tree, and set WORK to a temporary folder.
 
 # the engine and iptables live where an ordinary user's PATH may not lead
 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
