@@ -205,7 +205,10 @@ def start_prometheus(release: Release, pods: list[Pod]) -> Callable[[str], list[
 
 def scale(release: Release) -> None:
     """Fills the queue, removes an executor while it runs a job, and lets it come back."""
-    pods = [*(Pod(release, "voter", index) for index in (1, 2, 3)), Pod(release, "executor", 1)]
+    pods = [Pod(release, "voter", index) for index in (1, 2, 3)]
+    # The Service leads only to voters that are ready.
+    pods[0].wait_until_ready()
+    pods.append(Pod(release, "executor", 1))
     voter, executor = pods[0], pods[-1]
     evaluate = start_prometheus(release, pods)
     unfinished_jobs, queue_wait = autoscaling_queries(release)
