@@ -28,7 +28,9 @@ RUN set -eu; cd /packages; \
     rm -rf /packages
 
 FROM ${BASE}
+# Clojure finds its libraries through links that the standard image leaves out.
 RUN set -eu; \
+    sed -i '/maven-repo/d' /etc/dpkg/dpkg.cfg.d/*; \
     apt-get update; \
     DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends clojure unzip; \
     apt-get clean; \
