@@ -30,7 +30,7 @@
 //! | `q` | requirement, 0, queue key, job | job ID; queued jobs in rounds of a [`FairQueue`] |
 //! | `r` | time, file hash, owner | empty; expiry index of files |
 //! | `s` | job | [`JobSpec`] |
-//! | `t` | file hash, owner, 0, job | empty; unfinished jobs that refer to a file |
+//! | `t` | file hash, owner, 0, job | empty; unfinished jobs and runs that refer to a file |
 //! | `t` | file hash, owner, 0, problem | empty; problems that refer to a file |
 //! | `u` | owner, 0, job | empty; jobs by owner |
 //! | `v` | owner | [`OwnerLoad`] of an owner with unfinished jobs |

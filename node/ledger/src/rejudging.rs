@@ -70,6 +70,7 @@ impl Selection {
         let problem = job.problem.as_ref();
         let counts = Judgement::that_counts(job);
         job.rejudge.is_none()
+            && job.run.is_none()
             && (self.owner.is_none() || self.owner == job.owner)
             && (self.problems.is_empty()
                 || problem.is_some_and(|name| self.problems.contains(name)))

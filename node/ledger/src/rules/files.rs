@@ -34,34 +34,29 @@ pub(super) fn hold_for_job<S: Store>(
     Ok(())
 }
 
-/// Releases the files of a job that has finished.
+/// Releases the files of a job that has finished. A run holds them and its own output files until it
+/// is removed, because its session can continue from it.
 pub(super) fn release_for_job<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,
 ) -> Result<(), StoreError> {
-    if !job.stored_files {
+    if !job.stored_files && job.run.is_none() {
         return Ok(());
     }
     let spec = tx.view().spec(job.id)?;
     let owner = job.owner.as_deref().unwrap_or_default();
+    let output = match job.run {
+        Some(_) => tx.view().output(job.id)?.unwrap_or_default(),
+        None => Output::default(),
+    };
     let files: BTreeSet<FileHash> = spec
         .iter()
         .flat_map(JobSpec::stored_files)
         .map(|stored| stored.hash)
+        .chain(output.files.iter().filter_map(|file| file.stored))
         .collect();
     for hash in files {
         tx.remove(keys::file_user(hash, owner, job.id))?;
-        // The session can continue from this run with the files that it has not changed.
-        if job.run.is_some()
-            && let Some(file) = tx.view().file(owner, hash)?
-            && file.expires_ms <= tx.counters.time_ms.saturating_add(job.retention_ms)
-        {
-            extend(
-                tx,
-                (owner, hash),
-                job.retention_ms.saturating_add(POSTPONED_MS),
-            )?;
-        }
     }
     Ok(())
 }
@@ -75,7 +70,10 @@ pub(super) fn store_outputs<S: Store>(
     max_bytes: u64,
 ) -> Result<(), StoreError> {
     let owner = job.owner.as_deref().unwrap_or_default();
-    let retention_ms = job.retention_ms.saturating_add(POSTPONED_MS);
+    let retention_ms = match job.run {
+        Some(_) => POSTPONED_MS,
+        None => job.retention_ms.saturating_add(POSTPONED_MS),
+    };
     for file in &mut output.files {
         let Some(hash) = file.stored else {
             continue;
@@ -84,6 +82,8 @@ pub(super) fn store_outputs<S: Store>(
         if matches!(stored, Reply::Rejected(_)) {
             file.stored = None;
             file.not_stored = Some(NO_ROOM.to_owned());
+        } else if job.run.is_some() {
+            tx.put(keys::file_user(hash, owner, job.id), &())?;
         }
     }
     Ok(())

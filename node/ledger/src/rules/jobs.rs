@@ -142,7 +142,9 @@ pub(super) fn finish<S: Store>(
         }
     }
     owners::finished(tx, &job)?;
-    files::release_for_job(tx, &job)?;
+    if job.run.is_none() {
+        files::release_for_job(tx, &job)?;
+    }
     job.state = JobState::Finished;
     job.finished_ms = Some(tx.counters.time_ms);
     job.weight += if tx.counters.has_older_rules() {

@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view::KeyRecord;
 
-use super::expire;
+use super::{expire, files};
 
 /// Makes a new job the last run of its session.
 pub(super) fn accepted<S: Store>(
@@ -52,7 +52,7 @@ pub(super) fn removed<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<()
     if run.last {
         count(tx, owner, -1)?;
     }
-    Ok(())
+    files::release_for_job(tx, job)
 }
 
 fn count<S: Store>(

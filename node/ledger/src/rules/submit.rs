@@ -176,6 +176,12 @@ fn find_existing<S: Store>(
     if tx.counters.purged > 0 && tx.view().was_purged(id)? {
         return Ok(Ok(Some(id)));
     }
+    // The session has been removed, or has continued with another run.
+    if let Some(after) = spec.session.as_ref().and_then(|session| session.after)
+        && !tx.view().job(after)?.is_some_and(|job| job.is_last_run())
+    {
+        return Ok(Err(Rejection::KeyConflict { job: after }));
+    }
     let Some(key) = key else {
         return Ok(Ok(None));
     };
@@ -237,7 +243,7 @@ fn accept<S: Store>(
         rejudge: spec.rejudge,
         replaced_by: None,
     };
-    if let Some(session) = spec.session.as_ref().filter(|_| spec.rejudge.is_none()) {
+    if let Some(session) = spec.session.as_ref() {
         sessions::accepted(tx, &mut job, session)?;
     }
     files::hold_for_job(tx, &job, spec)?;

@@ -1,8 +1,8 @@
 //! Runs of sessions.
 
-use crate::common::{Ledger, complete, id, invariants::check_hash, node_up, spec};
+use crate::common::{Ledger, complete, file, id, invariants::check_hash, node_up, result, spec};
 use quorun_ledger::session::{InSession, Interpreter};
-use quorun_ledger::{Command, IdempotencyKey, JobSpec, Reply};
+use quorun_ledger::{Command, IdempotencyKey, JobSpec, OutputFile, Reply};
 
 fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
     let key = Some(IdempotencyKey {
@@ -47,6 +47,8 @@ fn last_run_expires_only_by_age() {
         assert_eq!(view.key(None, "2").unwrap().is_some(), sessions == 1);
         assert_eq!(view.counters().unwrap().finished_bytes, 0);
     }
+    let (late, _) = ledger.run(run(3, Some(2), None));
+    assert!(matches!(late, Reply::Rejected(_)), "{late:?}");
     check_hash(&ledger.store);
 }
 
@@ -67,4 +69,28 @@ fn run_leaves_busy_node_only_if_nothing_is_lost() {
         draining: true,
     });
     assert_eq!(placed(&mut ledger, 5, true), 2);
+}
+
+#[test]
+fn state_is_stored_as_long_as_its_run() {
+    let mut ledger = Ledger::default();
+    ledger.batch(vec![node_up(1, 1, 1), run(1, None, None)]);
+    let mut result = Box::new(result(""));
+    result.output.files.push(OutputFile {
+        stored: Some(file(1)),
+        ..OutputFile::default()
+    });
+    ledger.run(Command::CompleteWithFiles {
+        job: id(1),
+        attempt: 1,
+        node: 1,
+        result,
+        max_bytes: 1,
+    });
+    for is_kept in [true, false] {
+        ledger.time_ms += 7_200_000;
+        ledger.run(Command::ExpireFiles { limit: 10 });
+        assert_eq!(ledger.view().has_file(file(1)).unwrap(), is_kept);
+        ledger.run(Command::Purge { job: id(1) });
+    }
 }
