@@ -60,10 +60,12 @@ pub fn routes() -> Router<App> {
         .nest("/jobe/restapi", all())
 }
 
-/// Returns an error in the form of Jobe, which is a text in JSON. An overload is a result.
-pub fn refuse(status: StatusCode, why: &Explanation) -> Response {
+/// Returns an error in the form of Jobe, which is a text in JSON. For a run, an overload is a result.
+pub fn refuse(status: StatusCode, why: &Explanation, path: &str) -> Response {
     match status {
-        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
+            if path.ends_with("/runs") =>
+        {
             Json(outcome(OVERLOAD, "", "", "")).into_response()
         }
         StatusCode::UNPROCESSABLE_ENTITY | StatusCode::PAYLOAD_TOO_LARGE => {

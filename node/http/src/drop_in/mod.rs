@@ -102,7 +102,7 @@ impl Api {
             Self::Judge0 => judge0::refuse(status, why, form.accepts_json),
             Self::Piston => piston::refuse_request(status, why),
             Self::SandboxFusion => (status, Json(json!({ "detail": why.detail }))).into_response(),
-            Self::Jobe => jobe::refuse(status, why),
+            Self::Jobe => jobe::refuse(status, why, form.path),
             Self::E2b => e2b::refuse(status, why, form),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::io::{Cursor, Read as _};
 
+use quorun_api::submission::MAX_FILES;
 use quorun_engine::language_registry::{RegisteredLanguage, Snapshot};
 use quorun_ledger::{Commands, Limits};
 use serde_json::{Map, Value};
@@ -268,6 +269,11 @@ fn unzip(archive: Vec<u8>, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), Str
         };
         if files.iter().any(|(known, _)| *known == name) {
             continue;
+        }
+        if files.len() >= MAX_FILES {
+            return Err(format!(
+                "has too many files; a program can have {MAX_FILES}"
+            ));
         }
         // The size that the archive claims may be wrong.
         let mut content = Vec::new();

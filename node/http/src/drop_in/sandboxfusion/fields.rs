@@ -40,6 +40,11 @@ impl Fields {
     }
 
     fn wrong(&mut self, kind: &str, place: &[Value], message: &str, input: &Value) {
+        /// Maximum number of errors in an answer.
+        const MAX_ERRORS: usize = 100;
+        if self.errors.len() == MAX_ERRORS {
+            return;
+        }
         let place = [&["body".into()][..], place].concat();
         self.errors
             .push(json!({ "type": kind, "loc": place, "msg": message, "input": input }));

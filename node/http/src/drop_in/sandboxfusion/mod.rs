@@ -18,12 +18,12 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use quorun_api::submission::LimitsRequest;
-use quorun_engine::admission::Permit;
+use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::jobs::Details;
 use quorun_engine::language_registry::Snapshot;
 use quorun_engine::limits::LEAST;
 use quorun_executor::kernel::{self, REQUEST, RESULT};
-use quorun_ledger::{Content, Language, Limits, StoredContent, Verdict};
+use quorun_ledger::{Content, IdempotencyKey, Language, Limits, StoredContent, Verdict};
 use serde_json::{Map, Value, json};
 
 use super::super::admission::{self, Admission};
@@ -37,6 +37,8 @@ use super::{Answer, Api, Refusal};
 use fields::Fields;
 use languages::{RUNNERS, Runner};
 
+/// Maximum size of the files in an answer, in bytes.
+const MAX_FETCHED: u64 = 64 << 20;
 /// Time that clients wait in addition to the time limits, less the way of the answer.
 const GRACE: Duration = Duration::from_secs(9);
 /// Pause before a request that was rejected is tried again.
@@ -94,7 +96,8 @@ fn limits(seconds: f64, memory_mb: f64, most: &Limits) -> LimitsRequest {
 async fn run_code(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
     let app = &guest.app;
     let began = Instant::now();
-    let bytes = read(&guest, &headers, body).await?;
+    let (_memory, bytes) = read(&guest, &headers, body).await?;
+    let bytes = bytes;
     let mut fields = Fields::read(&bytes)?;
     drop(bytes);
     let compile_seconds = fields.number("compile_timeout", 10.0);
@@ -120,8 +123,7 @@ async fn run_code(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
         labels: vec![Api::SandboxFusion.name().to_owned()],
         ..program(runner, &known.language, code, files)
     };
-    let patience = Duration::try_from_secs_f64(seconds.max(0.0) + compile_seconds.max(0.0));
-    let deadline = began + patience.unwrap_or_default() + GRACE;
+    let deadline = began + patience(seconds.max(0.0) + compile_seconds.max(0.0));
     let details = match run(&guest, program, deadline).await {
         Err(Refusal::Problem(problem)) if problem.is(ErrorType::LanguageUnavailable) => {
             return Ok(no_runner(problem.detail()));
@@ -191,24 +193,53 @@ fn outputs(wanted: &[String]) -> Vec<String> {
     names.into_iter().collect()
 }
 
-/// Reads the body of a request.
-async fn read(guest: &Guest, headers: &HeaderMap, body: Body) -> Result<Bytes, Refusal> {
+/// Reads the body of a request, as soon as the node has the memory for it.
+async fn read(guest: &Guest, headers: &HeaderMap, body: Body) -> Result<(Permit, Bytes), Refusal> {
     let limit = guest.app.options.ceilings.largest_json();
-    Ok(super::super::body::whole(headers, body, limit).await?)
+    let size = super::super::body::length(headers)
+        .unwrap_or(u64::MAX)
+        .min(limit as u64);
+    let deadline = Instant::now() + GRACE;
+    let mut memory = loop {
+        match guest
+            .app
+            .admission
+            .acquire(guest.client, Resource::BodyBytes, size)
+        {
+            Ok(memory) => break memory,
+            Err(_) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
+            Err(_) => return Err(too_late()),
+        }
+    };
+    let bytes = super::super::body::whole(headers, body, limit).await?;
+    memory.shrink(bytes.len() as u64);
+    Ok((memory, bytes))
+}
+
+fn too_late() -> Refusal {
+    Refusal::own(
+        StatusCode::GATEWAY_TIMEOUT,
+        json!({ "detail": "no result in time" }),
+    )
+}
+
+/// Returns the time until a client gives up whose program may take so many seconds.
+fn patience(seconds: f64) -> Duration {
+    const DAY_S: f64 = 86_400.0;
+    Duration::try_from_secs_f64(seconds.min(DAY_S)).unwrap_or_default() + GRACE
 }
 
 /// Runs a program. What the cluster cannot take now is tried again until the client would give up.
 async fn run(guest: &Guest, program: Program, deadline: Instant) -> Result<Details, Refusal> {
     let app = &guest.app;
-    let too_late = || {
-        Refusal::own(
-            StatusCode::GATEWAY_TIMEOUT,
-            json!({ "detail": "no result in time" }),
-        )
+    // A try that was not confirmed may have been accepted.
+    let key = IdempotencyKey {
+        key: uuid::Uuid::now_v7().to_string(),
+        fingerprint: [0; 16],
     };
     let spec = guest.job(program).await?;
     let (mut accepted, _waits) = loop {
-        let refusal = match submit(guest, spec.clone()).await {
+        let refusal = match submit(guest, spec.clone(), key.clone()).await {
             Ok(accepted) => break accepted,
             Err(problem) => problem,
         };
@@ -239,12 +270,13 @@ async fn run(guest: &Guest, program: Program, deadline: Instant) -> Result<Detai
 async fn submit(
     guest: &Guest,
     spec: quorun_ledger::JobSpec,
+    key: IdempotencyKey,
 ) -> Result<(quorun_engine::jobs::Accepted, Option<Permit>), Problem> {
     let client = (guest.client, &guest.caller);
     let headers = HeaderMap::new();
     let admitted = admission::admit(&guest.app, client, &headers, Body::empty(), 0, true).await?;
     let (Admission { place, waits }, _) = admitted;
-    match guest.app.jobs.submit(place, spec, None).await {
+    match guest.app.jobs.submit(place, spec, Some(key)).await {
         Ok(accepted) => Ok((accepted, waits)),
         Err(error) => Err(rejection(&guest.app, error).await),
     }
@@ -330,11 +362,20 @@ fn step_result(
     })
 }
 
-/// Returns the content of a file that the program has left, or `None` if there is none.
-async fn left(app: &App, details: &Details, name: &str) -> Result<Option<Bytes>, Problem> {
+/// Returns the content of a file that the program has left, or `None` if there is none. It takes
+/// its size from `room`.
+async fn left(
+    app: &App,
+    details: &Details,
+    name: &str,
+    room: &mut u64,
+) -> Result<Option<Bytes>, Problem> {
     let mut files = details.output.files.iter();
     let file = files.find(|file| file.name == name && file.missing.is_none());
     let Some(file) = file else { return Ok(None) };
+    *room = room
+        .checked_sub(file.size)
+        .ok_or_else(|| Problem::too_large("fetch_files", MAX_FETCHED))?;
     Ok(match file.stored {
         Some(hash) => {
             let size = file.size;
@@ -346,10 +387,10 @@ async fn left(app: &App, details: &Details, name: &str) -> Result<Option<Bytes>,
 
 /// Returns those of the wanted files that the program has left, in base64.
 async fn fetched(app: &App, details: &Details, wanted: &[String]) -> Result<Value, Problem> {
-    let mut files = Map::new();
+    let (mut files, mut room) = (Map::new(), MAX_FETCHED);
     for name in wanted {
         if let Some(local) = local(name)
-            && let Some(content) = left(app, details, &local).await?
+            && let Some(content) = left(app, details, &local, &mut room).await?
         {
             files.insert(name.clone(), BASE64.encode(&content).into());
         }
@@ -360,7 +401,8 @@ async fn fetched(app: &App, details: &Details, wanted: &[String]) -> Result<Valu
 async fn run_jupyter(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
     let app = &guest.app;
     let began = Instant::now();
-    let bytes = read(&guest, &headers, body).await?;
+    let (_memory, bytes) = read(&guest, &headers, body).await?;
+    let bytes = bytes;
     let mut fields = Fields::read(&bytes)?;
     drop(bytes);
     let cells = fields.list("cells", true);
@@ -389,10 +431,10 @@ async fn run_jupyter(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
     ));
     program.files.extend(files);
     program.outputs.extend(outputs(&wanted));
-    let patience = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or_default();
-    let details = run(&guest, program, began + patience + GRACE).await?;
+    let details = run(&guest, program, began + patience(seconds)).await?;
     let result = result(&details, false);
-    let cells = left(app, &details, RESULT).await?;
+    let mut room = MAX_FETCHED;
+    let cells = left(app, &details, RESULT, &mut room).await?;
     let cells = cells.and_then(|cells| serde_json::from_slice::<Value>(&cells).ok());
     Ok(Json(json!({
         "status": result["status"],
