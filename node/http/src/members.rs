@@ -177,7 +177,13 @@ pub async fn admit(
             remove_node(&app, id, &status).await?;
         }
     }
-    let floor = status.members.keys().copied().max().unwrap_or(0);
+    // Before the cluster has formed, this node does not know which ids are taken.
+    let floor = status
+        .members
+        .keys()
+        .copied()
+        .max()
+        .ok_or(quorun_engine::jobs::Error::NoLeader)?;
     let command = Command::Admit {
         peer: peer.clone(),
         http: http.clone(),
