@@ -100,7 +100,7 @@ class Interpreter:
     def run(self, code: str) -> tuple[dict[str, Any], bytes, list[str] | None]:
         """Runs code. Returns its result, the variables after it, and the names of those that cannot be saved, if it has saved."""
         self.write("code", code.encode("utf-8", "surrogateescape"))
-        before = signal.signal(signal.SIGINT, lambda number, _: self.has_ended() or os.killpg(self.process.pid, number))
+        before = signal.signal(signal.SIGINT, lambda number, _: None if self.has_ended() else os.killpg(self.process.pid, number))
         os.write(self.go, b"\n")
         about = self.wait()
         signal.signal(signal.SIGINT, before)

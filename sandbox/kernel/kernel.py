@@ -31,6 +31,9 @@ KEEP = os.environ.pop("QUORUN_KEEP", None)
 WHOLE_S = 30
 """Seconds for which an interpreter waits although its state has been saved completely."""
 
+MOST_SHOWN, CUT = 8 << 20, 4000
+"""Maximum size of the results of a run in bytes, and the number of characters that remain of a text that is cut."""
+
 Report = dict[str, Any]
 
 
@@ -67,6 +70,8 @@ class Session:
 
     def __init__(self) -> None:
         self.folder = saved.Folder()
+        self.is_interrupted = False
+        """True if the run was interrupted before its code began."""
         self.contexts: dict[str, variables.Context | Interpreter] = {}
         self.run: int | None = None
         """Number of the last run, as long as this process has carried one out."""
@@ -132,8 +137,8 @@ class Session:
             report["code"] = 1
         else:
             os.environ.update(request["env"])
-            report.update(self.execute(request, has_stdin))
-            has_run = request["code"] is not None
+            has_run = request["code"] is not None and not self.is_interrupted
+            report.update({"code": 128 + signal.SIGINT} if self.is_interrupted else self.execute(request, has_stdin))
         for stream in sys.stdout, sys.stderr:
             # The code may have closed or replaced it.
             with suppress(Exception):
@@ -163,6 +168,20 @@ def wait(code: int, seconds: int) -> None:
     os.kill(os.getpid(), signal.SIGSTOP)
 
 
+def shortened(report: Report) -> Report:
+    """Returns a report whose results and error are not too large for the node."""
+    room = MOST_SHOWN
+    for place, forms in enumerate(report["display"]):
+        room -= len(json.dumps(forms))
+        if room < 0:
+            report["display"][place:] = [{"text/plain": f"{forms['text/plain'][:CUT]}… [too large to show]"}]
+            report["value"] = report["value"] and min(report["value"], place)
+    for error in report["error"]:
+        error["evalue"] = error["evalue"][:CUT]
+        error["traceback"] = [line[:CUT] for line in error["traceback"][-60:]]
+    return report
+
+
 def answer(report: object) -> None:
     """Leaves the report of a request."""
     with open(f"{OWN}/result.json", "w", encoding="utf-8") as file:
@@ -172,8 +191,7 @@ def answer(report: object) -> None:
 def start() -> None:
     """Carries out requests until the sandbox ends the process."""
     session, is_live = Session(), False
-    # Interrupts are for the code. Programs would inherit SIG_IGN.
-    signal.signal(signal.SIGINT, lambda *_: None)
+    signal.signal(signal.SIGINT, lambda *_: setattr(session, "is_interrupted", True))
     while True:
         with open(f"{OWN}/request.json", encoding="utf-8") as file:
             request = json.load(file)
@@ -185,8 +203,9 @@ def start() -> None:
         is_live |= request["code"] is not None or request["command"] is not None
         idle_s = request["settings"]["idle_s"] if is_live else 0
         report["waits_s"] = idle_s if report["unsaved"] else min(idle_s, WHOLE_S)
-        answer(report)
+        answer(shortened(report))
         wait(code, report["waits_s"])
+        session.is_interrupted = False
 
 
 if __name__ == "__main__":

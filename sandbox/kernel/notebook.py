@@ -124,8 +124,11 @@ def run(source: str, name: str, namespace: dict[str, Any], classes: dict[str, st
     namespace.update(display=display, __shell__=shell)
     importlib.invalidate_caches()
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    defined: dict[str, str] = {}
+    former = {}
     try:
-        statements, expression = compiled(source, name, classes, imports)
+        statements, expression = compiled(source, name, defined, imports)
+        former = {name: namespace.get(name) for name in defined}
         execute(statements, namespace)
         value = execute(expression, namespace) if expression else None
         if value is not None:
@@ -143,6 +146,8 @@ def run(source: str, name: str, namespace: dict[str, Any], classes: dict[str, st
         if isinstance(error, SystemExit):
             errors[0]["code"] = error.code if isinstance(error.code, int) else int(error.code is not None)
     signal.signal(signal.SIGINT, before)
+    # The cell may have failed before a definition.
+    classes.update((name, defined[name]) for name in former if namespace.get(name) is not former[name])
     return {"display": list(shown), "error": errors, "value": place}
 
 

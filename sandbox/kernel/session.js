@@ -50,7 +50,9 @@ function isClosure(value) {
   const parts = ({ objectId }) => ask("getProperties", { objectId, ownProperties: true });
   const { result } = ask("evaluate", { expression: "__passed__.value", objectGroup });
   const scopes = parts(result).internalProperties.find(({ name }) => name === "[[Scopes]]");
-  const isEnclosing = ({ value }) => /^(Closure|Module)/.test(value.description);
+  // A class has a block of its own.
+  const harmless = /^class\b/.test(value) ? /^(Global|Script|Block)/ : /^(Global|Script)/;
+  const isEnclosing = ({ value }) => value.objectId && !harmless.test(value.description);
   return !scopes || parts(scopes.value).result.some(isEnclosing);
 }
 
@@ -124,7 +126,9 @@ function restore() {
   for (let before = Infinity; missing.length < before; missing = missing.filter(define)) {
     before = missing.length;
   }
-  const adopt = fails((name) => Object.setPrototypeOf(values[name], globalThis[classes[name]].prototype));
+  const adopt = fails((name) =>
+    Object.setPrototypeOf(values[name], globalThis[classes[name]].prototype),
+  );
   return [...missing, ...Object.keys(classes).filter(adopt)];
 }
 
@@ -135,7 +139,11 @@ function fail(error) {
   const lines = util.inspect(error).split("\n");
   const own = lines.findIndex((line) => /^\s+at .*node:(inspector|vm)/.test(line));
   const traceback = [(own < 0 ? lines : lines.slice(0, own)).join("\n") + "\n"];
-  failure ??= { ename: String(error?.name ?? "Error"), evalue: String(error?.message ?? lines[0]), traceback };
+  failure ??= {
+    ename: String(error?.name ?? "Error"),
+    evalue: String(error?.message ?? lines[0]),
+    traceback,
+  };
 }
 
 function save(code, ended) {
@@ -154,11 +162,15 @@ function run() {
   const expression = `${readFileSync(`${folder}/code`, "utf8")}\n//# sourceURL=session.js`;
   // As in the console of a browser, code can use `await` and declare a name again.
   passed.run = () =>
-    session.post("Runtime.evaluate", { expression, objectGroup, replMode: true }, (error, answer) => {
-      if (error) return;
-      if (answer.exceptionDetails) fail(valueOf(answer.exceptionDetails.exception));
-      else value = valueOf(answer.result);
-    });
+    session.post(
+      "Runtime.evaluate",
+      { expression, objectGroup, replMode: true },
+      (error, answer) => {
+        if (error) return;
+        if (answer.exceptionDetails) fail(valueOf(answer.exceptionDetails.exception));
+        else value = valueOf(answer.result);
+      },
+    );
   vm.runInThisContext("__passed__.run()", { breakOnSigint: true });
 }
 

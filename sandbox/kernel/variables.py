@@ -64,6 +64,13 @@ def make_class(name: str, source: str, needs: dict[str, Any]) -> object:
     return current.main.__dict__[name]
 
 
+def may_be_assigned(owner: Any, name: str, value: object) -> bool:
+    """Returns whether an attribute of a class may have been set after its definition."""
+    if isinstance(value, FunctionType):
+        return value.__code__.co_filename == "<session>" and not value.__qualname__.startswith(f"{owner.__qualname__}.")
+    return not name.startswith("__") and not hasattr(value, "__get__")
+
+
 def fill_class(made: type, attributes: dict[str, Any]) -> None:
     """Sets the attributes of a class, which may have changed since its definition."""
     for name, value in attributes.items():
@@ -94,7 +101,7 @@ class Pickler(pickle.Pickler):
             used = {used for body in bodies for used in body.co_names} - {name}
             needs = {need: current.main.__dict__[need] for need in sorted(used) if need in current.main.__dict__}
             own = vars(value).items() if type(value) is type else ()
-            data = {key: item for key, item in own if not key.startswith("__") and not hasattr(item, "__get__")}
+            data = {key: item for key, item in own if may_be_assigned(value, key, item)}
             return make_class, (name, source, needs), data, None, None, fill_class
         return NotImplemented
 

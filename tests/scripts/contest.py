@@ -67,9 +67,10 @@ def store(cluster: Cluster, number: int, size: int) -> None:
     tests = []
     for test in range(TESTS):
         draw = random.Random(f"{number} {test}")
-        numbers = [draw.randrange(10**9) for _ in range(size // TESTS // 10)]
+        numbers = [draw.randrange(10**8, 10**9) for _ in range(1024)]
+        times = size // TESTS // 10 // len(numbers)
         hashes = {}
-        for name, text in [("stdin", "\n".join(map(str, numbers))), ("expected", str(sum(numbers)))]:
+        for name, text in [("stdin", "".join(f"{n}\n" for n in numbers) * times), ("expected", str(sum(numbers) * times))]:
             content = text.encode()
             hashes[f"{name}_sha256"] = hashlib.sha256(content).hexdigest()
             cluster.send("PUT", f"/v1/files/{hashes[f'{name}_sha256']}", content)

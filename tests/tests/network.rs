@@ -322,7 +322,7 @@ async fn packages_are_fetched_once_for_all_nodes() {
         client
             .post_json(
                 &format!("/v1/cluster/nodes/{}/drain", pip["node"]),
-                &json!({}),
+                &json!({ "draining": true }),
             )
             .await
             .expect(200);

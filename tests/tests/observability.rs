@@ -50,7 +50,7 @@ async fn trace_follows_job_to_another_node() {
     cluster.last_rules().await;
     let client = cluster.client(1);
     client
-        .post_json("/v1/cluster/nodes/1/drain", &json!({}))
+        .post_json("/v1/cluster/nodes/1/drain", &json!({ "draining": true }))
         .await
         .expect(200);
     let (trace, parent) = ("ab".repeat(16), "cd".repeat(8));

@@ -10,7 +10,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("chunk-U55K35FY.js", include_bytes!("../assets/chunk-U55K35FY.js.gz")),
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
     ("console-6NIEIFJB.css", include_bytes!("../assets/console-6NIEIFJB.css.gz")),
-    ("console-VFRDCJBH.js", include_bytes!("../assets/console-VFRDCJBH.js.gz")),
+    ("console-BWXNFYRI.js", include_bytes!("../assets/console-BWXNFYRI.js.gz")),
     ("dist-CSX5TMLJ.js", include_bytes!("../assets/dist-CSX5TMLJ.js.gz")),
     ("dist-D2PUE4VD.js", include_bytes!("../assets/dist-D2PUE4VD.js.gz")),
     ("dist-FCKCFOOR.js", include_bytes!("../assets/dist-FCKCFOOR.js.gz")),

@@ -129,6 +129,21 @@ async fn variables_are_restored_or_named() {
             "3",
             &[][..],
         ),
+        (
+            "python",
+            "class A:\n    def f(self): return 1\nA.f = lambda a: 2",
+            "A().f()",
+            "2",
+            &[],
+        ),
+        ("python", "x = 1\n'x' * 11_000_000", "x", "1", &[]),
+        (
+            "javascript",
+            "let f; { let n = 5; f = () => n }; function g() { return 1 }",
+            "g()",
+            "1",
+            &["f"],
+        ),
         ("python", "class A:\n    n = 0\nA.n = 4", "A.n", "4", &[]),
         (
             "python",

@@ -57,7 +57,16 @@ pub(crate) async fn route(
             .get::<MatchedPath>()
             .map_or("", MatchedPath::as_str);
         let other = match (&head.method, route) {
-            (&Method::POST, "/v1/jobs" | "/v1/jobs/batch" | "/lang/{language}") => head
+            (
+                &Method::POST,
+                "/v1/jobs"
+                | "/v1/jobs/batch"
+                | "/lang/{language}"
+                | "/submissions"
+                | "/judge0/submissions"
+                | "/submissions/batch"
+                | "/judge0/submissions/batch",
+            ) => head
                 .headers
                 .get(IDEMPOTENCY_KEY)
                 .and_then(|key| federation.home(key.as_bytes())),
@@ -81,7 +90,11 @@ async fn locate<'a>(
     head: &Parts,
 ) -> Result<Option<&'a Cluster>, Problem> {
     let parts: Vec<&str> = head.uri.path().split('/').skip(1).take(3).collect();
+    let mut query = url::form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes());
+    let (_, tokens) = query.find(|(name, _)| name == "tokens").unwrap_or_default();
     let (kind, id) = match parts[..] {
+        // The jobs of a batch are in one cluster.
+        [.., "submissions", "batch"] => ("jobs", tokens.split(',').next().unwrap_or_default()),
         ["v1", kind @ ("jobs" | "sessions"), id] => (kind, id),
         ["submissions", id] | ["judge0", "submissions", id] => ("jobs", id),
         _ => return Ok(None),

@@ -264,7 +264,7 @@ pub async fn close(guest: &Guest, id: &str) -> Result<(), Problem> {
 /// Interrupt a run
 #[utoipa::path(
     post, path = "/v1/sessions/{id}/interrupt", operation_id = "interrupt_session", tag = "sessions",
-    description = "Sends SIGINT to the run that is under way, if there is one. Its files and variables so far are kept. A run that has not begun, or has not ended 5 s later, is cancelled and changes nothing.",
+    description = "Sends SIGINT to the run that is under way, if there is one. Its files and variables so far are kept. A run that is still queued, or has not ended 5 s later, is cancelled and changes nothing.",
     params(("id" = String, Path, format = Uuid, description = "The session")),
     responses((status = 200, description = "The last run, which has ended", body = SessionRun, example = json!(example_of_run()))),
     extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),

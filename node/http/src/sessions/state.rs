@@ -13,6 +13,9 @@ use super::super::drop_in::program::{Guest, read_content};
 use super::super::problem::Problem;
 use super::chain;
 
+/// Maximum size of a report, in bytes.
+const MAX_REPORT: u64 = 10 << 20;
+
 /// What the kernel reports of a run.
 #[derive(Default, Deserialize)]
 pub struct Report {
@@ -40,7 +43,13 @@ impl Report {
     /// Reads the report of a run, if it has left one.
     pub async fn read(guest: &Guest, details: &Details) -> Result<Option<Self>, Problem> {
         let files = &details.output.files;
-        let Some(content) = find(files, RESULT) else {
+        // The kernel stays below this size, but a program can write anything.
+        let fits = |content: &Content| {
+            content
+                .stored()
+                .is_none_or(|stored| stored.size <= MAX_REPORT)
+        };
+        let Some(content) = find(files, RESULT).filter(fits) else {
             return Ok(None);
         };
         Ok(serde_json::from_slice(&read_content(&guest.app, &content).await?).ok())

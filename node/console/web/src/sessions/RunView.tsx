@@ -148,7 +148,13 @@ function Text({ class: name, label, text }: { class: string; label: string; text
 }
 
 /** What a run has printed. One that is under way is followed. */
-function Output({ job, onEnd }: { job: Omit<SessionRun, "error" | "restored" | "results">; onEnd: () => void }) {
+function Output({
+  job,
+  onEnd,
+}: {
+  job: Omit<SessionRun, "error" | "restored" | "results">;
+  onEnd: () => void;
+}) {
   const [followed, setFollowed] = useState<Execution>();
   useEffect(() => {
     if (job.state === "finished") {
