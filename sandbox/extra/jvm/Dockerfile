@@ -17,7 +17,7 @@ RUN set -eu; cd /packages; \
 # the manifest of the compiler names the jars that it needs
 RUN set -eu; cd /packages; \
     mkdir -p /lib-jvm/kotlin /lib-jvm/scala /lib-jvm/groovy; \
-    tar -xzf kotlin-compiler-*.tgz --strip-components=2 -C /lib-jvm/kotlin \
+    tar -xzf kotlin-compiler-*.tgz --strip-components=2 --wildcards -C /lib-jvm/kotlin 'package/lib/kotlin-scripting-*.jar' \
         package/lib/annotations-13.0.jar package/lib/kotlin-compiler.jar package/lib/kotlin-reflect.jar \
         package/lib/kotlin-script-runtime.jar package/lib/kotlin-stdlib.jar package/lib/kotlinx-coroutines-core-jvm.jar; \
     tar -xzf npm-groovy-lint-*.tgz --strip-components=5 --wildcards -C /lib-jvm/groovy \

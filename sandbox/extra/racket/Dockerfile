@@ -7,8 +7,8 @@ RUN set -eu; \
     { \
         printf 'path-exclude=%s\n' '/usr/lib/*/racket/gracket*' '/usr/lib/*/libracket*.a' '*/racket/pkgs/*'; \
         printf 'path-include=*/racket/pkgs/%s/*\n' \
-            compatibility-lib data-lib errortrace-lib math-lib r5rs-lib r6rs-lib rackunit-lib scheme-lib source-syntax srfi-lib \
-            srfi-lite-lib testing-util-lib typed-racket-lib; \
+            compatibility-lib compiler-lib data-lib errortrace-lib math-lib r5rs-lib r6rs-lib rackunit-lib scheme-lib source-syntax \
+            srfi-lib srfi-lite-lib testing-util-lib typed-racket-lib; \
     } > /etc/dpkg/dpkg.cfg.d/quorun-racket; \
     apt-get update; \
     DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends racket; \
