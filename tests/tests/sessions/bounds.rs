@@ -1,4 +1,4 @@
-//! How many sessions there can be, and in which images.
+//! Bounds on the number of sessions and on their images.
 
 use quorun_tests::{Cluster, Executor, Plan};
 use reqwest::Method;

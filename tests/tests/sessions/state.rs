@@ -1,4 +1,4 @@
-//! What remains of a session after an interrupt, and without its interpreter.
+//! State of a session after an interrupt, and without its interpreter.
 
 use quorun_tests::{Client, Cluster, Engine, Executor, Plan, SharedCluster};
 use reqwest::Method;
