@@ -275,6 +275,10 @@ impl RunningStep {
         self.next_check
     }
 
+    fn has_printed_too_much(&self) -> bool {
+        self.stdout.total.max(self.stderr.total) > self.limits.printed_bytes
+    }
+
     /// Checks all limits, and ends the step if one is exceeded.
     pub(crate) fn check(&mut self, meters: &Meters, now: Instant) {
         if self.gone {
@@ -290,7 +294,7 @@ impl RunningStep {
         if now >= deadline {
             return self.stop(LimitHit::Wall, meters);
         }
-        if self.stdout.total.max(self.stderr.total) > self.limits.printed_bytes {
+        if self.has_printed_too_much() {
             return self.stop(LimitHit::Output, meters);
         }
         if now < self.next_check {
@@ -376,6 +380,7 @@ impl RunningStep {
             Some(LimitHit::Cancelled) => Some(LimitHit::Cancelled),
             _ if self.killed_for_memory(meters) => Some(LimitHit::Memory),
             Some(limit) => Some(limit),
+            None if self.has_printed_too_much() => Some(LimitHit::Output),
             None if cpu_us > self.limits.cpu_us => Some(LimitHit::Cpu),
             None if wall_us > self.limits.wall_us => Some(LimitHit::Wall),
             None => None,

@@ -189,6 +189,28 @@ fn warden_runs_job() {
     assert!(status.success(), "{status}");
 }
 
+#[test]
+fn output_limit_holds_for_program_that_ends_at_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut warden = Warden::start(folder.path());
+    assert!(matches!(warden.event(), Event::Ready(_)));
+    // The end of the program races with its output.
+    for _ in 0..200 {
+        let mut run = job();
+        run.run.as_mut().unwrap().limits.printed_bytes = 3;
+        warden.send(&Request::Run(Box::new(run)));
+        loop {
+            match warden.event() {
+                Event::Done(End::Ran(report)) => {
+                    assert_eq!(report.limit, Some(protocol::LimitHit::Output));
+                }
+                Event::Clean { .. } => break,
+                _ => {}
+            }
+        }
+    }
+}
+
 /// Returns a run of a bash program that also starts a waiting interpreter. Its hook records the
 /// process id of the interpreter.
 fn bash_job(folder: &std::path::Path, program: &str, hook: &str) -> Run {
