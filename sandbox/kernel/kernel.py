@@ -25,7 +25,7 @@ sys.path[0] = ""
 # Packages are installed into the folder of the session, where they are saved like all files.
 os.environ.setdefault("PIP_BREAK_SYSTEM_PACKAGES", "1")
 os.environ["PATH"] += f":{site.getuserbase()}/bin"
-# A template hands out its modules only while the folders of the library follow one another. NumPy does not survive a second import.
+# A template hands out its modules fastest while the folders of the library follow one another.
 sys.path.insert(1, site.getusersitepackages())
 KEEP = os.environ.pop("QUORUN_KEEP", None)
 """File with which the kernel asks its sandbox to keep it."""

@@ -73,6 +73,8 @@ class Preloaded:
         """Modules that come with one of `preload`, in the order in which their imports end."""
         self.located: set[str] = set()
         """Modules that were found in a folder, and are no part of the interpreter."""
+        self.native: set[str] = set()
+        """Compiled modules of packages. A process cannot load them a second time."""
         self.attached: set[str] = set()
         """Modules that are attributes of their packages."""
         self.calls: dict[str, list[Any]] = {}
@@ -121,6 +123,8 @@ class Preloaded:
             self.needs[self.loading[-1]].append(spec.name)
         if spec.has_location:
             self.located.add(spec.name)
+        if spec.parent and isinstance(spec.loader, external.ExtensionFileLoader):
+            self.native.add(spec.name)
         self.needs[spec.name] = []
         self.loading.append(spec.name)
         filters, count = warnings.filters, len(warnings.filters)
@@ -187,13 +191,24 @@ class Preloaded:
             order = [name for name in order if name in self.hidden]
             names = {name.partition(".")[0] for name in self.located.intersection(order)}
             if any(name in sys.modules for name in order) or (names and not self.is_found(names)):
-                return None
+                order = [] if self.native.isdisjoint(order) else self.searched(order)
+                if name not in order:
+                    return None
             self.reveal(order)
             for revealed in order:
                 self.apply(revealed, sys.modules[revealed])
             return sys.modules[name]
         finally:
             _imp.release_lock()
+
+    def searched(self, order: list[str]) -> list[str]:
+        """Returns those of the hidden modules whose packages the program has, or would find with its own import system."""
+        own = set()
+        for top in {name.partition(".")[0] for name in order}.intersection(self.hidden):
+            spec = None if top in sys.modules else importlib._find_spec(top, None)
+            if spec is None or spec.origin != getattr(self.hidden[top].__spec__, "origin", None):
+                own.add(top)
+        return [name for name in order if name not in sys.modules and name.partition(".")[0] not in own]
 
     def is_found(self, names: set[str]) -> bool:
         """Returns whether a search for top-level modules of these names would find those of the library."""
