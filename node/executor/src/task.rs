@@ -1,8 +1,10 @@
 //! The executor's input for a job, and the requests to the warden that follow from it.
 
-use quorun_ledger::StoredContent;
+use std::path::Path;
+
 use quorun_ledger::job::{self, JobId, JobSpec, Protocol};
-use quorun_ledger::language::{Allowance, Language, SOURCE_PLACEHOLDER};
+use quorun_ledger::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
+use quorun_ledger::{SourceFile, StoredContent};
 use quorun_warden::protocol::{Collect, File, Limits, Program, Run, Step, Template, Zygote};
 
 use crate::files::{JobFiles, announced};
@@ -325,6 +327,14 @@ pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
     };
     let mut env = language.environment(allowance);
     env.extend(language.zygote.clone());
+    let (mut preload, mut needed) = (Vec::new(), Vec::new());
+    for (module, words) in language.preload.iter().map(|entry| preloaded(entry)) {
+        match words {
+            None => preload.push(module.to_owned()),
+            Some(words) if mentions(spec, words) => needed.push(module.to_owned()),
+            Some(_) => {}
+        }
+    }
     Some(Template {
         command: Language {
             run: command.to_vec(),
@@ -332,8 +342,21 @@ pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
         }
         .run_command("", &[], allowance),
         env: env.into_iter().collect(),
-        preload: language.preload.clone(),
+        preload,
+        needed,
     })
+}
+
+/// Returns whether one of the words occurs in a job's source files, those with the extension of its
+/// entrypoint. The files of a session's run are those of the kernel, and do not count.
+fn mentions(spec: &JobSpec, words: &str) -> bool {
+    let extension = Path::new(&spec.entrypoint).extension();
+    let is_source = |file: &&SourceFile| Path::new(&file.name).extension() == extension;
+    spec.session.is_none()
+        && spec.files.iter().filter(is_source).any(|file| {
+            let text = String::from_utf8_lossy(file.content.inline());
+            words.split(' ').any(|word| text.contains(word))
+        })
 }
 
 fn has_hidden_files(task: &Task) -> bool {

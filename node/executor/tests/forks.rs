@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use common::engine::{containers, docker, with_labels, with_options};
 use common::seen;
 use quorun_executor::{Executor, Labels, Task};
-use quorun_ledger::job::{JobResult, SourceFile, Verdict};
+use quorun_ledger::job::{JobResult, SourceFile};
 
 fn forks(executor: &Executor) -> u64 {
     executor.sandboxes()["forks"]
@@ -175,11 +175,11 @@ fn programs_do_not_pay_for_the_imports_of_their_template() {
                 let result = run(&executor, &cheap("print('hello')"), true).await;
                 common::assert_prints(&result, b"hello\n");
             }
-            let deadline = Instant::now() + common::PATIENCE;
-            let task = cheap("import numpy; print(numpy.arange(3).sum())");
-            while run(&executor, &task, true).await.outcome.verdict != Verdict::Accepted {
-                assert!(Instant::now() < deadline, "numpy is never ready");
-            }
+            // No program has named numpy yet.
+            let maps = cheap("print('_multiarray' in open('/proc/self/maps').read())");
+            common::assert_prints(&run(&executor, &maps, true).await, b"False\n");
+            let first = cheap("import numpy; print(numpy.arange(3).sum())");
+            common::assert_prints(&run(&executor, &first, true).await, b"3\n");
         },
     );
 }

@@ -75,8 +75,8 @@ pub struct Language {
     /// Environment of a zygote, an interpreter that is started ahead of time and waits for its
     /// program. Empty if the language does not support zygotes.
     pub zygote: BTreeMap<String, String>,
-    /// Modules that a template, an interpreter from which programs are forked, imports before its
-    /// first program. Empty if every program gets an interpreter of its own.
+    /// Modules that a template, an interpreter from which programs are forked, imports ahead of
+    /// them, see [`preloaded`]. Empty if every program gets an interpreter of its own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub preload: Vec<String>,
     /// File name extensions for `quorun run FILE`, without the dot.
@@ -282,6 +282,14 @@ impl Language {
         }
         command
     }
+}
+
+/// Splits an entry of [`Language::preload`], `MODULE` or `MODULE for WORD…`, into the module and the
+/// words. A module with words is imported only for programs whose source has one of them.
+#[must_use]
+pub fn preloaded(entry: &str) -> (&str, Option<&str>) {
+    let parts = entry.split_once(" for ");
+    parts.map_or((entry, None), |(module, words)| (module, Some(words)))
 }
 
 #[cfg(test)]

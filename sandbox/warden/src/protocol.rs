@@ -55,7 +55,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 9;
+pub const VERSION: u32 = 10;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -242,7 +242,7 @@ pub const ZYGOTE_GO: i32 = 3;
 pub const ZYGOTE_READY: i32 = 4;
 
 /// An interpreter from which the warden forks programs. It is started before the files of the first
-/// such run are written, and serves all further runs with an equal template.
+/// such run are written, and serves all further runs whose template differs at most in `needed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Template {
     /// Command of the interpreter, up to the name of the program. The commands of its runs begin
@@ -255,6 +255,8 @@ pub struct Template {
     /// Modules that the interpreter imports while no program runs. Modules that the image does not
     /// have are skipped.
     pub preload: Vec<String>,
+    /// Further modules that the interpreter imports before this run, unless it has them.
+    pub needed: Vec<String>,
 }
 
 /// Environment variable that enables a template's hook. Without it the hook does nothing.

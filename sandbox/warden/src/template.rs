@@ -10,6 +10,7 @@
 //! - A program's process is a child of the warden, not of the template. Before it runs the program,
 //!   it takes the same steps as one that the warden starts itself (`sandbox/image/native`).
 
+use std::collections::BTreeSet;
 use std::io::IoSlice;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -65,6 +66,8 @@ pub(crate) struct Template {
     socket: OwnedFd,
     /// Number of modules of [`protocol::Template::preload`] that it has been told to import.
     imported: usize,
+    /// Modules that it has imported because a run needed them.
+    needed: BTreeSet<String>,
     /// `true` until it has answered.
     is_busy: bool,
     programs: u32,
@@ -122,6 +125,7 @@ impl Template {
             pid: program.pid,
             socket,
             imported: 0,
+            needed: BTreeSet::new(),
             is_busy: true,
             programs: 0,
             last_used: Instant::now(),
@@ -149,7 +153,11 @@ impl Template {
 
     /// Returns `true` if a run with this description can use it.
     pub(crate) fn serves(&self, description: &protocol::Template) -> bool {
-        self.description == *description && self.programs < WORN
+        let own = &self.description;
+        own.command == description.command
+            && own.env == description.env
+            && own.preload == description.preload
+            && self.programs < WORN
     }
 
     /// Returns the time at which it is to be replaced if no run arrives before.
@@ -178,6 +186,16 @@ impl Template {
             return true;
         };
         self.imported += 1;
+        self.import(&module.clone())
+    }
+
+    /// Lets it import a module that a run needs, unless it has done so before. Returns `false` if it
+    /// has ended.
+    pub(crate) fn import_needed(&mut self, module: &str) -> bool {
+        !self.needed.insert(module.to_owned()) || self.import(module)
+    }
+
+    fn import(&mut self, module: &str) -> bool {
         self.is_busy = true;
         let module = [module.as_bytes(), b"\0"].concat();
         self.send(Action::Import, &[], [module.len(), 0, 0], &module, &[])

@@ -248,19 +248,22 @@ fn check_preload(
         ));
     }
     let is_module = |name: &str| {
-        name.len() <= MAX_SOURCE
-            && name.split('.').all(|part| {
-                !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || c == '_')
-            })
+        name.split('.')
+            .all(|part| !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || c == '_'))
     };
-    match modules.iter().find(|module| !is_module(module)) {
+    let is_entry = |entry: &str| {
+        let (module, words) = quorun_ledger::language::preloaded(entry);
+        let mut words = words.into_iter().flat_map(|words| words.split(' '));
+        entry.len() <= MAX_SOURCE && is_module(module) && words.all(is_module)
+    };
+    match modules.iter().find(|entry| !is_entry(entry)) {
         None => Ok(()),
         Some(module) => Err(DefinitionError::of(
             "preload",
             module,
             Some(MAX_SOURCE),
             format!(
-                "\"{}\" is no name of a module, such as json or numpy.random",
+                "\"{}\" is no name of a module, such as json, numpy.random or \"numpy for numpy pandas\"",
                 beginning(module)
             ),
         )),

@@ -91,8 +91,8 @@ pub const PRELOAD: [&str; 15] = [
     "threading",
     "decimal",
     "copy",
-    "numpy",
-    "numpy.random",
+    "numpy for numpy pandas scipy matplotlib",
+    "numpy.random for numpy pandas scipy matplotlib",
 ];
 
 pub fn python() -> Language {

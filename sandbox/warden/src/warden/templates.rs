@@ -42,6 +42,13 @@ impl Warden {
             self.end_template()?;
             self.start_template(description.clone(), step.limits.memory_kb)?;
         }
+        for module in &description.needed {
+            let template = self.template.as_mut();
+            if template.is_some_and(|template| !template.import_needed(module)) {
+                self.disable_templates("has ended")?;
+            }
+            self.finish_import()?;
+        }
         Ok(self.template.is_some())
     }
 
