@@ -88,12 +88,7 @@ impl Credentials {
             !secure || !roots.is_empty(),
             "for https, give --ca-file FILE: the CA of the node's certificate, PEM"
         );
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        Ok(ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .context("choose the versions of TLS")?
-            .with_root_certificates(roots)
-            .with_no_client_auth())
+        tls::trusting(roots)
     }
 }
 

@@ -1,10 +1,25 @@
-//! Certificates in PEM files.
+//! TLS for clients: certificates in PEM files, and the configuration that trusts them.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::{ClientConfig, RootCertStore};
+
+/// Returns the configuration of a client that trusts these CAs and has no certificate of its own.
+///
+/// # Errors
+/// Returns an error if the cryptography supports no safe version of TLS.
+pub fn trusting(roots: impl Into<Arc<RootCertStore>>) -> anyhow::Result<ClientConfig> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    Ok(ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .context("set up TLS")?
+        .with_root_certificates(roots)
+        .with_no_client_auth())
+}
 
 /// Reads all certificates of a PEM file. `option` is the command line option to name in errors.
 ///

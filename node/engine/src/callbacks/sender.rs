@@ -116,12 +116,7 @@ impl Sender {
 
     /// Creates a sender that uses the given name lookups.
     pub(super) fn with(lookups: Lookups, roots: Arc<RootCertStore>) -> anyhow::Result<Self> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .context("set up TLS for callbacks")?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let tls = quorun_client::tls::trusting(roots)?;
         Ok(Self {
             tls: Arc::new(tls),
             lookups,

@@ -27,12 +27,7 @@ impl Tls {
                 roots.add(certificate).context("ca_file")?;
             }
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .context("set up TLS")?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let config = quorun_client::tls::trusting(roots)?;
         Ok(Self(Arc::new(config)))
     }
 
