@@ -47,8 +47,16 @@ pub struct CancelledJobs {
     jobs: Vec<CancelledJob>,
 }
 
+impl CancelledJobs {
+    pub(crate) fn of(jobs: Vec<CancelledJob>) -> Self {
+        let cancelled = jobs.iter().filter(|job| job.problem.is_none()).count();
+        let cancelled = u32::try_from(cancelled).unwrap_or(u32::MAX);
+        Self { cancelled, jobs }
+    }
+}
+
 /// Result of cancelling one job.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Deserialize, Serialize, ToSchema)]
 pub struct CancelledJob {
     /// Job id.
     #[schema(format = Uuid)]
@@ -121,21 +129,16 @@ pub async fn by_ids(
     let bytes = body::read(&headers, body, MAX_BODY).await?;
     let request: CancelRequest = body::json(&bytes)?;
     let ids = job_ids::parse(&request.ids.0)?;
-    let mut cancelled = 0_u32;
     let mut shown = Vec::with_capacity(ids.len());
     for (id, outcome) in app.jobs.cancel_all(ids, caller.only()).await? {
         let problem = outcome.err().map(Problem::from);
-        cancelled += u32::from(problem.is_none());
         shown.push(CancelledJob {
             id: id.to_string(),
             status: problem.as_ref().map_or(200, |p| p.status().as_u16()),
             problem: problem.map(|problem| problem.to_json()),
         });
     }
-    Ok(Json(CancelledJobs {
-        cancelled,
-        jobs: shown,
-    }))
+    Ok(Json(CancelledJobs::of(shown)))
 }
 
 /// Cancel jobs by filter

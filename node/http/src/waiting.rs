@@ -78,9 +78,9 @@ impl WaitRequest {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Waited {
     /// True if the condition of `until` is met.
-    done: bool,
+    pub(crate) done: bool,
     /// Jobs in the order of the request, as in lists.
-    jobs: Vec<WaitedItem>,
+    pub(crate) jobs: Vec<WaitedItem>,
 }
 
 /// A job, or the reason why there is none.
@@ -89,6 +89,8 @@ pub struct Waited {
 pub enum WaitedItem {
     Job(Box<Job>),
     Missing(MissingJob),
+    /// One of the two, as another cluster has sent it.
+    Forwarded(serde_json::Value),
 }
 
 impl PartialSchema for WaitedItem {

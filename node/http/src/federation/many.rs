@@ -6,12 +6,14 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use http::request::Parts;
 use http::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::super::cancelling::CancelledJobs;
 use super::super::drop_in::program::Guest;
 use super::super::job_ids::MAX_BODY;
 use super::super::json::Json;
-use super::super::problem::Problem;
+use super::super::problem::{ErrorType, Problem};
+use super::super::waiting::{Waited, WaitedItem};
 use super::super::{admission, body};
 use super::clusters::Federation;
 use super::credentials;
@@ -80,12 +82,15 @@ pub async fn ask_all(
     if let Some(failure) = failure {
         return Ok(failure);
     }
-    let merged = if path.starts_with("/v1/jobs/cancel") {
-        json!({ "cancelled": jobs.iter().filter(|job| job["status"] == 200).count(), "jobs": jobs })
-    } else {
-        let done = is_any && jobs.iter().any(is_finished)
-            || jobs.iter().all(|job| is_finished(job) || is_missing(job));
-        json!({ "done": done, "jobs": jobs })
-    };
-    Ok(Json(merged).into_response())
+    if path.starts_with("/v1/jobs/cancel") {
+        let jobs = serde_json::from_value(jobs.into()).map_err(|error| {
+            let text = format!("the answer of a cluster cannot be read: {error}");
+            Problem::new(ErrorType::Internal, text)
+        })?;
+        return Ok(Json(CancelledJobs::of(jobs)).into_response());
+    }
+    let done = is_any && jobs.iter().any(is_finished)
+        || jobs.iter().all(|job| is_finished(job) || is_missing(job));
+    let jobs = jobs.into_iter().map(WaitedItem::Forwarded).collect();
+    Ok(Json(Waited { done, jobs }).into_response())
 }
