@@ -18,7 +18,7 @@ use quorun_ledger::{
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{Instrument, info, info_span, warn};
+use tracing::{Instrument, debug, info, info_span, warn};
 
 use crate::files::{self, Files};
 use crate::image_manager::ImageManager;
@@ -270,7 +270,7 @@ impl Inner {
         output: OutputLog,
     ) {
         let began = Instant::now();
-        info!("attempt started");
+        debug!("attempt started");
         let mut span = None;
         let execution = self.execute((job, attempt), assigned, cancel, output, &mut span);
         let report = match AssertUnwindSafe(execution).catch_unwind().await {
