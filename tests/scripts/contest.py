@@ -93,13 +93,14 @@ def judge(cluster: Cluster, number: int, problems: int) -> tuple[str, str]:
             return expected, done["verdict"]
 
 
-def kill(containers: list[str], ended: threading.Event) -> None:
+def kill(containers: list[str], ended: threading.Event, how: str = "kill", pause_s: float = 10) -> None:
+    """Ends the containers in turn, with `kill` or `stop`, and starts each again after five seconds."""
     for container in itertools.cycle(containers):
-        if ended.wait(5):
+        if ended.wait(pause_s):
             return
-        for command in ["kill", "start"]:
-            subprocess.run(["docker", command, container], check=True, capture_output=True)
-            ended.wait(5)
+        subprocess.run(["docker", how, container], check=True, capture_output=True)
+        ended.wait(5)
+        subprocess.run(["docker", "start", container], check=True, capture_output=True)
 
 
 def measure(urls: list[str], most: Counter[str], ended: threading.Event) -> None:

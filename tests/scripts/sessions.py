@@ -62,12 +62,14 @@ def main() -> None:
     parser.add_argument("--sessions", type=int, default=100)
     parser.add_argument("--minutes", type=float, default=5)
     parser.add_argument("--kill", action="append", default=[], metavar="CONTAINER")
+    parser.add_argument("--rolling", action="store_true", help="stop the containers with SIGTERM instead")
+    parser.add_argument("--pause", type=float, default=10, help="seconds from the start of a container to the end of the next")
     options = parser.parse_args()
     cluster, ended, times = Cluster(options.url), threading.Event(), list[float]()
     until = time.monotonic() + 60 * options.minutes
     with concurrent.futures.ThreadPoolExecutor(options.sessions + 1) as pool:
         if options.kill:
-            pool.submit(kill, options.kill, ended)
+            pool.submit(kill, options.kill, ended, "stop" if options.rolling else "kill", options.pause)
         results = sum(pool.map(lambda n: use(cluster, n, until, times), range(options.sessions)), Counter[str]())
         ended.set()
     print(f"{options.sessions} sessions, {results.total()} runs: {dict(results)}")
