@@ -216,6 +216,7 @@ async fn report_another_state(
             ..NodeReport::default()
         };
         let mut request = tonic::Request::new(HeartbeatRequest {
+            brief: false,
             report: Some(report),
         });
         for (key, value) in [

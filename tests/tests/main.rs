@@ -20,6 +20,7 @@ mod drop_in;
 mod e2b;
 mod engine_faults;
 mod engines;
+mod executor_nodes;
 mod failover;
 mod federation;
 mod files;

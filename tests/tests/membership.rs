@@ -12,7 +12,7 @@ use quorun_tests::{Client, Cluster, ExecutionRecorder, Plan, Tokens, eventually,
 use reqwest::Method;
 use serde_json::{Value, json};
 
-fn ids(status: &Value, role: &str) -> BTreeSet<u64> {
+pub fn ids(status: &Value, role: &str) -> BTreeSet<u64> {
     let nodes = status["nodes"].as_array().expect("nodes");
     nodes
         .iter()
@@ -44,7 +44,7 @@ pub async fn members(cluster: &Cluster, voters: &[u64], learners: &[u64]) {
 }
 
 /// Waits until a node has executed something.
-async fn works(cluster: &Cluster, node: u64) {
+pub async fn works(cluster: &Cluster, node: u64) {
     eventually(&format!("node {node} executes something"), async || {
         let job = json!({ "language": "bash", "source": "true" });
         let done = cluster.any().run(&job).await;
@@ -377,66 +377,6 @@ async fn learner_replaces_dead_voter() {
     members(&cluster, &voters, &[dead]).await;
     works(&cluster, dead).await;
     cluster.agree().await;
-}
-
-#[test]
-async fn learners_leave_after_their_jobs() {
-    let mut cluster = Cluster::of_processes().await;
-    for id in [4, 5] {
-        let mut settings = cluster.joining();
-        settings.args.push("--learner".to_owned());
-        assert_eq!(cluster.start_joining(settings).await, id);
-        works(&cluster, id).await;
-    }
-    // The next node may vote, and takes the place of a removed one.
-    assert_eq!(cluster.join().await, 6);
-    let leader = cluster.leader().await;
-    let gone = follower(&cluster, leader);
-    let path = format!("/v1/cluster/nodes/{gone}");
-    let _ = cluster.client(leader).delete(&path).await.expect(200);
-    assert!(!cluster.node(gone).ends().await.success());
-    let mut voters = vec![1, 2, 3, 6];
-    voters.retain(|id| *id != gone);
-    members(&cluster, &voters, &[4, 5]).await;
-
-    let recorder = ExecutionRecorder::new();
-    let client = cluster.client(4).clone();
-    let (mut jobs, mut held) = (Vec::new(), false);
-    while !held {
-        let name = format!("job-{}", jobs.len());
-        let id = client.submit(&recorder.gated(&name)).await;
-        recorder.began(&name, 1).await;
-        held = client.job(&id).await["node"] == 4;
-        jobs.push(id);
-    }
-    let mut leave = quorun_tests::program::command();
-    leave.args(["cluster", "leave", "--url", client.url()]);
-    let leaves = tokio::task::spawn_blocking(move || leave.output().expect("run quorun"));
-    eventually("the node gets no more jobs", async || {
-        let status = client.cluster().await;
-        let nodes = status["nodes"].as_array().expect("nodes");
-        if nodes
-            .iter()
-            .any(|node| node["id"] == 4 && node["draining"] == true)
-        {
-            Ok(())
-        } else {
-            Err(status.to_string())
-        }
-    })
-    .await;
-    recorder.open_gate();
-    let left = leaves.await.expect("the thread that waits");
-    assert!(left.status.success(), "{left:?}");
-    assert!(!cluster.node(4).ends().await.success());
-    members(&cluster, &voters, &[5]).await;
-    for id in &jobs {
-        let done = cluster.client(leader).finished(id).await;
-        assert_eq!(
-            (&done["verdict"], &done["attempts"]),
-            (&json!("accepted"), &json!(1))
-        );
-    }
 }
 
 #[test]

@@ -179,6 +179,9 @@ pub struct Admission {
     #[serde(default)]
     #[schema(pattern = "^([A-Za-z0-9._:%\\[\\]-]+:[0-9]{1,5})?$")]
     pub http: Option<String>,
+    /// True if it only executes jobs (`quorun serve --executor-only`).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub executor: bool,
 }
 
 /// Drain state of a node. A draining node gets no new jobs.

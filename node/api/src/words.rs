@@ -98,9 +98,9 @@ impl fmt::Display for ImageState {
 }
 
 words! {
-    /// Role of a node in the Raft group.
+    /// Role of a node. An executor is no member of the Raft group, and has no copy of the ledger.
     #[derive(Default)]
-    Role { Voter, #[default] Learner }
+    Role { Voter, #[default] Learner, Executor }
 }
 
 words! {

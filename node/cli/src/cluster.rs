@@ -123,6 +123,7 @@ pub fn cluster(command: ClusterCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let request = json!(Admission {
                     peer: peer.clone(),
                     http,
+                    executor: false,
                 });
                 let body = ask(&target, Method::POST, "/v1/cluster/nodes", Some(request)).await?;
                 let client = target.client()?;

@@ -11,9 +11,11 @@ use openraft::errors::{InitializeError, RaftError};
 use quorun_ledger::{Command, NodeId, Reply, StateHash, View};
 use quorun_storage::{Backup, ClusterId, LedgerStore, Member, Origin, blocking, failure};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Error, ProposeError, ReadError};
+use crate::executor_node::{Records, Subscriptions, Upstream};
+use crate::feeds::Feeds;
 use crate::metrics::Metrics;
 use crate::network::{FilesClient, PeerClient, Peers};
 use crate::proposer::Proposer;
@@ -32,8 +34,7 @@ pub struct Handle {
 pub(crate) struct Shared {
     pub(crate) id: NodeId,
     pub(crate) members: BTreeMap<NodeId, Member>,
-    pub(crate) raft: Raft,
-    pub(crate) ledger: LedgerStore,
+    pub(crate) role: Role,
     pub(crate) peers: Arc<Peers>,
     pub(crate) proposer: Proposer,
     pub(crate) reader: Reader,
@@ -47,6 +48,35 @@ pub(crate) struct Shared {
     pub(crate) peer_progress: PeerProgress,
     pub(crate) formation: watch::Receiver<Formation>,
     pub(crate) metrics: Arc<Metrics>,
+}
+
+/// The parts in which members and executor nodes differ.
+#[derive(Debug)]
+pub(crate) enum Role {
+    Member {
+        raft: Raft,
+        ledger: LedgerStore,
+        feeds: Arc<Feeds>,
+    },
+    Executor(Arc<Upstream>),
+}
+
+impl Shared {
+    /// Returns Raft. An executor node has none, and so does not lead.
+    pub(crate) const fn raft(&self) -> Result<&Raft, Error> {
+        match &self.role {
+            Role::Member { raft, .. } => Ok(raft),
+            Role::Executor(_) => Err(Error::NotLeader),
+        }
+    }
+
+    /// Returns the ledger, unless this is an executor node.
+    pub(crate) const fn ledger(&self) -> Option<&LedgerStore> {
+        match &self.role {
+            Role::Member { ledger, .. } => Some(ledger),
+            Role::Executor(_) => None,
+        }
+    }
 }
 
 impl Handle {
@@ -69,7 +99,7 @@ impl Handle {
             }
             match self
                 .shared
-                .raft
+                .raft()?
                 .initialize(self.shared.members.clone())
                 .await
             {
@@ -117,26 +147,68 @@ impl Handle {
     /// # Errors
     /// Returns an error if this could not be confirmed by the deadline.
     pub fn linearize(&self, deadline: Instant) -> BoxFuture<'_, Result<(), ReadError>> {
-        Box::pin(async move { self.shared.reader.linearize(deadline).await })
+        Box::pin(async move {
+            let shown = async {
+                let index = self.shared.reader.read_index().await?;
+                if let Role::Executor(upstream) = &self.shared.role {
+                    upstream.advance(index + 1);
+                }
+                let mut applied = self.applied();
+                let reached = applied.wait_for(|next| *next > index).await;
+                reached.map(drop).map_err(|_| ReadError::Stopped)
+            };
+            let shown = timeout_at(deadline, shown).await;
+            shown.unwrap_or(Err(ReadError::Unavailable))
+        })
     }
 
-    /// Returns the local ledger. Each query blocks the thread briefly.
+    /// Returns the ledger for one query. It blocks the thread briefly, or longer if
+    /// [`may_block`](Self::may_block) says so.
     #[must_use]
-    pub fn view(&self) -> View<LedgerStore> {
-        self.shared.ledger.view()
+    pub fn view(&self) -> View<Records> {
+        View::new(match &self.shared.role {
+            Role::Member { ledger, .. } => Records::local(ledger.clone()),
+            Role::Executor(upstream) => Records::remote(upstream.clone()),
+        })
     }
 
     /// Returns a channel with the index after the last entry that the local ledger shows.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<u64> {
-        self.shared.ledger.applied()
+        match &self.shared.role {
+            Role::Member { ledger, .. } => ledger.applied(),
+            Role::Executor(upstream) => upstream.next.subscribe(),
+        }
     }
 
-    /// Returns whether a query of the local ledger would currently wait for entries that are being
-    /// applied.
+    /// Returns whether a query of the ledger would currently wait: for entries that are being
+    /// applied, or for another node.
     #[must_use]
-    pub fn is_applying(&self) -> bool {
-        self.shared.ledger.is_busy()
+    pub fn may_block(&self) -> bool {
+        self.shared.ledger().is_none_or(LedgerStore::is_busy)
+    }
+
+    /// Returns whether this node only executes jobs, and has no ledger of its own.
+    #[must_use]
+    pub fn is_executor(&self) -> bool {
+        self.shared.ledger().is_none()
+    }
+
+    /// Returns the jobs whose events an executor node receives. A member receives all events.
+    #[must_use]
+    pub fn subscriptions(&self) -> Option<Subscriptions> {
+        match &self.shared.role {
+            Role::Member { .. } => None,
+            Role::Executor(upstream) => Some(upstream.subscriptions.clone()),
+        }
+    }
+
+    /// Records how far the leader has applied the log. Without this, an executor node looks for
+    /// another member to follow.
+    pub fn leader_has_applied(&self, index: u64) {
+        if let Role::Executor(upstream) = &self.shared.role {
+            upstream.leader_index.send_replace(index);
+        }
     }
 
     /// Returns the index of the last applied entry (also 0 if there is none), and the state hash of
@@ -148,7 +220,10 @@ impl Handle {
         if self.shared.ended.has_changed().is_err() {
             return Err(Error::Stopped);
         }
-        let (applied, hash) = self.shared.ledger.state();
+        let (applied, hash) = match &self.shared.role {
+            Role::Member { ledger, .. } => ledger.state(),
+            Role::Executor(upstream) => return Ok(*upstream.state.lock()),
+        };
         Ok((applied.map_or(0, |id| id.index), hash))
     }
 
@@ -156,14 +231,15 @@ impl Handle {
     /// index of the last entry applied.
     #[must_use]
     pub fn shared_states(&self) -> Vec<(u64, StateHash)> {
-        self.shared.ledger.shared_states()
+        let states = self.shared.ledger().map(LedgerStore::shared_states);
+        states.unwrap_or_default()
     }
 
     /// Returns the state hash of the local ledger after the entry at `index`, or `None` if it is no
     /// longer known.
     #[must_use]
     pub fn state_at(&self, index: u64) -> Option<StateHash> {
-        self.shared.ledger.state_at(index)
+        self.shared.ledger()?.state_at(index)
     }
 
     /// Makes a backup of the current local ledger.
@@ -176,7 +252,8 @@ impl Handle {
         program: &'a str,
     ) -> BoxFuture<'a, io::Result<Backup>> {
         Box::pin(async move {
-            let ledger = self.shared.ledger.clone();
+            let ledger = self.shared.ledger().cloned();
+            let ledger = ledger.ok_or_else(|| io::Error::other("an executor node has no copy"))?;
             let origin = Origin {
                 cluster: cluster.to_string(),
                 time_ms: self.time_ms(),
@@ -189,9 +266,12 @@ impl Handle {
     }
 
     /// Prevents this node from standing for election from now on. If it leads, it keeps leading,
-    /// and it can still receive the leadership by a transfer.
+    /// and it can still receive the leadership by a transfer. Executor nodes no longer get its ledger.
     pub fn stand_down(&self) {
-        self.shared.raft.runtime_config().elect(false);
+        if let Role::Member { raft, feeds, .. } = &self.shared.role {
+            raft.runtime_config().elect(false);
+            feeds.close();
+        }
     }
 
     /// Records that a node has reported all entries up to `applied_index` as applied. If that node
@@ -244,10 +324,7 @@ impl Handle {
     ) -> Option<T> {
         let address = {
             let status = self.shared.status.borrow();
-            let member = status
-                .members
-                .get(&id)
-                .or_else(|| self.shared.members.get(&id));
+            let member = status.node(id).or_else(|| self.shared.members.get(&id));
             member?.peer.clone()
         };
         create(&self.shared.peers, id, &address)
@@ -279,7 +356,7 @@ impl Handle {
                     .ok_or_else(|| Error::Failed("there is no other voter".to_owned()))?,
             };
             tracing::info!(node = id, to, "handing the leadership over");
-            let trigger = self.shared.raft.trigger();
+            let trigger = self.shared.raft()?.trigger();
             trigger
                 .transfer_leader(to)
                 .await
@@ -297,7 +374,7 @@ impl Handle {
 
     fn longest_log(&self) -> Option<NodeId> {
         let voters = self.shared.status.borrow().voters.clone();
-        let metrics = self.shared.raft.metrics();
+        let metrics = self.shared.raft().ok()?.metrics();
         let metrics = metrics.borrow_watched().clone();
         let replication = metrics.replication?;
         replication

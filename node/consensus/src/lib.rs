@@ -37,12 +37,17 @@
 //! # Threads
 //!
 //! Raft runs on its own threads, so that no other work on the node can delay its heartbeats. The
-//! log is also written by its own threads, and entries are applied to the ledger outside the
-//! asynchronous threads.
+//! log is also written by its own threads. Entries that only accept and complete a few jobs are
+//! applied on Raft's threads, and all others on threads that may block.
 //!
 //! # Membership
 //!
 //! The leader adds and removes members with entries of the log (`members`).
+//!
+//! # Executor nodes
+//!
+//! An executor node is no member and stores nothing. It has the same [`Handle`], which reads records
+//! and receives events from a member (`executor_node`, `feeds`).
 //!
 //! # Snapshots
 //!
@@ -61,6 +66,8 @@ mod clock;
 mod confirm;
 mod conversions;
 mod error;
+mod executor_node;
+mod feeds;
 mod handle;
 mod history_guard;
 mod log_storage;
@@ -86,6 +93,7 @@ mod types;
 
 pub use clock::ClockReport;
 pub use error::{Error, ProposeError, ReadError};
+pub use executor_node::{Records, Subscriptions};
 pub use handle::Handle;
 pub use metrics::Metrics;
 pub use network::{FilesClient, Identity, PeerClient, PeerTransport};
@@ -95,6 +103,6 @@ pub use node::start_simulated;
 pub use options::Options;
 pub use peer_access::{NAME as PEER_CERTIFICATE_NAME, PeerAccess, PeerTls, Secrets};
 // Types of the stores that are part of this crate's interface.
-pub use quorun_storage::{Backup, ClusterId, LedgerStore, Member};
+pub use quorun_storage::{Backup, ClusterId, Member};
 pub use state_machine::Notice;
 pub use status::Status;

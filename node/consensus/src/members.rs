@@ -74,7 +74,10 @@ impl Handle {
     /// Returns by how many entries each node is behind. Empty unless this node leads.
     #[must_use]
     pub fn behind(&self) -> BTreeMap<NodeId, u64> {
-        let metrics = self.shared.raft.metrics();
+        let Ok(raft) = self.shared.raft() else {
+            return BTreeMap::new();
+        };
+        let metrics = raft.metrics();
         let metrics = metrics.borrow_watched().clone();
         let last = metrics.last_log_index.map_or(0, |index| index + 1);
         let replication = metrics.replication.unwrap_or_default();
@@ -86,7 +89,10 @@ impl Handle {
 
     async fn change(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), Error> {
         // `true` keeps nodes that lose their vote as learners. They are removed separately.
-        let changed = timeout(PATIENCE, self.shared.raft.change_membership(change, true));
+        let changed = timeout(
+            PATIENCE,
+            self.shared.raft()?.change_membership(change, true),
+        );
         match changed.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {

@@ -59,10 +59,14 @@ impl Metrics {
 
     /// Updates the ledger's counters and time from the local ledger.
     pub(crate) fn follow(&self, ledger: &LedgerStore) -> Result<(), StoreError> {
-        let now = ledger.view().counters()?;
-        self.clocks.shown(now.time_ms);
-        self.figures.follow(&now);
+        self.show(&ledger.view().counters()?);
         Ok(())
+    }
+
+    /// Updates the ledger's counters and time.
+    pub(crate) fn show(&self, counters: &Counters) {
+        self.clocks.shown(counters.time_ms);
+        self.figures.follow(counters);
     }
 }
 

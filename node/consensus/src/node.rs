@@ -11,34 +11,30 @@ use quorun_proto::v1::consensus_server::ConsensusServer;
 use quorun_storage::{LedgerStore, Location, LogStore, blocking, failure};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot, watch};
-use tonic::service::{InterceptorLayer, Routes};
+use tonic::service::Routes;
 use tonic::transport::server::{Connected, TcpIncoming};
 
 use crate::clock::Clocks;
 use crate::confirm::Confirmer;
 use crate::error::Error;
-use crate::handle::{Handle, Shared};
+use crate::handle::{Handle, Role, Shared};
 use crate::history_guard::HistoryGuard;
 use crate::log_storage::LogStorage;
 use crate::metrics::Metrics;
-use crate::network::{self, Connections, MAX_MESSAGE, Peers};
+use crate::network::{Connections, MAX_MESSAGE, PeerServer, Peers};
 use crate::options::Options;
 use crate::service::Service;
 use crate::snapshot_policy::SnapshotTransfers;
 use crate::startup_check::{Formation, PeerProgress, StartupCheck};
 use crate::state_machine::{Notice, Raft, StateMachine};
 use crate::status::{Progress, Status};
-use crate::{proposer, raft_runtime, read, snapshot_policy, status};
+use crate::{executor_node, proposer, raft_runtime, read, snapshot_policy, status};
 
-/// Worker threads for Raft and the peer port. A single thread would save context switches, but any
+/// Worker threads for Raft and the peer port. A single thread is no faster, and any
 /// task that blocked it would also block Raft.
 const WORKERS: usize = 2;
 /// Maximum time to wait for running tasks at shutdown.
 const LAST_WAIT: Duration = Duration::from_secs(2);
-const PING_EVERY: Duration = Duration::from_secs(5);
-/// Maximum number of concurrent calls per connection. It is far above the expected number, because
-/// the default limit is too low for long-lived streams.
-const MAX_STREAMS: u32 = 16_384;
 
 /// Opens the stores, starts Raft on its own threads and serves the peer port there. The peer port
 /// offers the Consensus service and the services that `extra` creates. All calls are checked for
@@ -168,9 +164,8 @@ pub async fn start_simulated(
 /// Running node.
 struct Running {
     id: NodeId,
-    raft: Raft,
-    log: LogStore,
-    ledger: LedgerStore,
+    /// `None` on an executor node.
+    member: Option<(Raft, LogStore, LedgerStore)>,
     shutdown: watch::Receiver<bool>,
     server: tokio::task::JoinHandle<()>,
 }
@@ -195,15 +190,24 @@ where
     IO: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
 {
     let config = Arc::new(options.raft()?);
-    for member in options.members.values() {
-        Peers::check_address(&member.peer)?;
-    }
-    let mut server = tonic::transport::Server::builder();
-    if let Some(tls) = &options.access.tls {
-        Peers::check_certificates(tls)?;
-        server = server
-            .tls_config(tls.server())
-            .map_err(|error| network::of_certificates(&error))?;
+    let server = PeerServer::new(&options)?;
+    let peers = Arc::new(Peers::new(
+        options.cluster,
+        options.id,
+        runtime,
+        options.dial.clone(),
+        options.access.clone(),
+    ));
+    let (id, (shutdown_tx, shutdown)) = (options.id, watch::channel(false));
+    if let Some(members) = options.upstreams.clone() {
+        let (handle, notices) = executor_node::start(options, members, peers, (shutdown_tx, ended));
+        let node = Running {
+            id,
+            member: None,
+            shutdown,
+            server: server.spawn(extra(&handle), incoming),
+        };
+        return Ok((node, handle, notices));
     }
     let location = Location {
         data_dir: options.data_dir.clone(),
@@ -214,22 +218,19 @@ where
     let (log, ledger) = opened.map_err(|error| Error::storage(&error))??;
     let clocks = Arc::new(Clocks::new(options.id));
     let metrics = Arc::new(Metrics::new(log.appends(), clocks.clone()));
-    if let Err(error) = metrics.follow(&ledger) {
+
+    let (notify, mut notices) = mpsc::unbounded_channel();
+    let (fatal_tx, fatal) = watch::channel(None);
+    let transfers = SnapshotTransfers::default();
+    let machine = StateMachine::new(ledger.clone(), log.durable(), notify.clone())
+        .telling(fatal_tx.clone())
+        .measured(metrics.clone());
+    let feeds = machine.feeds.clone();
+    if let Err(error) = metrics.follow(&ledger).and_then(|()| feeds.reset()) {
         log.close();
         ledger.close();
         return Err(Error::storage(&error));
     }
-
-    let (notify, mut notices) = mpsc::unbounded_channel();
-    let (fatal_tx, fatal) = watch::channel(None);
-    let peers = Arc::new(Peers::new(
-        options.cluster,
-        options.id,
-        runtime,
-        options.dial,
-        options.access.clone(),
-    ));
-    let transfers = SnapshotTransfers::default();
     // Must start before Raft, which first applies the entries that the ledger does not have on
     // disk.
     tokio::spawn(ledger.clone().flush_when_full());
@@ -243,9 +244,7 @@ where
             history: log.history(),
         },
         LogStorage(log.clone()),
-        StateMachine::new(ledger.clone(), log.durable(), notify.clone())
-            .telling(fatal_tx.clone())
-            .measured(metrics.clone()),
+        machine,
     )
     .await;
     let raft = match raft {
@@ -323,6 +322,7 @@ where
     tokio::spawn(status::run(
         raft.clone(),
         ledger.applied(),
+        feeds.executors(),
         options.election_max,
         status_tx,
         progress_tx,
@@ -330,7 +330,7 @@ where
     ));
     let (proposer, proposing) = proposer::proposer(proposer::Dependencies {
         id: options.id,
-        raft: raft.clone(),
+        raft: Some(raft.clone()),
         peers: peers.clone(),
         status: status.clone(),
         eligible,
@@ -345,30 +345,28 @@ where
         peers: peers.clone(),
         log: log.clone(),
     };
-    let (reader, reading) = read::reader(
-        read::Dependencies {
-            id: options.id,
-            raft: raft.clone(),
-            confirmer: confirmer.clone(),
-            peers: peers.clone(),
-            status: status.clone(),
-            patience: 2 * options.election_max,
-        },
-        ledger.applied(),
-    );
+    let (reader, reading) = read::reader(read::Dependencies {
+        id: options.id,
+        confirmer: Some(confirmer.clone()),
+        peers: peers.clone(),
+        status: status.clone(),
+        patience: 2 * options.election_max,
+    });
     tokio::spawn(reading);
 
-    let (shutdown_tx, shutdown) = watch::channel(false);
     let handle = Handle {
         shared: Arc::new(Shared {
             id: options.id,
             members: options.members,
-            raft: raft.clone(),
-            ledger: ledger.clone(),
+            role: Role::Member {
+                raft: raft.clone(),
+                ledger: ledger.clone(),
+                feeds: feeds.clone(),
+            },
             peers,
             proposer: proposer.clone(),
             reader,
-            status,
+            status: status.clone(),
             fatal,
             shutdown: shutdown_tx,
             ended,
@@ -385,27 +383,11 @@ where
         confirmer,
         clocks,
         guard,
+        (feeds, status),
     ))
     .max_decoding_message_size(MAX_MESSAGE)
     .max_encoding_message_size(MAX_MESSAGE);
-    let routes = extra(&handle).add_service(service);
-    let server = server
-        .initial_stream_window_size(4 << 20)
-        .initial_connection_window_size(16 << 20)
-        .http2_keepalive_interval(Some(PING_EVERY))
-        .max_concurrent_streams(Some(MAX_STREAMS))
-        .layer(InterceptorLayer::new(network::check(
-            options.cluster,
-            options.id,
-            options.access.secrets,
-        )))
-        .add_routes(routes);
-    let id = options.id;
-    let server = tokio::spawn(async move {
-        if let Err(error) = server.serve_with_incoming(incoming).await {
-            tracing::error!(node = id, %error, "the peer port is no longer served");
-        }
-    });
+    let server = server.spawn(extra(&handle).add_service(service), incoming);
     match startup_check {
         None => raft.run(),
         Some(startup_check) => {
@@ -421,9 +403,7 @@ where
     tracing::info!(node = id, cluster = %options.cluster, "consensus started");
     let node = Running {
         id,
-        raft,
-        log,
-        ledger,
+        member: Some((raft, log, ledger)),
         shutdown,
         server,
     };
@@ -450,11 +430,12 @@ impl Running {
 
     async fn end(self) -> Option<(LogStore, LedgerStore)> {
         self.server.abort();
-        if let Err(error) = self.raft.shutdown().await {
+        let (raft, log, ledger) = self.member?;
+        if let Err(error) = raft.shutdown().await {
             tracing::warn!(node = self.id, %error, "raft has not ended as it should");
         }
         tracing::info!(node = self.id, "consensus ended");
-        Some((self.log, self.ledger))
+        Some((log, ledger))
     }
 }
 
@@ -493,7 +474,7 @@ mod tests {
     async fn ledger_failure_stops_consensus_with_reason() {
         let dir = tempfile::tempdir().unwrap();
         let handle = alone(dir.path()).await;
-        handle.shared.ledger.close();
+        handle.shared.ledger().unwrap().close();
         let proposing = handle.clone();
         let proposed = tokio::spawn(async move {
             let drain = Command::Drain {

@@ -19,6 +19,8 @@ pub struct Options {
     pub cluster: ClusterId,
     /// Initial voters of a new cluster. Must be the same on all of them.
     pub members: BTreeMap<NodeId, Member>,
+    /// Makes this an executor node, which first asks these members for the ledger.
+    pub upstreams: Option<BTreeMap<NodeId, Member>>,
     /// Data folder. Holds `log/`, `log.watermark`, `ledger/` and `snapshots/`.
     pub data_dir: PathBuf,
     /// Interval between the leader's heartbeats.
@@ -70,6 +72,7 @@ impl Options {
             id,
             cluster,
             members,
+            upstreams: None,
             data_dir,
             heartbeat: Duration::from_millis(75),
             election_min: Duration::from_millis(150),

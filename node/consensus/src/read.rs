@@ -11,12 +11,11 @@ use std::time::Duration;
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::timeout;
 
 use crate::confirm::{Confirmer, Unconfirmed};
 use crate::error::ReadError;
 use crate::network::Peers;
-use crate::state_machine::Raft;
 use crate::status::Status;
 
 /// Delay before a retry after a refusal. A status change ends it early.
@@ -26,34 +25,22 @@ const PAUSE: Duration = Duration::from_millis(25);
 #[derive(Clone, Debug)]
 pub(crate) struct Reader {
     waiting: mpsc::UnboundedSender<oneshot::Sender<u64>>,
-    applied: watch::Receiver<u64>,
 }
 
 impl Reader {
-    /// Waits until the local ledger shows everything that was committed before the call.
-    pub(crate) async fn linearize(&self, deadline: Instant) -> Result<(), ReadError> {
+    /// Returns the index of an entry that includes everything that was committed before the call.
+    pub(crate) async fn read_index(&self) -> Result<u64, ReadError> {
         let (tell, told) = oneshot::channel();
         self.waiting.send(tell).map_err(|_| ReadError::Stopped)?;
-        let mut applied = self.applied.clone();
-        let ready = async {
-            let index = told.await.map_err(|_| ReadError::Stopped)?;
-            applied
-                .wait_for(|next| *next > index)
-                .await
-                .map(drop)
-                .map_err(|_| ReadError::Stopped)
-        };
-        timeout_at(deadline, ready)
-            .await
-            .unwrap_or(Err(ReadError::Unavailable))
+        told.await.map_err(|_| ReadError::Stopped)
     }
 }
 
 /// Dependencies of the read loop.
 pub(crate) struct Dependencies {
     pub(crate) id: NodeId,
-    pub(crate) raft: Raft,
-    pub(crate) confirmer: Confirmer,
+    /// `None` on an executor node.
+    pub(crate) confirmer: Option<Confirmer>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: watch::Receiver<Status>,
     /// Time limit for the leader to confirm its leadership.
@@ -61,12 +48,9 @@ pub(crate) struct Dependencies {
 }
 
 /// Creates a reader and the future that drives it.
-pub(crate) fn reader(
-    parts: Dependencies,
-    applied: watch::Receiver<u64>,
-) -> (Reader, impl Future<Output = ()> + Send) {
+pub(crate) fn reader(parts: Dependencies) -> (Reader, impl Future<Output = ()> + Send) {
     let (waiting, waiters) = mpsc::unbounded_channel();
-    (Reader { waiting, applied }, run(parts, waiters))
+    (Reader { waiting }, run(parts, waiters))
 }
 
 async fn run(mut parts: Dependencies, mut waiting: mpsc::UnboundedReceiver<oneshot::Sender<u64>>) {
@@ -111,8 +95,8 @@ impl Dependencies {
     }
 
     async fn ask(&self) -> Answer {
-        if self.raft.is_leader() {
-            return match self.confirmer.read_index(self.patience).await {
+        if let Some(confirmer) = self.confirmer.as_ref().filter(|c| c.raft.is_leader()) {
+            return match confirmer.read_index(self.patience).await {
                 Ok(index) => Answer::Index(index),
                 Err(Unconfirmed::NotLeader(_) | Unconfirmed::Unknown(_)) => Answer::Nobody,
                 Err(Unconfirmed::Ended(_)) => Answer::Ended,

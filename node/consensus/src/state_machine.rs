@@ -7,13 +7,14 @@ use std::time::Instant;
 use futures::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
-use quorun_ledger::Event;
+use quorun_ledger::{Event, JobId};
 use quorun_metrics::Histogram;
-use quorun_storage::{LedgerSnapshot, LedgerStore, blocking, ends_group, failure};
+use quorun_storage::{Group, LedgerSnapshot, LedgerStore, blocking, ends_group, failure};
 use tokio::sync::{mpsc, watch};
 
 use crate::clock::Clocks;
 use crate::conversions;
+use crate::feeds::Feeds;
 use crate::metrics::Metrics;
 use crate::types::{Entry, LogId, Replies, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 
@@ -33,10 +34,14 @@ pub enum Notice {
     Events(Vec<Event>, Instant),
     /// A snapshot replaced the ledger. Receivers must rebuild all state that they derived from it.
     Reset,
-    /// At startup, log entries were applied that the ledger did not have on disk. Their events are
-    /// not reported. Receivers must check all state that they derived from the ledger before the
-    /// node stopped.
+    /// Events were not reported: those of the entries that are applied again at startup, or those
+    /// before an executor node's new feed. Receivers must check all state that they derived from the
+    /// ledger.
     Resumed,
+    /// Records of other nodes have changed. Only executor nodes get this, in place of the events.
+    Nodes,
+    /// An executor node gets the events of these jobs from now on. It may have missed earlier ones.
+    Watching(Vec<JobId>),
 }
 
 /// The state machine that openraft drives.
@@ -49,6 +54,7 @@ pub(crate) struct StateMachine {
     /// Receives the first failure. openraft itself may report only that its state machine is gone.
     failure: watch::Sender<Option<String>>,
     metrics: Arc<Metrics>,
+    pub(crate) feeds: Arc<Feeds>,
 }
 
 impl StateMachine {
@@ -58,6 +64,7 @@ impl StateMachine {
         notices: mpsc::UnboundedSender<Notice>,
     ) -> Self {
         Self {
+            feeds: Arc::new(Feeds::new(store.clone())),
             store,
             durable,
             notices,
@@ -98,21 +105,28 @@ impl StateMachine {
             .await
             .map_err(|_| io::Error::other("the log is closed"))?;
         let store = self.store.clone();
-        let metrics = self.metrics.clone();
-        let (replies, events) = blocking(move || {
-            let (started, count) = (Instant::now(), entries.len());
-            #[cfg(any(feature = "simulation", feature = "bugs"))]
-            observe(&entries);
-            let entries = entries.into_iter().map(conversions::entry_to_stored);
-            let applied = store.apply(entries.collect())?;
+        let (metrics, feeds) = (self.metrics.clone(), self.feeds.clone());
+        #[cfg(any(feature = "simulation", feature = "bugs"))]
+        observe(&entries);
+        let count = entries.len();
+        let entries = entries.into_iter().map(conversions::entry_to_stored);
+        let mut group = Group::from(entries.collect::<Vec<_>>());
+        let is_quick = store.is_quick(&mut group);
+        let apply = move || {
+            let started = Instant::now();
+            let (replies, events) = store.apply(group)?;
+            feeds.publish(&events).map_err(io::Error::other)?;
             metrics.follow(&store).map_err(io::Error::other)?;
             metrics.apply.since(started);
             metrics.apply_entries.add(count as u64);
-            Ok(applied)
-        })
-        .await
-        .and_then(|applied| applied)
-        .inspect_err(|error| self.failed(error))?;
+            Ok((replies, events))
+        };
+        let applied = if is_quick {
+            apply()
+        } else {
+            blocking(apply).await.and_then(|applied| applied)
+        };
+        let (replies, events) = applied.inspect_err(|error| self.failed(error))?;
         for (responder, replies) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {
                 responder.send(Replies(replies));
@@ -175,8 +189,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<(), io::Error> {
         let store = self.store.clone();
         let (metrics, notices) = (self.metrics.clone(), self.notices.clone());
+        let feeds = self.feeds.clone();
         blocking(move || {
             store.install(&snapshot)?;
+            feeds.reset().map_err(io::Error::other)?;
             // There may be no receiver. The notice is sent here because consensus may be stopped as
             // soon as the ledger shows its new state.
             let _ = notices.send(Notice::Reset);
@@ -248,6 +264,7 @@ mod tests {
             peer: format!("host{index}:7000"),
             http: String::new(),
             floor: 3,
+            executor: false,
         };
         let batch = Batch {
             time_ms: 1_000,

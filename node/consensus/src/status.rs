@@ -1,17 +1,22 @@
 //! Role and progress of this node in the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 use quorun_ledger::NodeId;
+use quorun_proto::v1;
 use quorun_storage::{Member, failure};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::state_machine::Raft;
 use crate::types::{TypeConfig, next_index};
+
+/// Addresses of the executor nodes. They are shared, because there may be hundreds.
+pub(crate) type Executors = Arc<BTreeMap<NodeId, Member>>;
 
 /// Role and progress of a node in its cluster. Changes of the three index fields alone do not
 /// notify receivers.
@@ -38,11 +43,64 @@ pub struct Status {
     pub learners: BTreeSet<NodeId>,
     /// Addresses of all voters and learners.
     pub members: BTreeMap<NodeId, Member>,
+    /// Addresses of the nodes that only execute jobs. They are no members.
+    pub executors: Arc<BTreeMap<NodeId, Member>>,
     /// True if this node has joined a cluster.
     pub initialized: bool,
     /// True if this node leads and a majority has acknowledged it within its lease. It then accepts
     /// proposals.
     pub quorum: bool,
+}
+
+impl Status {
+    /// Returns the addresses of a member or an executor node.
+    #[must_use]
+    pub fn node(&self, id: NodeId) -> Option<&Member> {
+        self.members.get(&id).or_else(|| self.executors.get(&id))
+    }
+
+    /// Returns all members, then all executor nodes.
+    pub fn nodes(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
+        self.members.iter().chain(self.executors.iter())
+    }
+
+    /// Returns the part that is the same on all nodes.
+    pub(crate) fn to_proto(&self) -> v1::ClusterState {
+        let listed = |nodes: &BTreeMap<NodeId, Member>| {
+            let nodes = nodes.clone().into_iter();
+            let member = |(id, Member { peer, http })| v1::Member { id, peer, http };
+            nodes.map(member).collect()
+        };
+        v1::ClusterState {
+            leader: self.leader.unwrap_or(0),
+            term: self.term,
+            voters: self.voters.iter().copied().collect(),
+            changing: self.changing,
+            members: listed(&self.members),
+            executors: listed(&self.executors),
+        }
+    }
+
+    /// Returns the status of an executor node.
+    pub(crate) fn from_proto(cluster: v1::ClusterState) -> Self {
+        let by_id = |nodes: Vec<v1::Member>| -> BTreeMap<NodeId, Member> {
+            let member = |v1::Member { id, peer, http }| (id, Member { peer, http });
+            nodes.into_iter().map(member).collect()
+        };
+        let (members, voters) = (by_id(cluster.members), BTreeSet::from_iter(cluster.voters));
+        let learners = members.keys().filter(|id| !voters.contains(id));
+        Self {
+            leader: Some(cluster.leader).filter(|leader| *leader != 0),
+            term: cluster.term,
+            changing: cluster.changing,
+            initialized: !voters.is_empty(),
+            learners: learners.copied().collect(),
+            executors: Arc::new(by_id(cluster.executors)),
+            voters,
+            members,
+            ..Self::default()
+        }
+    }
 }
 
 /// Progress of the log, the ledger and the followers. It changes only with entries and snapshots.
@@ -77,6 +135,7 @@ impl Progress {
 pub(crate) async fn run(
     raft: Raft,
     mut applied: watch::Receiver<u64>,
+    mut executors: watch::Receiver<Executors>,
     lease: Duration,
     status: watch::Sender<Status>,
     progress: watch::Sender<Progress>,
@@ -95,7 +154,12 @@ pub(crate) async fn run(
                 changed
             });
             let applied = *applied.borrow_and_update();
-            let (now, lapse) = read(&metrics, applied, lease);
+            let (now, lapse) = read(
+                &metrics,
+                applied,
+                executors.borrow_and_update().clone(),
+                lease,
+            );
             let ended = metrics
                 .running_state
                 .as_ref()
@@ -132,6 +196,7 @@ pub(crate) async fn run(
                 return;
             },
             changed = applied.changed() => if changed.is_err() { return },
+            Ok(()) = executors.changed() => {}
             () = lapsed => {}
         }
     }
@@ -141,6 +206,7 @@ pub(crate) async fn run(
 fn read(
     metrics: &RaftMetrics<TypeConfig>,
     applied: u64,
+    executors: Executors,
     lease: Duration,
 ) -> (Status, Option<Instant>) {
     let membership = metrics.membership_config.membership();
@@ -167,6 +233,7 @@ fn read(
             .nodes()
             .map(|(id, member)| (*id, member.clone()))
             .collect(),
+        executors,
         quorum: leading && (alone || left.is_some()),
     };
     let lapse = left

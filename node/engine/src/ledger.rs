@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, LedgerStore};
+use quorun_consensus::{Handle, Records};
 use quorun_ledger::{StoreError, View};
 
 /// Reasons why a read of the ledger fails.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadFailed {
-    /// The store has failed. The node is about to shut down.
+    /// The store has failed, or an executor node reaches no member.
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The reading task was cancelled because the node is shutting down.
@@ -19,16 +19,16 @@ pub enum ReadFailed {
 
 /// Reads a few records of the local ledger. Runs on the current thread, because records in memory
 /// are available faster than another thread. If the read would have to wait for entries that are
-/// being applied, it runs on a thread that may block.
+/// being applied, or for another node, it runs on a thread that may block.
 ///
 /// # Errors
 /// Returns an error if the store fails, or the node shuts down.
 pub async fn look<T, F>(consensus: &Handle, question: F) -> Result<T, ReadFailed>
 where
-    F: FnOnce(&View<LedgerStore>) -> Result<T, StoreError> + Send + 'static,
+    F: FnOnce(&View<Records>) -> Result<T, StoreError> + Send + 'static,
     T: Send + 'static,
 {
-    if consensus.is_applying() {
+    if consensus.may_block() {
         return read(consensus, question).await;
     }
     Ok(question(&consensus.view())?)
@@ -40,7 +40,7 @@ where
 /// Returns an error if the store fails, or the node shuts down.
 pub async fn read<T, F>(consensus: &Handle, question: F) -> Result<T, ReadFailed>
 where
-    F: FnOnce(&View<LedgerStore>) -> Result<T, StoreError> + Send + 'static,
+    F: FnOnce(&View<Records>) -> Result<T, StoreError> + Send + 'static,
     T: Send + 'static,
 {
     let view = consensus.view();

@@ -83,8 +83,8 @@ impl Liveness {
         self.lock().announced.insert(node, Instant::now());
     }
 
-    /// Records the leader's report about itself. Returns the same as [`heard`](Self::heard).
-    pub fn heard_self(&self, report: NodeReport) -> Vec<PeerReport> {
+    /// Records the leader's report about itself.
+    pub fn heard_self(&self, report: NodeReport) {
         {
             let mut state = self.lock();
             let now = Instant::now();
@@ -93,7 +93,7 @@ impl Liveness {
             }
             state.awake = Some(now);
         }
-        self.heard(report)
+        self.heard(report);
     }
 
     /// Returns whether this node was suspended, because it has missed its own reports. There are
@@ -103,24 +103,35 @@ impl Liveness {
         awake.is_some_and(|at| now.saturating_duration_since(at) > self.timeout / 2)
     }
 
-    /// Records a worker's report. Returns what the leader knows of all nodes.
-    pub fn heard(&self, report: NodeReport) -> Vec<PeerReport> {
+    /// Records a worker's report.
+    pub fn heard(&self, report: NodeReport) {
         let mut state = self.lock();
         let changed = state.heard.get(&report.id).is_none_or(|(_, old)| {
             (old.ready, old.incarnation) != (report.ready, report.incarnation)
         });
         state.heard.insert(report.id, (Instant::now(), report));
-        let reports = self.reports(&state);
         drop(state);
         if changed {
             self.news.notify_one();
         }
-        reports
+    }
+
+    /// Forgets a node that was removed.
+    pub fn forget(&self, node: NodeId) {
+        let mut state = self.lock();
+        state.heard.remove(&node);
+        state.announced.remove(&node);
     }
 
     /// Records the leader's answer to this node's report.
     pub fn told(&self, peers: Vec<PeerReport>) {
         self.lock().told = Some((Instant::now(), peers));
+    }
+
+    /// Returns the last reports of some nodes. Only meaningful on the leader.
+    #[must_use]
+    pub fn reports_of(&self, is_wanted: impl Fn(NodeId) -> bool) -> Vec<PeerReport> {
+        self.reports(&self.lock(), is_wanted)
     }
 
     /// Returns whether this node leads, or has received an answer from the leader within the
@@ -163,14 +174,6 @@ impl Liveness {
         let state = self.lock();
         let heard = state.heard.get(&node);
         heard.is_some_and(|(_, report)| report.diverged)
-    }
-
-    /// Returns whether a node has reported that it must not vote. Only meaningful on the leader.
-    #[must_use]
-    pub fn is_learner(&self, node: NodeId) -> bool {
-        let state = self.lock();
-        let heard = state.heard.get(&node);
-        heard.is_some_and(|(_, report)| report.learner)
     }
 
     /// Returns whether every node that is not lost runs a program that knows these rules. Always
@@ -218,7 +221,7 @@ impl Liveness {
     pub fn peers(&self) -> Vec<PeerReport> {
         let state = self.lock();
         if state.leading_since.is_some() {
-            return self.reports(&state);
+            return self.reports(&state, |_| true);
         }
         let fresh = self.fresh(&state);
         let told = state.told.as_ref().map(|(_, peers)| peers.clone());
@@ -252,10 +255,11 @@ impl Liveness {
         Some(judgement)
     }
 
-    fn reports(&self, state: &State) -> Vec<PeerReport> {
+    fn reports(&self, state: &State, is_wanted: impl Fn(NodeId) -> bool) -> Vec<PeerReport> {
         state
             .heard
             .values()
+            .filter(|(_, report)| is_wanted(report.id))
             .map(|(at, report)| {
                 let ago = at.elapsed();
                 PeerReport {

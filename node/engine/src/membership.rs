@@ -1,6 +1,8 @@
 //! Membership of this node in the cluster. The node announces itself, reports to the leader, and
 //! checks at its start that its configuration matches that of its peers.
 
+mod report;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,7 +13,7 @@ use quorun_consensus::{Handle, ProposeError};
 use quorun_executor::{Executor, Health};
 use quorun_files::FileStore;
 use quorun_ledger::{Command, FileTotals, Labels, Node, NodeId, RULES_FILES, Rejection, Reply};
-use quorun_proto::v1::{HeartbeatRequest, HelloRequest, NodeReport, StoredFiles};
+use quorun_proto::v1::{HelloRequest, NodeReport, StoredFiles};
 use tokio::sync::{Notify, watch};
 use tonic::Code;
 use tracing::{debug, error, info, warn};
@@ -94,8 +96,6 @@ pub struct Options {
     pub slots: u32,
     /// Labels that jobs can require.
     pub labels: Labels,
-    /// True if this node must not vote.
-    pub learner: bool,
     /// Time without a report after which a node is declared lost.
     pub node_timeout: Duration,
     /// Data folder.
@@ -232,8 +232,9 @@ impl Membership {
             })
             .await?;
             if node != self.inner.options.id {
-                if let Some(record) = record {
-                    self.sweep_if_lost(&record);
+                match record {
+                    Some(record) => self.sweep_if_lost(&record),
+                    None => self.inner.liveness.forget(node),
                 }
                 return Ok(());
             }
@@ -399,54 +400,6 @@ impl Membership {
         })
     }
 
-    /// Sends one report to the current leader.
-    pub fn report_now(&self, patience: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let report = self.own_report();
-            let (leading, leader) = {
-                let status = self.inner.consensus.status();
-                let status = status.borrow();
-                (status.leading, status.leader)
-            };
-            if leading {
-                let peers = self.inner.liveness.heard_self(report);
-                self.inner.agreement.compare(&peers);
-                return;
-            }
-            let Some(mut client) = leader.and_then(|id| self.inner.consensus.peer(id)) else {
-                return;
-            };
-            let request = HeartbeatRequest {
-                report: Some(report),
-            };
-            let mut status = self.inner.consensus.status();
-            let answered = tokio::select! {
-                answered = tokio::time::timeout(patience, client.heartbeat(request)) => answered,
-                // The old leader may be cut off, and the new one must receive a report in time.
-                Ok(_) = status.wait_for(|now| now.leader.is_some() && now.leader != leader) => return,
-            };
-            match answered {
-                Ok(Ok(reply)) => {
-                    let reply = reply.into_inner();
-                    if reply.is_leader {
-                        for known in reply.peers.iter().filter_map(|peer| peer.report.as_ref()) {
-                            self.inner.consensus.remember(known.id, known.applied_index);
-                        }
-                        self.inner.agreement.compare(&reply.peers);
-                        self.inner.liveness.told(reply.peers);
-                    }
-                }
-                Ok(Err(status)) => {
-                    if status.code() == Code::PermissionDenied && *self.inner.removed.borrow() {
-                        self.inner.outside.send_replace(true);
-                    }
-                    debug!(code = ?status.code(), message = status.message(), "report not delivered");
-                }
-                Err(_) => debug!("report not delivered in time"),
-            }
-        })
-    }
-
     /// Returns this node's report about itself.
     #[must_use]
     pub fn own_report(&self) -> NodeReport {
@@ -483,7 +436,6 @@ impl Membership {
                     store,
                 }
             }),
-            learner: inner.options.learner,
         }
     }
 

@@ -58,6 +58,7 @@ impl PeerService {
     /// Returns the service as routes for the node's peer port.
     #[must_use]
     pub fn routes(self) -> Routes {
+        self.watchers.subscribe_to(&self.consensus);
         let files = self.files.clone().server();
         Routes::new(PeerServer::new(self)).add_service(files)
     }
@@ -115,34 +116,42 @@ impl Peer for PeerService {
             .metadata()
             .get(FROM_KEY)
             .and_then(|id| id.to_str().ok()?.parse::<u64>().ok());
-        let report = request
-            .into_inner()
-            .report
-            .ok_or_else(|| Status::invalid_argument("a heartbeat without a report"))?;
-        let (leader, leading, member) = {
+        let HeartbeatRequest { report, brief } = request.into_inner();
+        let report =
+            report.ok_or_else(|| Status::invalid_argument("a heartbeat without a report"))?;
+        let (leader, leading, member, applied, executors) = {
             let status = self.consensus.status();
             let status = status.borrow();
-            let member = status.members.contains_key(&report.id);
-            (status.leader.unwrap_or(0), status.leading, member)
+            let member = status.node(report.id).is_some();
+            let applied = status.quorum.then_some(status.applied_index);
+            (
+                status.leader.unwrap_or(0),
+                status.leading,
+                member,
+                applied,
+                status.executors.clone(),
+            )
         };
         if from != Some(report.id) || !member {
             return Err(Status::permission_denied(
                 "a node reports of itself, and only if it is a member",
             ));
         }
-        let peers = if leading {
+        let is_executor = executors.contains_key(&report.id);
+        if leading {
             // The scheduler may not have noticed yet that this node leads. Without this call, it
             // would discard the report when it does.
             self.liveness.leading(true);
             self.consensus.remember(report.id, report.applied_index);
-            self.liveness.heard(report)
-        } else {
-            Vec::new()
-        };
+            self.liveness.heard(report);
+        }
+        let is_wanted = |node| !brief || !(is_executor || executors.contains_key(&node));
+        let peers = leading.then(|| self.liveness.reports_of(is_wanted));
         Ok(Response::new(HeartbeatReply {
             leader,
             is_leader: leading,
-            peers,
+            peers: peers.unwrap_or_default(),
+            applied_index: applied.unwrap_or(0),
         }))
     }
 

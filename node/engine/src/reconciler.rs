@@ -1,11 +1,10 @@
 //! Membership reconciler: a loop on the leader that adapts the members of the consensus to the
 //! ledger and to the liveness of the nodes.
 //!
-//! - A node that the ledger has admitted becomes a learner.
+//! - A node that the ledger has admitted becomes a learner, unless it is an executor node.
 //! - A node that the ledger has removed loses its vote and then its membership.
 //! - Among the nodes that are alive and have caught up, an odd number votes, up to [`MAX_VOTERS`].
 //!   An even number would need one more vote for every decision without tolerating more failures.
-//!   Nodes that were started with `--learner` get no vote.
 //! - A voter that has been silent for too long is replaced by a learner and becomes a learner
 //!   itself.
 //!
@@ -75,8 +74,6 @@ struct ClusterView {
     low: BTreeSet<NodeId>,
     /// Nodes that may lack stored files.
     lacking: BTreeSet<NodeId>,
-    /// Nodes that must not get a vote.
-    without_vote: BTreeSet<NodeId>,
 }
 
 /// A change of the membership.
@@ -103,7 +100,7 @@ impl ClusterView {
             .copied()
             .filter(|id| self.alive.contains(id) && self.caught_up.contains(id))
             .filter(|id| !self.draining.contains(id) && !self.removed.contains(id))
-            .filter(|id| !self.lacking.contains(id) && !self.without_vote.contains(id))
+            .filter(|id| !self.lacking.contains(id))
     }
 
     /// Adds candidates to `voters` until their number is the largest odd one that is possible.
@@ -270,8 +267,6 @@ impl MembershipReconciler {
         } else {
             low.remove(&me);
         }
-        let without_vote = alive.iter().copied();
-        let without_vote = without_vote.filter(|id| self.liveness.is_learner(*id));
         let caught_up = self.consensus.behind().into_iter();
         let caught_up = caught_up.filter(|(_, behind)| *behind <= MAX_BEHIND);
         Ok(ClusterView {
@@ -279,13 +274,13 @@ impl MembershipReconciler {
             changing: status.changing,
             admitted: admitted
                 .into_iter()
+                .filter(|(_, known)| !known.executor)
                 .map(|(id, known)| {
                     let (peer, http) = (known.peer, known.http);
                     (id, Member { peer, http })
                 })
                 .collect(),
             removed: removed.into_iter().collect(),
-            without_vote: without_vote.collect(),
             alive,
             gone,
             caught_up: caught_up.map(|(id, _)| id).collect(),
@@ -456,15 +451,6 @@ mod tests {
         assert_eq!(next_change(&now), None);
         now.lacking = set([2, 4]);
         assert_eq!(next_change(&now), Some(Change::Voters(set([1, 2, 5]))));
-    }
-
-    #[test]
-    fn node_without_vote_stays_learner() {
-        let mut now = cluster_view(&[1, 2, 3], &[4, 5, 6]);
-        now.without_vote = set([4, 5]);
-        assert_eq!(next_change(&now), None, "6 alone would make it four");
-        now.removed.insert(3);
-        assert_eq!(next_change(&now), Some(Change::Voters(set([1, 2, 6]))));
     }
 
     #[test]

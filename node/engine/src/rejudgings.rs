@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, LedgerStore, ProposeError};
+use quorun_consensus::{Handle, ProposeError, Records};
 use quorun_ledger::rejudging::{NewJob, Phase, Rejudging, RejudgingId, Selection};
 use quorun_ledger::{
     Command, Job, JobId, JobSpec, Limits, Manifest, Problem, RULES_FILES, Rejection, RejudgedPage,
@@ -344,7 +344,7 @@ type Selected = (Job, JobSpec, Option<Problem>);
 /// position behind them, unless they are the last ones. Half of the jobs that an owner may have is left
 /// to its submissions.
 fn select(
-    view: &View<LedgerStore>,
+    view: &View<Records>,
     record: &Rejudging,
 ) -> Result<(Vec<Selected>, Option<JobId>), StoreError> {
     let selection = &record.selection;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, LedgerStore};
+use quorun_consensus::{Handle, Records};
 use quorun_ledger::{Command, Node, NodeId, Reply, Store, StoreError, View, next_rules};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -174,13 +174,13 @@ impl Scheduler {
     /// the next command, given the ledger and the current time in Unix milliseconds.
     async fn remove<F>(&self, over: F)
     where
-        F: Fn(&View<LedgerStore>, u64) -> Result<Option<Command>, StoreError>,
+        F: Fn(&View<Records>, u64) -> Result<Option<Command>, StoreError>,
         F: Copy + Send + 'static,
     {
         loop {
             // Use the cluster's time. This node's own clock may be wrong.
             let now = self.consensus.time_ms();
-            let read = move |view: &View<LedgerStore>| over(view, now);
+            let read = move |view: &View<Records>| over(view, now);
             let Ok(Some(command)) = ledger::read(&self.consensus, read).await else {
                 return;
             };

@@ -5,9 +5,10 @@
 //! a snapshot all watchers are simply notified.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
+use quorun_consensus::{Handle, Subscriptions};
 use quorun_ledger::JobId;
 use tokio::sync::watch;
 
@@ -24,13 +25,35 @@ struct News {
     finished: Option<Instant>,
 }
 
+impl News {
+    const fn missed(&mut self) {
+        self.changes += 1;
+        self.ends += 1;
+    }
+}
+
 /// Watchers of all jobs.
 #[derive(Clone, Debug, Default)]
 pub struct Watchers {
     jobs: Arc<Mutex<Watched>>,
+    /// Set on an executor node, which gets the events only of jobs that it asks for.
+    subscriptions: Arc<OnceLock<Subscriptions>>,
 }
 
 impl Watchers {
+    /// Makes the consensus deliver the events of watched jobs. Call it before the first watch.
+    pub fn subscribe_to(&self, consensus: &Handle) {
+        if let Some(subscriptions) = consensus.subscriptions() {
+            self.subscriptions.get_or_init(|| subscriptions);
+        }
+    }
+
+    fn subscribe(&self, job: JobId, is_watched: bool) {
+        if let Some(subscriptions) = self.subscriptions.get() {
+            subscriptions.set(job, is_watched);
+        }
+    }
+
     /// Starts to watch a job, whether or not it exists yet.
     #[must_use]
     pub fn watch(&self, job: JobId) -> Watch {
@@ -39,12 +62,15 @@ impl Watchers {
             .entry(job)
             .or_insert_with(|| (watch::Sender::new(News::default()), 0));
         *count += 1;
+        if *count == 1 {
+            self.subscribe(job, true);
+        }
         let seen = *sender.borrow();
         Watch {
             job,
             seen,
             news: sender.subscribe(),
-            jobs: Arc::clone(&self.jobs),
+            watchers: self.clone(),
         }
     }
 
@@ -63,6 +89,11 @@ impl Watchers {
         });
     }
 
+    /// Notifies the watchers of a job that it may have changed or finished.
+    pub fn missed(&self, job: JobId) {
+        self.tell(job, News::missed);
+    }
+
     fn tell(&self, job: JobId, news: impl FnOnce(&mut News)) {
         let jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((sender, _)) = jobs.get(&job) {
@@ -74,10 +105,7 @@ impl Watchers {
     pub fn all_changed(&self) {
         let jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
         for (sender, _) in jobs.values() {
-            sender.send_modify(|news| {
-                news.changes += 1;
-                news.ends += 1;
-            });
+            sender.send_modify(News::missed);
         }
     }
 
@@ -98,7 +126,7 @@ pub struct Watch {
     news: watch::Receiver<News>,
     /// State at the last call.
     seen: News,
-    jobs: Arc<Mutex<Watched>>,
+    watchers: Watchers,
 }
 
 impl Watch {
@@ -130,11 +158,13 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        let mut jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
+        let jobs = self.watchers.jobs.lock();
+        let mut jobs = jobs.unwrap_or_else(PoisonError::into_inner);
         if let Some((_, count)) = jobs.get_mut(&self.job) {
             *count -= 1;
             if *count == 0 {
                 jobs.remove(&self.job);
+                self.watchers.subscribe(self.job, false);
             }
         }
     }

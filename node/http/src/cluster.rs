@@ -47,48 +47,53 @@ pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, Problem> {
     let status = app.consensus.status().borrow().clone();
     let known: BTreeMap<NodeId, Node> = nodes.into_iter().map(|n| (n.id, n)).collect();
     let reports: BTreeMap<NodeId, PeerReport> = app
-        .liveness
+        .membership
         .peers()
+        .await
         .into_iter()
         .filter_map(|peer| peer.report.as_ref().map(|r| r.id).map(|id| (id, peer)))
         .collect();
-    let shown = status.members.iter().map(|(id, member)| {
-        let node = known.get(id);
-        let peer = reports.get(id);
-        let report = peer.and_then(|p| p.report.as_ref());
-        ClusterNode {
-            id: *id,
-            http: node.map(|n| n.http.clone()),
-            peer: member.peer.clone(),
-            role: if status.voters.contains(id) {
-                Role::Voter
-            } else {
-                Role::Learner
-            },
-            alive: *id == app.options.id || peer.is_some_and(|p| p.alive),
-            ready: report.is_some_and(|r| r.ready),
-            reason: report
-                .map(|r| r.not_ready_reason.clone())
-                .filter(|r| !r.is_empty()),
-            draining: node.is_some_and(|n| n.draining),
-            lost: node.is_some_and(|n| n.lost),
-            labels: node
-                .iter()
-                .flat_map(|n| &n.labels)
-                .map(|(name, value)| format_label(name, value))
-                .collect(),
-            slots: node.map(|n| n.slots),
-            busy: node.map(|n| n.busy),
-            sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
-            disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
-            files: report.and_then(|r| r.files.as_ref()).map(|held| FilesHeld {
-                files: held.files,
-                bytes: held.bytes,
-            }),
-            applied_index: report.map(|r| r.applied_index),
-            version: node.map(|n| n.version.clone()),
-        }
-    });
+    let shown = BTreeMap::from_iter(status.nodes())
+        .into_iter()
+        .map(|(id, member)| {
+            let node = known.get(id);
+            let peer = reports.get(id);
+            let report = peer.and_then(|p| p.report.as_ref());
+            ClusterNode {
+                id: *id,
+                http: node.map(|n| n.http.clone()),
+                peer: member.peer.clone(),
+                role: if status.voters.contains(id) {
+                    Role::Voter
+                } else if status.executors.contains_key(id) {
+                    Role::Executor
+                } else {
+                    Role::Learner
+                },
+                alive: *id == app.options.id || peer.is_some_and(|p| p.alive),
+                ready: report.is_some_and(|r| r.ready),
+                reason: report
+                    .map(|r| r.not_ready_reason.clone())
+                    .filter(|r| !r.is_empty()),
+                draining: node.is_some_and(|n| n.draining),
+                lost: node.is_some_and(|n| n.lost),
+                labels: node
+                    .iter()
+                    .flat_map(|n| &n.labels)
+                    .map(|(name, value)| format_label(name, value))
+                    .collect(),
+                slots: node.map(|n| n.slots),
+                busy: node.map(|n| n.busy),
+                sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
+                disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
+                files: report.and_then(|r| r.files.as_ref()).map(|held| FilesHeld {
+                    files: held.files,
+                    bytes: held.bytes,
+                }),
+                applied_index: report.map(|r| r.applied_index),
+                version: node.map(|n| n.version.clone()),
+            }
+        });
     Ok(Json(Cluster {
         cluster_id: app.options.cluster.to_string(),
         node: app.options.id,

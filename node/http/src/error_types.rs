@@ -528,10 +528,10 @@ error_types! {
         example r#"{"detail": "without node 1, 1 of 2 voters would be alive, which is no majority; bring nodes back or add some first", "node": 1}"#
 
     NotAVoter "not-a-voter" CONFLICT "Only a voter can lead"
-        means "The leadership was to go to a node that is a learner."
+        means "The leadership was to go to a learner or an executor node."
         remedy "Name a voter: `role` in `GET /v1/cluster`."
         member "node" "the node"
-        example r#"{"detail": "node 6 is a learner; only voters lead", "node": 6}"#
+        example r#"{"detail": "node 6 has no vote; only voters lead", "node": 6}"#
 
     LeaderNotMoved "leader-not-moved" CONFLICT "The leadership was not moved"
         means "The leadership stayed where it was: there is no other voter, or the one that was named has not taken over."

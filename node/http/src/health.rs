@@ -89,8 +89,10 @@ pub async fn readyz(State(app): State<App>) -> (StatusCode, Json<Readiness>) {
         ));
     }
     let id = app.options.id;
-    let own = ledger::look(&app.consensus, move |view| view.node(id)).await;
-    if matches!(own, Ok(Some(own)) if own.draining) {
+    let own = ledger::look(&app.consensus, move |view| view.node(id));
+    // Without a leader, an executor node may wait in vain.
+    let can_read = !app.consensus.is_executor() || app.liveness.in_touch();
+    if can_read && matches!(own.await, Ok(Some(own)) if own.draining) {
         reasons.push("this node takes no work: it was drained by request".to_owned());
     }
     let code = if reasons.is_empty() {

@@ -14,10 +14,10 @@ use quorun_api::cluster::{
 };
 use quorun_consensus::{Member, ProposeError, Status};
 use quorun_engine::jobs::Error;
-use quorun_engine::ledger::read;
+use quorun_engine::ledger::{has_rules, read};
 use quorun_engine::limits::{KEPT_MB, LONGEST_S, split_host_port};
 use quorun_engine::reconciler::has_majority;
-use quorun_ledger::{self as ledger, Command, NodeId, Rejection, Reply};
+use quorun_ledger::{self as ledger, Command, NodeId, RULES_FILES, Rejection, Reply};
 use quorun_proto::v1::MoveLeaderRequest;
 use serde::de::DeserializeOwned;
 use tonic::Code;
@@ -70,7 +70,7 @@ fn check_settings(request: &Settings) -> Result<ledger::Settings, Problem> {
 }
 
 fn unknown_node(id: NodeId, status: &Status) -> Problem {
-    let ids: Vec<_> = status.members.keys().map(ToString::to_string).collect();
+    let ids: Vec<_> = status.nodes().map(|(id, _)| id.to_string()).collect();
     Problem::new(
         ErrorType::UnknownNode,
         format!(
@@ -124,8 +124,9 @@ async fn until(app: &App, condition: impl FnMut(&Status) -> bool) -> bool {
     matches!(waited, Ok(Ok(_)))
 }
 
-fn alive(app: &App) -> BTreeSet<NodeId> {
-    let heard = app.liveness.peers().into_iter().filter(|peer| peer.alive);
+async fn alive(app: &App) -> BTreeSet<NodeId> {
+    let peers = app.membership.peers().await;
+    let heard = peers.into_iter().filter(|peer| peer.alive);
     let mut alive: BTreeSet<_> = heard.filter_map(|peer| Some(peer.report?.id)).collect();
     alive.insert(app.options.id);
     alive
@@ -134,12 +135,12 @@ fn alive(app: &App) -> BTreeSet<NodeId> {
 /// Admit a node
 #[utoipa::path(
     post, path = "/v1/cluster/nodes", operation_id = "admit_node", tag = "cluster",
-    description = "It becomes a learner, and a voter when one is needed. This is what `quorun serve --join` does for itself. The same address gets the same id until the node has come.",
+    description = "Unless it is an executor, it becomes a learner, and a voter when one is needed. This is what `quorun serve --join` does for itself. The same address gets the same id until the node has come.",
     request_body(content = Admission, example = json!({ "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080" })),
     responses((status = 201, description = "It has an id", body = Admitted, example = json!({
         "id": 4, "cluster_id": "01900000-0000-7000-8000-000000000000", "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080",
     }))),
-    extensions(("x-problems" = json!(["node-alive", "no-majority-left", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["node-alive", "older-nodes", "no-majority-left", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn admit(
     State(app): State<App>,
@@ -147,10 +148,19 @@ pub async fn admit(
     body: Body,
 ) -> Result<(StatusCode, Json<Admitted>), Problem> {
     let bytes = body::read(&headers, body, MAX_BODY).await?;
-    let (peer, http) = addresses(body::json(&bytes)?)?;
+    let request: Admission = body::json(&bytes)?;
+    let executor = request.executor;
+    let (peer, http) = addresses(request)?;
+    if executor
+        && !has_rules(&app.consensus, RULES_FILES)
+            .await
+            .map_err(Error::from)?
+    {
+        return Err(Error::OlderNodes.into());
+    }
     let status = app.consensus.status().borrow().clone();
     let same = |(_, member): &(&NodeId, &Member)| member.peer == peer;
-    if let Some((id, _)) = status.members.iter().find(same) {
+    if let Some((id, _)) = status.nodes().find(same) {
         let id = *id;
         catch_up(&app).await?;
         let known = read(&app.consensus, move |view| {
@@ -161,11 +171,12 @@ pub async fn admit(
         // A node that was admitted but has not joined yet is the one that asks now. A node that was
         // removed may still be a member for a moment, but has no claim to the address.
         let waits = admitted && record.is_none();
-        if !waits && !removed {
+        let is_same_role = status.executors.contains_key(&id) == executor;
+        if !(removed || waits && is_same_role) {
             // The node with this address is replaced only if the leader has declared it lost. A
             // missing record does not prove that: the node may have joined a moment ago, or be the
             // leader.
-            if !record.is_some_and(|record| record.lost) {
+            if !waits && !record.is_some_and(|record| record.lost) {
                 return Err(Problem::new(ErrorType::NodeAlive,
                     format!(
                         "node {id} has the address {peer} and was not declared lost; a new node needs an address of its own, or node {id} has to be removed first"
@@ -188,6 +199,7 @@ pub async fn admit(
         peer: peer.clone(),
         http: http.clone(),
         floor,
+        executor,
     };
     match propose(&app, command).await? {
         Reply::Admitted { node } => {
@@ -213,7 +225,7 @@ fn unexpected(reply: &Reply) -> Problem {
 
 async fn remove_node(app: &App, id: NodeId, status: &Status) -> Result<u32, Problem> {
     let staying: BTreeSet<_> = status.voters.iter().copied().filter(|v| *v != id).collect();
-    let alive = alive(app);
+    let alive = alive(app).await;
     if status.voters.contains(&id) && !has_majority(&staying, |id| alive.contains(&id)) {
         let living = staying.iter().filter(|id| alive.contains(id)).count();
         return Err(Problem::new(ErrorType::NoMajorityLeft,
@@ -266,11 +278,11 @@ pub async fn remove(
 ) -> Result<(StatusCode, Json<Removed>), Problem> {
     let id = node_id(id)?;
     let status = app.consensus.status().borrow().clone();
-    if !status.members.contains_key(&id) && !is_admitted(&app, id).await? {
+    if status.node(id).is_none() && !is_admitted(&app, id).await? {
         return Err(unknown_node(id, &status));
     }
     let requeued = remove_node(&app, id, &status).await?;
-    let complete = until(&app, |now| !now.members.contains_key(&id)).await;
+    let complete = until(&app, |now| now.node(id).is_none()).await;
     let code = if complete {
         StatusCode::OK
     } else {
@@ -330,13 +342,13 @@ pub async fn move_leader(
     let request = read_or(&bytes, MoveLeader::default())?;
     let status = app.consensus.status().borrow().clone();
     if let Some(node) = request.node {
-        if !status.members.contains_key(&node) {
+        if status.node(node).is_none() {
             return Err(unknown_node(node, &status));
         }
         if !status.voters.contains(&node) {
             return Err(Problem::new(
                 ErrorType::NotAVoter,
-                format!("node {node} is a learner; only voters lead"),
+                format!("node {node} has no vote; only voters lead"),
             )
             .with("node", node));
         }

@@ -146,6 +146,10 @@ pub enum Command {
         http: String,
         /// The highest ID among the Raft members. The ledger may not know all of them.
         floor: NodeId,
+        /// See [`Admission::executor`](crate::Admission::executor). It needs the rules
+        /// [`RULES_FILES`](crate::RULES_FILES).
+        #[serde(default, skip_serializing_if = "crate::codec::is_false")]
+        executor: bool,
     },
     /// Removes a node permanently. Its jobs return to the queue, and its ID is never reused.
     Remove {

@@ -1,11 +1,13 @@
 //! Events that every node observes as it applies the log, in addition to the replies.
 
+use serde::{Deserialize, Serialize};
+
 use crate::file::FileHash;
 use crate::job::JobId;
 use crate::node::NodeId;
 
 /// A change in the ledger. Events are emitted in the order in which the changes happened.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
     /// A job entered the queue: it was submitted, or returned to the queue.
     Queued {

@@ -17,6 +17,9 @@ pub struct Admission {
     pub peer: String,
     /// HTTP address, `host:port`. Empty if unknown.
     pub http: String,
+    /// True if it only executes jobs, and never becomes a member of the Raft group.
+    #[serde(default, skip_serializing_if = "crate::codec::is_false")]
+    pub executor: bool,
 }
 
 /// A node's record.

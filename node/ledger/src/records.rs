@@ -3,6 +3,7 @@
 use crate::callback::Delivery;
 use crate::codec::{DecodeError, Record, decode, encode};
 use crate::command::{Batch, Command, Reply};
+use crate::event::Event;
 use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::job::{Job, JobId, JobSpec, Output};
 use crate::language::LanguageEntry;
@@ -37,6 +38,7 @@ records! {
     Batch,
     Command,
     Delivery,
+    Event,
     FileHash,
     FileTotals,
     LanguageEntry,

@@ -491,6 +491,7 @@ fn command(kind: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
             draining: kind == "drain",
         },
         "admit" => Command::Admit {
+            executor: false,
             floor: option(args, "floor", 0)?,
             peer: positional(args, "address")?.to_owned(),
             http: String::new(),

@@ -240,11 +240,11 @@ mod tests {
         assert!(error(settings(1, "0=a:1")).contains("number from 1"));
         assert!(error(settings(1, "1=a:99999")).contains("no port number"));
         assert!(error(Settings::default()).contains("--id is missing"));
-        let learner = Settings {
-            learner: true,
+        let executor = Settings {
+            executor_only: true,
             ..settings(1, "1=a:1")
         };
-        assert!(error(learner).contains("--learner is for --join"));
+        assert!(error(executor).contains("--executor-only is for --join"));
     }
 
     #[test]

@@ -82,6 +82,14 @@ pub async fn dispatch(
                 }
                 result
             }
+            Notice::Nodes => {
+                let known = membership.all_changed().await;
+                known.and(catalogue.changed(&consensus).await)
+            }
+            Notice::Watching(jobs) => {
+                jobs.into_iter().for_each(|job| watchers.missed(job));
+                Ok(())
+            }
             Notice::Reset | Notice::Resumed => {
                 if notice == Notice::Reset {
                     info!("the ledger was replaced by a snapshot");

@@ -39,6 +39,9 @@ struct Record {
     /// it had a list. It differs from `cluster` if that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     listed: Option<String>,
+    /// True for an executor node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    executor: bool,
 }
 
 impl Record {
@@ -184,6 +187,7 @@ pub fn restored(folder: &DataFolder, config: &Config, restored: &Restored) -> an
         incarnation: restored.incarnation,
         origin: Some(restored.origin.to_string()),
         listed: None,
+        executor: false,
     };
     write(&folder.dir, &folder.dir.join(FILE), &record)?;
     let mark = folder.dir.join(RESTORING);
@@ -209,6 +213,12 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
             "the data folder {} belongs to node {}, which has joined a running cluster; start it with --join, and without --peers and --id",
             dir.display(),
             record.id
+        ),
+        Some(record) if record.executor != config.settings.executor_only => bail!(
+            "the data folder {} belongs to node {}, which was started {} --executor-only; start it so again, or join with an empty --data folder",
+            dir.display(),
+            record.id,
+            if record.executor { "with" } else { "without" }
         ),
         Some(record) => {
             if record.cluster != cluster && record.peers == config.peers {
@@ -272,6 +282,7 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
             incarnation,
             origin,
             listed: config.listed.map(|id| id.to_string()).or(listed),
+            executor: config.settings.executor_only,
         },
     )?;
     Ok(incarnation)

@@ -1,17 +1,21 @@
 //! Joining a running cluster: a new node asks any member for a place.
 //!
 //! The member has the ledger admit the node under an id that no node ever had. The leader then adds
-//! the node as a learner. A node that asks again from the same address before it has announced
-//! itself gets the same id, so a lost answer does no harm.
+//! the node as a learner, unless it is an executor node. A node that asks again from the same address
+//! before it has announced itself gets the same id, so a lost answer does no harm.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use http::{Method, StatusCode};
+use quorun_api::cluster::{Admission, Cluster};
+use quorun_api::words::Role;
 use quorun_client::Client;
 use quorun_client::error::problem;
-use quorun_consensus::ClusterId;
+use quorun_consensus::{ClusterId, Member};
 use quorun_ledger::NodeId;
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -32,33 +36,73 @@ pub struct NodeIdentity {
     pub cluster: ClusterId,
 }
 
-/// Asks the members in turn, repeatedly, until one admits the node with these advertised addresses.
+/// Asks the members in turn, repeatedly, until one admits the node.
 ///
 /// # Errors
 /// Returns an error if a member refuses this node, or if the node is told to end.
 pub async fn join(
-    peer: &str,
-    http: &str,
+    admission: Admission,
     members: &[String],
     stop: &CancellationToken,
 ) -> anyhow::Result<NodeIdentity> {
-    let request = json!({ "peer": peer, "http": http });
+    info!(?members, peer = admission.peer, "joining a cluster");
+    let call = (Method::POST, "/v1/cluster/nodes", Some(json!(admission)));
+    let identity = ask(members, call, parse_identity, stop).await?;
+    info!(id = identity.id, cluster = %identity.cluster, "admitted");
+    Ok(identity)
+}
+
+/// Asks for the peer addresses of the members, from which an executor node reads the ledger.
+///
+/// # Errors
+/// Returns an error in the same cases as [`join`], or if the members are of another cluster.
+pub async fn upstreams(
+    cluster: ClusterId,
+    members: &[String],
+    stop: &CancellationToken,
+) -> anyhow::Result<BTreeMap<NodeId, Member>> {
+    let parse = |body: &Value| Cluster::deserialize(body).ok();
+    loop {
+        let found = ask(members, (Method::GET, "/v1/cluster", None), parse, stop).await?;
+        ensure!(
+            found.cluster_id == cluster.to_string(),
+            "--join leads to cluster {}, and this node belongs to cluster {cluster}; to join that one, use an empty --data folder",
+            found.cluster_id
+        );
+        let nodes = found.nodes.into_iter().filter(|n| n.role != Role::Executor);
+        let members: BTreeMap<_, _> = nodes
+            .map(|node| {
+                let (peer, http) = (node.peer, node.http.unwrap_or_default());
+                (node.id, Member { peer, http })
+            })
+            .collect();
+        if !members.is_empty() {
+            return Ok(members);
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+/// Asks the members in turn, repeatedly, until one answers with success.
+async fn ask<T>(
+    members: &[String],
+    (method, path, request): (Method, &str, Option<Value>),
+    parse: fn(&Value) -> Option<T>,
+    stop: &CancellationToken,
+) -> anyhow::Result<T> {
     let started = Instant::now();
-    info!(?members, peer, "joining a cluster");
     loop {
         for url in members {
             let client = Client::new(url)?;
             let asked = tokio::select! {
-                asked = client.json(Method::POST, "/v1/cluster/nodes", Some(&request)) => asked,
+                asked = client.json(method.clone(), path, request.as_ref()) => asked,
                 () = tokio::time::sleep(PATIENCE) => Err(anyhow!("no answer within {PATIENCE:?}")),
                 () = stop.cancelled() => bail!("told to end before a place in the cluster was found"),
             };
             match asked {
                 Ok((status, body)) if status.is_success() => {
-                    let identity = parse_identity(&body)
-                        .with_context(|| format!("{url} answered without a place: {body}"))?;
-                    info!(id = identity.id, cluster = %identity.cluster, "admitted");
-                    return Ok(identity);
+                    return parse(&body)
+                        .with_context(|| format!("{url} answered without a place: {body}"));
                 }
                 Ok((status, body)) if is_final(status, started.elapsed()) => {
                     bail!("{url} refuses this node: {}", problem(&body))

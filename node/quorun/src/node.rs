@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow};
+use quorun_api::cluster::Admission;
 use quorun_cli::local::ExecutorKind;
 use quorun_consensus::{Handle, Member};
 use quorun_engine::admission::AdmissionControl;
@@ -76,8 +77,12 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         let identity = match identity::joined(&folder)? {
             Some(identity) => identity,
             None => {
-                let (peer, http) = (&config.advertise_peer, &config.advertise_http);
-                join::join(peer, http, &config.join, &stop).await?
+                let admission = Admission {
+                    peer: config.advertise_peer.clone(),
+                    http: Some(config.advertise_http.clone()),
+                    executor: config.settings.executor_only,
+                };
+                join::join(admission, &config.join, &stop).await?
             }
         };
         config.settle(identity);
@@ -108,6 +113,10 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     if let Some(objects) = &config.objects {
         file_store::check(&objects.storage, config.cluster, &config.settings.data).await?;
     }
+    let upstreams = match config.settings.executor_only {
+        true => Some(join::upstreams(config.cluster, &config.join, &stop).await?),
+        false => None,
+    };
     let (executor, upkeep) = start_executor(&config, incarnation)?;
     let mut tasks = JoinSet::new();
     tasks.spawn(upkeep);
@@ -141,6 +150,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         id: config.id,
         cluster: config.cluster,
         members: known_members(&config),
+        upstreams,
         data_dir: config.settings.data.clone(),
         heartbeat: config.heartbeat,
         election_min: election,
@@ -219,7 +229,6 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             advertise_http: config.advertise_http.clone(),
             slots: config.slots,
             labels: config.labels.clone(),
-            learner: config.settings.learner,
             node_timeout,
             data: config.settings.data.clone(),
             files: Some((store, files.store_url().to_owned())),
@@ -264,7 +273,6 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         node_timeout,
         settings: settings.clone(),
     };
-    tasks.spawn(scheduler.run());
     let reconciler = MembershipReconciler {
         consensus: consensus.clone(),
         liveness: liveness.clone(),
@@ -272,7 +280,6 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         settings: settings.clone(),
         files: files.clone(),
     };
-    tasks.spawn(reconciler.run());
     let due = Arc::new(Notify::new());
     let callbacks = Callbacks {
         consensus: consensus.clone(),
@@ -286,7 +293,12 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         metrics: metrics.callbacks.clone(),
         body: http::callback_body,
     };
-    tasks.spawn(callbacks.run());
+    // These act only while the node leads.
+    if !consensus.is_executor() {
+        tasks.spawn(scheduler.run());
+        tasks.spawn(reconciler.run());
+        tasks.spawn(callbacks.run());
+    }
     tasks.spawn(dispatch(
         notices,
         worker.clone(),

@@ -131,7 +131,7 @@ mod tests {
     /// - It is only for tests.
     const LEFT_OUT: [&str; 11] = [
         "QUORUN_FORM_INCOMPLETE",
-        "QUORUN_LEARNER",
+        "QUORUN_EXECUTOR_ONLY",
         "QUORUN_OPEN",
         "QUORUN_ADVERTISE_PEER",
         "QUORUN_TLS_CERT",

@@ -53,11 +53,11 @@ pub struct Settings {
     /// node belongs.
     #[arg(long, value_name = "URLS")]
     pub join: Option<String>,
-    /// Run jobs, but never vote; only with --join
+    /// Run jobs without a vote, a log or a ledger; only with --join
     ///
-    /// For nodes that come and go.
+    /// For nodes that are many, or that come and go. The node reads what it needs from a member.
     #[arg(long)]
-    pub learner: bool,
+    pub executor_only: bool,
     /// Listen address of the HTTP API
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:8080")]
     pub http: SocketAddr,
@@ -299,7 +299,7 @@ pub struct Settings {
     /// Set it on all nodes.
     #[arg(long, value_name = "URL")]
     pub file_store: Option<String>,
-    /// Size of the cache of stored files on this node, MiB; only with --file-store
+    /// Size of the cache of stored files on this node, MiB; only with --file-store or --executor-only
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 10_240)]
     pub file_cache_mb: u64,
     /// Time for which --file-store keeps objects that nothing needs, seconds (only for tests)

@@ -45,8 +45,8 @@ pub use entry::{Entry, IncompleteEntry, LogId, Membership, Payload, Vote, next_i
 pub use error::{Error, NewerFormat};
 pub use history::{Difference, History, of_part};
 pub use ledger_store::{
-    Backup, LedgerMeta, LedgerSnapshot, LedgerStore, Origin, Received, SnapshotReader, ends_group,
-    snapshot_folder,
+    Backup, Group, LedgerMeta, LedgerSnapshot, LedgerStore, Origin, Received, SnapshotReader,
+    ends_group, snapshot_folder,
 };
 pub use log_store::{Done, Location, LogRange, LogStore, READ_LIMIT};
 pub use restore::{RestoreTarget, Restored, Source, restore};

@@ -103,7 +103,7 @@ containers:
           configMapKeyRef: { name: {{ include "quorun.name" . }}, key: join }
       {{- else }}
       - { name: QUORUN_JOIN, value: {{ include "quorun.url" . | quote }} }
-      - { name: QUORUN_LEARNER, value: "true" }
+      - { name: QUORUN_EXECUTOR_ONLY, value: "true" }
       - { name: QUORUN_ADVERTISE_PEER, value: "$(POD).{{ include "quorun.domain" . }}:7000" }
       {{- end }}
       - { name: QUORUN_ADVERTISE_HTTP, value: "$(POD).{{ include "quorun.domain" . }}:8080" }

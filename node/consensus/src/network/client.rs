@@ -141,6 +141,11 @@ impl Peers {
         self.consensus_in(Purpose::Consensus, target, address)
     }
 
+    /// Returns a client for reads of the ledger, whose records may be large.
+    pub(crate) fn ledger(&self, target: NodeId, address: &str) -> Result<ConsensusClient, Error> {
+        self.consensus_in(Purpose::Peer, target, address)
+    }
+
     fn consensus_in(
         &self,
         purpose: Purpose,
@@ -195,7 +200,7 @@ fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<En
 }
 
 /// Converts a transport error into one that names the certificates as the cause.
-pub(crate) fn of_certificates(error: &tonic::transport::Error) -> Error {
+pub(super) fn of_certificates(error: &tonic::transport::Error) -> Error {
     let cause = error.source().map(|cause| format!(": {cause}"));
     Error::Options(format!(
         "the certificates for the peer port cannot be used: {error}{}",

@@ -5,11 +5,12 @@
 mod append;
 mod check;
 mod client;
+mod server;
 
 pub use self::check::Identity;
-pub(crate) use self::check::check;
-pub(crate) use self::client::{Connections, Peers, never_sent, of_certificates};
+pub(crate) use self::client::{Connections, ConsensusClient, Peers, never_sent};
 pub use self::client::{FilesClient, PeerClient, PeerTransport};
+pub(crate) use self::server::PeerServer;
 
 /// Maximum size of a message in bytes. Batches stay far below it, but a single job may be as large
 /// as its limits allow.

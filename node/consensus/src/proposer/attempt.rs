@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Dependencies, Proposal, Refusal};
 use crate::network::never_sent;
+use crate::state_machine::Raft;
 use crate::status::Status;
 use crate::types::{EncodedBatch, Replies, TypeConfig};
 
@@ -69,6 +70,7 @@ fn last_deadline(proposals: &[Proposal], patience: Duration) -> Instant {
 /// Writes a batch to this node's log, on the condition that this node still leads in `term`.
 pub(super) async fn write(
     parts: Arc<Dependencies>,
+    raft: Raft,
     term: u64,
     proposals: Vec<Proposal>,
     slot: OwnedSemaphorePermit,
@@ -89,7 +91,7 @@ pub(super) async fn write(
     crate::bugs::stamped(term, &encoded.0).await;
     let (responder, committed, written) = ProgressResponder::<TypeConfig, _>::new();
     let started = Instant::now();
-    let handed_over = parts.raft.write(encoded);
+    let handed_over = raft.write(encoded);
     #[cfg(feature = "bugs")]
     let fenced = !quorun_ledger::bugs::Bug::AssignWithoutFence.is_on();
     #[cfg(not(feature = "bugs"))]

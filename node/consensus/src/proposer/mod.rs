@@ -174,7 +174,8 @@ impl Proposer {
 /// Dependencies of a proposer.
 pub(crate) struct Dependencies {
     pub(crate) id: NodeId,
-    pub(crate) raft: Raft,
+    /// `None` on an executor node.
+    pub(crate) raft: Option<Raft>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: watch::Receiver<Status>,
     pub(crate) eligible: watch::Receiver<BTreeSet<NodeId>>,
@@ -215,7 +216,7 @@ struct Loop {
 
 /// Destination of a batch.
 enum Target {
-    Here { term: u64 },
+    Here { raft: Raft, term: u64 },
     Peer(NodeId),
 }
 
@@ -249,14 +250,14 @@ impl Loop {
                 () = sleep_until(paused), if paused.is_some() => self.pause = None,
                 Ok(slot) = self.slots.clone().acquire_owned(), if target.is_some() => {
                     if let Some(target) = target {
-                        self.dispatch(&target, slot);
+                        self.dispatch(target, slot);
                     }
                 }
             }
             if self.queue.len() >= QUEUE {
                 self.queue.retain(|proposal| !proposal.abandoned());
             }
-            if !self.parts.raft.is_leader() {
+            if !self.parts.raft.as_ref().is_some_and(Raft::is_leader) {
                 self.scheduling = false;
                 self.refuse_foreign();
             }
@@ -265,8 +266,12 @@ impl Loop {
 
     /// Returns the destination of the next batch, or `None` while no leader is known.
     fn target(&self) -> Option<Target> {
-        match self.parts.raft.as_leader() {
+        let Some(raft) = &self.parts.raft else {
+            return self.parts.status.borrow().leader.map(Target::Peer);
+        };
+        match raft.as_leader() {
             Ok(leader) => Some(Target::Here {
+                raft: raft.clone(),
                 term: leader.term(),
             }),
             Err(forward) => forward
@@ -315,7 +320,7 @@ impl Loop {
     }
 
     /// Takes a batch from the queue and starts an attempt.
-    fn dispatch(&mut self, target: &Target, slot: OwnedSemaphorePermit) {
+    fn dispatch(&mut self, target: Target, slot: OwnedSemaphorePermit) {
         while self.queue.len() < QUEUE {
             match self.waiting.try_recv() {
                 Ok(proposal) => self.queue.push_back(proposal),
@@ -342,8 +347,8 @@ impl Loop {
             proposals.push(next);
         }
         let parts = self.parts.clone();
-        match *target {
-            Target::Here { term } => {
+        match target {
+            Target::Here { raft, term } => {
                 if proposals.is_empty() && !self.scheduling {
                     return;
                 }
@@ -353,7 +358,8 @@ impl Loop {
                     let deadline = Instant::now() + parts.patience;
                     proposals.insert(0, Proposal::first(deadline));
                 }
-                self.attempts.spawn(write(parts, term, proposals, slot));
+                self.attempts
+                    .spawn(write(parts, raft, term, proposals, slot));
             }
             Target::Peer(_) if proposals.is_empty() => {}
             Target::Peer(leader) => {

@@ -15,7 +15,7 @@ use quorun_ledger::Batch;
 use quorun_ledger::codec::Record as _;
 use quorun_proto::v1;
 use quorun_storage::{LedgerSnapshot, Received, blocking, of_part, snapshot_folder};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -23,10 +23,12 @@ use self::append::AppendReplies;
 use crate::clock::Clocks;
 use crate::confirm::{Confirmer, Unconfirmed};
 use crate::conversions;
+use crate::feeds::{Feeds, News};
 use crate::history_guard::HistoryGuard;
 use crate::proposer::{Proposer, Refusal};
 use crate::startup_check::{self, PeerProgress};
 use crate::state_machine::Raft;
+use crate::status;
 use crate::types::{LogId, Snapshot, SnapshotMeta, Vote, next_index};
 
 /// Maximum time that a caller can wait for an answer.
@@ -41,6 +43,8 @@ pub(crate) struct Service {
     confirmer: Confirmer,
     clocks: Arc<Clocks>,
     guard: HistoryGuard,
+    feeds: Arc<Feeds>,
+    status: watch::Receiver<status::Status>,
     snapshots: PathBuf,
     /// Allows one incoming snapshot at a time.
     receiving: Arc<Semaphore>,
@@ -55,8 +59,11 @@ impl Service {
         confirmer: Confirmer,
         clocks: Arc<Clocks>,
         guard: HistoryGuard,
+        (feeds, status): (Arc<Feeds>, watch::Receiver<status::Status>),
     ) -> Self {
         Self {
+            feeds,
+            status,
             raft,
             proposer,
             peer_progress,
@@ -270,6 +277,27 @@ impl v1::consensus_server::Consensus for Service {
         Ok(Response::new(v1::ProposeReply {
             result: Some(result),
         }))
+    }
+
+    type FollowStream = News;
+
+    async fn follow(
+        &self,
+        request: Request<Streaming<v1::FollowRequest>>,
+    ) -> Result<Response<News>, Status> {
+        let (feeds, status) = (self.feeds.clone(), self.status.clone());
+        let news = feeds.open(request.into_inner(), status).await?;
+        Ok(Response::new(news))
+    }
+
+    async fn read_records(
+        &self,
+        request: Request<v1::ReadRecordsRequest>,
+    ) -> Result<Response<v1::ReadRecordsReply>, Status> {
+        self.feeds
+            .read(request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn confirm_term(

@@ -414,6 +414,7 @@ export const texts = {
     leader: "Leader",
     voter: "Voter",
     learner: "Learner",
+    executor: "Executor",
     ready: "Ready",
     draining: "Draining",
     silent: "No answer",
@@ -468,7 +469,8 @@ export const texts = {
         "The files are copies of those of the other nodes; quorun dev has cluster-secret in its data folder. Leave out what your cluster does not use.",
       token: "The file admin-token holds the token of an admin.",
       waiting: "Waiting for the node",
-      joined: (node: number, role: "voter" | "learner") => `Node ${node} has joined as a ${role}`,
+      joined: (node: number, role: "voter" | "learner" | "executor") =>
+        `Node ${node} has joined as ${role === "executor" ? "an" : "a"} ${role}`,
     },
   },
   languages: {

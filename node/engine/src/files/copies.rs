@@ -77,6 +77,7 @@ impl Files {
             // The copies must last until the record is written. If this took long, all nodes
             // confirm again, which is fast because they have the file.
             if began.elapsed() < Self::REPORT_WITHIN {
+                self.inner.cached.notify_one();
                 return Ok(());
             }
         }
@@ -177,6 +178,7 @@ impl Files {
                     inner.source.store(node, Ordering::Relaxed);
                     inner.copied.fetch_add(1, Ordering::Relaxed);
                     inner.changed().insert(hash);
+                    inner.cached.notify_one();
                     debug!(%hash, node, "file copied");
                     return Ok(());
                 }
@@ -253,10 +255,15 @@ impl Files {
         Box::pin(async move {
             let objects = async {
                 if let Some(objects) = &self.inner.objects {
-                    tokio::join!(self.bound_cache(objects), self.tend_objects(objects));
+                    self.tend_objects(objects).await;
                 }
             };
-            tokio::join!(self.follow_ledger(), self.check_all(), objects);
+            tokio::join!(
+                self.follow_ledger(),
+                self.check_all(),
+                self.bound_cache(),
+                objects
+            );
         })
     }
 
@@ -303,6 +310,11 @@ impl Files {
 
     /// Finds the files on this node's disk that no record names, and those that it lacks.
     async fn compare(&self) -> Result<(), Error> {
+        if self.inner.consensus.is_executor() {
+            // Its cache has few of the files, and each read of the ledger is a call.
+            self.inner.changed().extend(self.inner.store.list());
+            return Ok(());
+        }
         let (mut lacked, unnamed) = self.differences().await?;
         if self.inner.objects.is_some() {
             lacked.clear();
@@ -349,7 +361,7 @@ impl Files {
             return Ok(named.await? || inner.store.remove(hash, UNNAMED).await?);
         }
         if !inner.store.has(hash) {
-            if inner.objects.is_some() {
+            if self.is_cache() {
                 // The copy is damaged, if there is one.
                 return Ok(inner.store.remove(hash, Duration::ZERO).await?);
             }

@@ -5,7 +5,8 @@
 //!
 //! - An upload is accepted once a majority of the voters has the bytes on disk, like a log entry.
 //!   The other voters copy them soon after.
-//! - Every node keeps every file, and gets a vote only when it has them.
+//! - Every member keeps every file, and gets a vote only when it has them. An executor node keeps
+//!   those that it has used, as a `cache`.
 //! - Each node removes files that no record names.
 //!
 //! `copies` and `voting` implement this. `outputs` stores the output files of jobs, and `backup`
@@ -13,6 +14,7 @@
 //! that refer to files.
 
 mod backup;
+mod cache;
 mod copies;
 mod error;
 mod objects;
@@ -58,6 +60,9 @@ pub struct FileLimits {
     pub owner_bytes: u64,
     /// Time for which a file is kept after its last use.
     pub retention: Duration,
+    /// Maximum size of the files on this node's disk if they are only a cache, in bytes. Files in use
+    /// can exceed it.
+    pub cache_bytes: u64,
 }
 
 /// The cluster's files, accessed through this node. Cheap to clone.
@@ -86,7 +91,7 @@ struct Inner {
     answers: Mutex<voting::Answers>,
     /// `None` if the files are only on the disks of the nodes.
     objects: Option<Objects>,
-    /// Notified when a file has entered the cache of the object storage.
+    /// Notified when a file has entered the cache.
     cached: Notify,
     /// URL of each node's object storage.
     stores: Mutex<BTreeMap<NodeId, String>>,

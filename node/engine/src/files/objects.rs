@@ -1,7 +1,6 @@
 //! Files in an object storage. The storage has all files, and the disk of each node is a cache.
 //!
 //! - An upload is accepted once the storage has confirmed it.
-//! - The files that were used least recently leave the cache when it is full.
 //! - The leader removes objects that nothing needs, and stores files that only nodes have, such as
 //!   those from the time before the storage.
 
@@ -20,9 +19,6 @@ use uuid::Uuid;
 use super::{Error, Files};
 use crate::ledger;
 
-/// Interval at which the size of the cache is checked, unless a file enters it.
-const CHECK_EVERY: Duration = Duration::from_secs(60);
-
 /// Objects of a storage, by the file whose content they have.
 type Stored = BTreeMap<FileHash, BTreeSet<Uuid>>;
 
@@ -31,8 +27,6 @@ type Stored = BTreeMap<FileHash, BTreeSet<Uuid>>;
 pub struct Objects {
     /// The storage.
     pub storage: ObjectStorage,
-    /// Maximum size of the cache on this node's disk, in bytes. Files in use can exceed it.
-    pub cache_bytes: u64,
     /// Interval between two searches for objects that nothing needs, and the time for which they are
     /// kept at least. An upload must be able to add its record in this time.
     pub sweep: Duration,
@@ -72,7 +66,7 @@ impl Unneeded {
     clippy::needless_pass_by_value,
     reason = "it is an argument of `map_err`"
 )]
-fn not_stored(error: StorageError) -> Error {
+pub(super) fn not_stored(error: StorageError) -> Error {
     Error::NotStored(error.to_string())
 }
 
@@ -158,37 +152,6 @@ impl Files {
         }
     }
 
-    /// Removes files from the cache while it is too large.
-    pub(super) async fn bound_cache(&self, objects: &Objects) {
-        loop {
-            let mut kept = BTreeSet::new();
-            while let Some(hash) = self.inner.store.surplus(objects.cache_bytes, &kept) {
-                match self.evict(&objects.storage, hash).await {
-                    Ok(true) => debug!(%hash, "file removed from the cache"),
-                    Ok(false) => drop(kept.insert(hash)),
-                    Err(error) => {
-                        warn!(%error, "the cache of files is too large");
-                        break;
-                    }
-                }
-            }
-            let _ = timeout(CHECK_EVERY, self.inner.cached.notified()).await;
-        }
-    }
-
-    /// Removes a file from the cache. Returns `false` if the storage does not have the file, and no
-    /// record names it: it is being uploaded, or will be removed soon.
-    async fn evict(&self, storage: &ObjectStorage, hash: FileHash) -> Result<bool, Error> {
-        if !storage.has(hash).await.map_err(not_stored)? {
-            let named = ledger::look(&self.inner.consensus, move |view| view.has_file(hash));
-            if !named.await? {
-                return Ok(false);
-            }
-            self.store_object(storage, hash).await?;
-        }
-        Ok(self.inner.store.remove(hash, Duration::ZERO).await?)
-    }
-
     /// Keeps the objects as the ledger has the files, while this node leads.
     pub(super) async fn tend_objects(&self, objects: &Objects) {
         let mut status = self.inner.consensus.status();
@@ -205,7 +168,7 @@ impl Files {
     }
 
     async fn sweep(&self, objects: &Objects, unneeded: &mut Unneeded) -> Result<(), Error> {
-        let Objects { storage, sweep, .. } = objects;
+        let Objects { storage, sweep } = objects;
         let (named, stored) = self.store_all_objects(storage).await?;
         for (hash, object) in unneeded.update(&named, stored, *sweep) {
             storage.remove(hash, object).await.map_err(not_stored)?;

@@ -170,6 +170,7 @@ async fn dispatch(
                 let known = membership.all_changed().await;
                 known.and(worker.reconcile().await)
             }
+            Notice::Nodes | Notice::Watching(_) => unreachable!("all nodes are members"),
         };
         if let Err(error) = handled {
             let mut history = observer.history.lock().unwrap();
@@ -244,7 +245,6 @@ pub(super) async fn process(
             advertise_http: String::new(),
             slots: SLOTS,
             labels: quorun_ledger::Labels::new(),
-            learner: false,
             node_timeout: NODE_TIMEOUT,
             data: node.data_dir.clone(),
             files: None,

@@ -3,7 +3,7 @@
 //! The idempotency key of a run's job contains the number of the run. The ledger accepts one job for
 //! each key, so two clients cannot both continue from the same run.
 
-use quorun_consensus::LedgerStore;
+use quorun_consensus::Records;
 use quorun_engine::jobs::Error;
 use quorun_engine::ledger;
 use quorun_ledger::{IdempotencyKey, JobId, JobSpec, StoreError, View};
@@ -59,7 +59,7 @@ fn parse(key: &str, job: JobId) -> Option<Head> {
 /// Reads records of the client's owner from this node's ledger.
 pub async fn look<T: Send + 'static>(
     guest: &Guest,
-    question: impl FnOnce(&View<LedgerStore>, Option<&str>) -> Result<T, StoreError> + Send + 'static,
+    question: impl FnOnce(&View<Records>, Option<&str>) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, Problem> {
     let owner = guest.caller.owner().map(|owner| owner.name);
     let read = ledger::look(&guest.app.consensus, move |view| {

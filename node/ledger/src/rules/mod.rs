@@ -25,6 +25,7 @@ mod submit;
 use crate::command::{Batch, Command, QueueBound, Reply};
 use crate::event::Event;
 use crate::keys;
+use crate::node::Admission;
 use crate::store::{Store, StoreError};
 use crate::transaction::{Applied, Transaction};
 
@@ -109,7 +110,20 @@ fn apply<S: Store>(
         ),
         Command::NodeLost { node, incarnation } => nodes::lost(tx, node, incarnation),
         Command::Drain { node, draining } => nodes::drain(tx, node, draining),
-        Command::Admit { peer, http, floor } => nodes::admit(tx, peer, http, floor),
+        Command::Admit {
+            peer,
+            http,
+            floor,
+            executor,
+        } => nodes::admit(
+            tx,
+            &Admission {
+                peer,
+                http,
+                executor,
+            },
+            floor,
+        ),
         Command::Remove { node } => nodes::remove(tx, node),
         Command::Configure { settings } => {
             tx.put(keys::SETTINGS.to_vec(), &settings)?;

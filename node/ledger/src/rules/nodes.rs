@@ -110,12 +110,14 @@ pub(super) fn drain<S: Store>(
 /// majority of one.
 pub(super) fn admit<S: Store>(
     tx: &mut Transaction<S>,
-    peer: String,
-    http: String,
+    admission: &Admission,
     floor: NodeId,
 ) -> Result<Reply, StoreError> {
     let admissions = tx.view().admissions()?;
-    if let Some((id, _)) = admissions.iter().find(|(_, known)| known.peer == peer) {
+    if let Some((id, _)) = admissions
+        .iter()
+        .find(|(_, known)| known.peer == admission.peer)
+    {
         return Ok(Reply::Admitted { node: *id });
     }
     let highest = [
@@ -130,7 +132,7 @@ pub(super) fn admit<S: Store>(
             "the ids of nodes are used up".to_owned(),
         ));
     };
-    tx.put(keys::admission(node), &Admission { peer, http })?;
+    tx.put(keys::admission(node), admission)?;
     tx.events.push(Event::NodeChanged { node });
     Ok(Reply::Admitted { node })
 }

@@ -68,7 +68,7 @@ struct Head {
     job: JobId,
     /// Range of the queue entries that follow it.
     rest: keys::Range,
-    /// Eligible nodes that meet the needs. Placement changes neither.
+    /// Eligible nodes that meet the needs, in ascending order. Placement changes neither.
     runners: Vec<NodeId>,
 }
 
@@ -153,7 +153,9 @@ fn next<S>(tx: &Transaction<S>, heads: &[Head], free: &[&Node]) -> Option<Next> 
 
 /// Returns the least busy one of the free nodes that can run a job.
 fn least_busy(free: &[&Node], runners: &[NodeId], turn: NodeId) -> Option<NodeId> {
-    let able = free.iter().filter(|node| runners.contains(&node.id));
+    let able = free
+        .iter()
+        .filter(|node| runners.binary_search(&node.id).is_ok());
     able.min_by(|a, b| compare(a, b, turn)).map(|node| node.id)
 }
 

@@ -90,6 +90,7 @@ pub fn sample(name: &str) -> Result<Vec<u8>, Box<dyn Error>> {
         "connected-output" => encode(&connected_output()),
         "key" => encode(&view.key(None, "k")?),
         "admission" => encode(&Admission {
+            executor: false,
             peer: "a:1".to_owned(),
             http: "a:2".to_owned(),
         }),
@@ -281,6 +282,7 @@ fn sample_command(name: &str) -> Option<Command> {
             draining: true,
         },
         "admit" => Command::Admit {
+            executor: false,
             peer: "a:1".to_owned(),
             http: "a:2".to_owned(),
             floor: 3,

@@ -49,6 +49,7 @@ pub fn ceilings(settings: &Settings) -> Ceilings {
 /// Returns the bounds on stored files.
 pub const fn file_limits(settings: &Settings) -> FileLimits {
     FileLimits {
+        cache_bytes: mib(settings.file_cache_mb),
         file_bytes: mib(settings.max_stored_file_mb),
         owner_bytes: mib(settings.files_per_owner_mb),
         retention: Duration::from_secs(settings.file_retention_s),
@@ -62,7 +63,6 @@ pub fn objects(settings: &Settings) -> anyhow::Result<Option<Objects>> {
     };
     Ok(Some(Objects {
         storage: ObjectStorage::new(url)?,
-        cache_bytes: mib(settings.file_cache_mb),
         sweep: Duration::from_secs(settings.file_sweep_s),
     }))
 }

@@ -28,8 +28,8 @@ impl PeerSettings {
     pub fn new(settings: &Settings) -> anyhow::Result<Self> {
         let join = settings.join.as_deref().filter(|urls| !urls.is_empty());
         ensure!(
-            join.is_some() || !settings.learner,
-            "--learner is for --join; the nodes of --peers are the first ones to vote"
+            !settings.executor_only || (join.is_some() && settings.peers.is_none()),
+            "--executor-only is for --join; the nodes of --peers are the first ones to vote"
         );
         match join {
             None => Self::listed(settings),

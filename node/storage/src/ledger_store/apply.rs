@@ -6,7 +6,7 @@ use std::io;
 use bytes::Bytes;
 use quorun_ledger::codec::Record as _;
 use quorun_ledger::store::Pair;
-use quorun_ledger::{Batch, CachedState, Event, Reply, Store, StoreError, Transaction};
+use quorun_ledger::{Batch, CachedState, Command, Event, Reply, Store, StoreError, Transaction};
 
 use super::{ChunkCounts, LedgerStore};
 use crate::entry::{Entry, Payload};
@@ -38,12 +38,56 @@ impl Store for Reads<'_> {
     }
 }
 
+/// Size of a group of entries up to which it may be [quick](LedgerStore::is_quick), in bytes.
+const QUICK_BYTES: usize = 32 << 10;
+
+/// Entries that are applied in one transaction. Their batches are decoded when they are first needed.
+#[derive(Debug)]
+pub struct Group(Vec<(Entry, Option<Batch>)>);
+
+impl From<Vec<Entry>> for Group {
+    fn from(entries: Vec<Entry>) -> Self {
+        Self(entries.into_iter().map(|entry| (entry, None)).collect())
+    }
+}
+
 impl LedgerStore {
+    /// Returns whether applying a group takes about as long as handing it to another thread: it only
+    /// accepts and completes a few jobs, and need not wait for a flush.
+    pub fn is_quick(&self, group: &mut Group) -> bool {
+        let is_quick = |command: &Command| {
+            matches!(
+                command,
+                Command::Submit { .. }
+                    | Command::SubmitAll { .. }
+                    | Command::SubmitCompiled { .. }
+                    | Command::Complete { .. }
+            )
+        };
+        let mut bytes = 0;
+        self.has_room()
+            && group.0.iter_mut().all(|(entry, decoded)| {
+                let Payload::Batch(batch) = &entry.payload else {
+                    return true;
+                };
+                bytes += batch.len();
+                if bytes <= QUICK_BYTES {
+                    *decoded = Batch::from_record(batch).ok();
+                }
+                let batch = decoded.as_ref();
+                batch.is_some_and(|batch| batch.commands.iter().all(is_quick))
+            })
+    }
+
     /// Applies entries in one transaction. Returns the replies to the commands of each entry, and
     /// all events.
     ///
     /// The log must have the entries on disk. See also [`ends_group`](super::ends_group).
-    pub fn apply(&self, entries: Vec<Entry>) -> io::Result<(Vec<Vec<Reply>>, Vec<Event>)> {
+    pub fn apply(&self, entries: impl Into<Group>) -> io::Result<(Vec<Vec<Reply>>, Vec<Event>)> {
+        self.apply_group(entries.into())
+    }
+
+    fn apply_group(&self, Group(entries): Group) -> io::Result<(Vec<Vec<Reply>>, Vec<Event>)> {
         self.wait_for_room()?;
         let mut meta = self.meta();
         let mut replies = Vec::with_capacity(entries.len());
@@ -61,12 +105,13 @@ impl LedgerStore {
         };
         let mut transaction = Transaction::after(&reads, heads);
         let mut changed = false;
-        for Entry { id, payload } in entries {
+        for (Entry { id, payload }, decoded) in entries {
             meta.applied = Some(id);
             replies.push(match payload {
                 Payload::Blank(_) => Vec::new(),
                 Payload::Batch(batch) => {
-                    let batch = Batch::from_record(&batch).map_err(|error| {
+                    let batch = decoded.map_or_else(|| Batch::from_record(&batch), Ok);
+                    let batch = batch.map_err(|error| {
                         let what = format!("the batch of entry {}: {error}", id.index);
                         io::Error::new(io::ErrorKind::InvalidData, what)
                     })?;

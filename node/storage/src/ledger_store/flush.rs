@@ -152,11 +152,16 @@ impl LedgerStore {
     /// Returns when the memtable has room for further changes. If it is too large, this waits for
     /// the SSTable that is being written, and writes the next one if no one else has.
     pub(super) fn wait_for_room(&self) -> io::Result<()> {
-        let limit = MAX_UNFLUSHED * flush_bytes();
-        if self.layers_of(|layers| layers.memtable.bytes() >= limit) == Some(true) {
-            self.flush(limit)?;
+        if !self.has_room() {
+            self.flush(MAX_UNFLUSHED * flush_bytes())?;
         }
         Ok(())
+    }
+
+    /// Returns whether the memtable can take more without a flush.
+    pub(super) fn has_room(&self) -> bool {
+        let limit = MAX_UNFLUSHED * flush_bytes();
+        self.layers_of(|layers| layers.memtable.bytes() >= limit) != Some(true)
     }
 
     /// Writes the memtable as an SSTable whenever it has become large, until the ledger is closed.

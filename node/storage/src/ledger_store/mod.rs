@@ -50,6 +50,7 @@ use quorun_ledger::{CachedState, NodeId, StateHash, TombstoneCache, View};
 use quorun_proto::v1;
 use tokio::sync::{Notify, watch};
 
+pub use self::apply::Group;
 use self::flush::FlushReason;
 use self::layers::{Layers, SsTables};
 use self::manifest::Manifest;

@@ -171,6 +171,22 @@ impl v1::consensus_server::Consensus for Peer {
         unused()
     }
 
+    type FollowStream = crate::feeds::News;
+
+    async fn follow(
+        &self,
+        _: Request<Streaming<v1::FollowRequest>>,
+    ) -> Result<Response<Self::FollowStream>, Status> {
+        unused()
+    }
+
+    async fn read_records(
+        &self,
+        _: Request<v1::ReadRecordsRequest>,
+    ) -> Result<Response<v1::ReadRecordsReply>, Status> {
+        unused()
+    }
+
     async fn confirm_term(
         &self,
         _: Request<v1::ConfirmTermRequest>,

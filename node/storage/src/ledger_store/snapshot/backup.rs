@@ -246,6 +246,7 @@ mod tests {
 
     fn admit(index: u64) -> Entry {
         let command = Command::Admit {
+            executor: false,
             peer: format!("host{index}:7000"),
             http: String::new(),
             floor: 3,

@@ -1,0 +1,81 @@
+//! Startup of consensus on an executor node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorun_ledger::NodeId;
+use quorun_metrics::Histogram;
+use quorun_storage::Member;
+use tokio::sync::{mpsc, watch};
+
+use super::{Dependencies, upstream};
+use crate::clock::Clocks;
+use crate::handle::{Handle, Role, Shared};
+use crate::metrics::Metrics;
+use crate::network::Peers;
+use crate::options::Options;
+use crate::startup_check::{Formation, PeerProgress};
+use crate::state_machine::Notice;
+use crate::status::Status;
+use crate::{proposer, read};
+
+/// Starts the tasks of an executor node on the current runtime. It first follows one of `members`.
+pub(crate) fn start(
+    options: Options,
+    members: BTreeMap<NodeId, Member>,
+    peers: Arc<Peers>,
+    (shutdown, ended): (watch::Sender<bool>, watch::Receiver<()>),
+) -> (Handle, mpsc::UnboundedReceiver<Notice>) {
+    let (id, patience) = (options.id, 2 * options.election_max);
+    let appends = Arc::new(Histogram::of_times());
+    let metrics = Arc::new(Metrics::new(appends, Arc::new(Clocks::new(id))));
+    let (notify, notices) = mpsc::unbounded_channel();
+    let (status_tx, status) = watch::channel(Status {
+        members,
+        ..Status::default()
+    });
+    let (upstream, following) = upstream(Dependencies {
+        id,
+        peers: peers.clone(),
+        metrics: metrics.clone(),
+        status: status_tx,
+        notices: notify,
+    });
+    tokio::spawn(following);
+    let (proposer, proposing) = proposer::proposer(proposer::Dependencies {
+        id,
+        raft: None,
+        peers: peers.clone(),
+        status: status.clone(),
+        eligible: watch::Sender::default().subscribe(),
+        queue: None,
+        metrics: metrics.clone(),
+        patience,
+    });
+    tokio::spawn(proposing);
+    let (reader, reading) = read::reader(read::Dependencies {
+        id,
+        confirmer: None,
+        peers: peers.clone(),
+        status: status.clone(),
+        patience,
+    });
+    tokio::spawn(reading);
+    let shared = Arc::new(Shared {
+        id,
+        members: options.members,
+        role: Role::Executor(upstream),
+        peers,
+        proposer,
+        reader,
+        status,
+        fatal: watch::channel(None).1,
+        shutdown,
+        ended,
+        election: options.election_max,
+        peer_progress: PeerProgress::default(),
+        formation: watch::channel(Formation::New).1,
+        metrics,
+    });
+    (Handle { shared }, notices)
+}

@@ -1,0 +1,308 @@
+//! Feeds: what a member tells the executor nodes that follow it, and the records that they read.
+//!
+//! A feed has the following invariants:
+//!
+//! - It carries every event that concerns its node or a job that the node watches, in log order. A
+//!   feed that cannot keep up ends.
+//! - The ledger shows an event before a feed carries it.
+//! - Changes of other nodes and of the counters are combined into one message per [`TICK`].
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use quorun_ledger::codec::Record as _;
+use quorun_ledger::{Event, JobId, NodeId, Store as _, StoreError};
+use quorun_proto::v1::{self, read_records_request::Wanted};
+use quorun_storage::{LedgerStore, Member, blocking};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{MissedTickBehavior, timeout};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
+
+use crate::status::{Executors, Status};
+
+/// Interval at which a feed reports the position of the ledger.
+pub(crate) const TICK: Duration = Duration::from_secs(1);
+/// Time for which a call waits until the ledger has reached the caller's position.
+const CATCH_UP: Duration = Duration::from_secs(2);
+/// Maximum number of groups of events that wait for one feed.
+const BACKLOG: usize = 4_096;
+/// Size of the records at which a page ends, in bytes.
+const PAGE_BYTES: usize = 256 << 10;
+
+/// Messages to an executor node.
+pub(crate) type News = ReceiverStream<Result<v1::FollowReply, tonic::Status>>;
+
+/// The feeds of this member.
+#[derive(Debug)]
+pub(crate) struct Feeds {
+    ledger: LedgerStore,
+    feeds: Mutex<BTreeMap<NodeId, Feed>>,
+    executors: watch::Sender<Executors>,
+    /// Number of changes of the nodes' records.
+    node_changes: AtomicU64,
+    /// `true` if the ledger differs from the others, so that no node may use it.
+    is_closed: AtomicBool,
+}
+
+#[derive(Debug)]
+struct Feed {
+    watched: Arc<Mutex<HashSet<JobId>>>,
+    events: mpsc::Sender<Vec<Bytes>>,
+}
+
+/// Returns whether an executor node needs an event at once.
+fn concerns(event: &Event, executor: NodeId, watched: &HashSet<JobId>) -> bool {
+    match event {
+        Event::Assigned { job, node, .. } | Event::Revoked { job, node, .. } => {
+            *node == executor || watched.contains(job)
+        }
+        Event::Queued { job } | Event::Finished { job } => watched.contains(job),
+        Event::NodeChanged { node } => *node == executor,
+        Event::LanguagesChanged | Event::SettingsChanged => true,
+        Event::CallbackDue { .. } | Event::RejudgingChanged | Event::FileChanged { .. } => false,
+    }
+}
+
+fn unreadable(error: &impl ToString) -> tonic::Status {
+    tonic::Status::unavailable(error.to_string())
+}
+
+impl Feeds {
+    pub(crate) fn new(ledger: LedgerStore) -> Self {
+        Self {
+            ledger,
+            feeds: Mutex::default(),
+            executors: watch::Sender::default(),
+            node_changes: AtomicU64::new(0),
+            is_closed: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns a channel with the executor nodes that the ledger has admitted.
+    pub(crate) fn executors(&self) -> watch::Receiver<Executors> {
+        self.executors.subscribe()
+    }
+
+    /// Passes on the events of entries that have just been applied.
+    pub(crate) fn publish(&self, events: &[Event]) -> Result<(), StoreError> {
+        let is_of_node = |event: &Event| matches!(event, Event::NodeChanged { .. });
+        if events.iter().any(is_of_node) {
+            self.node_changes.fetch_add(1, Ordering::AcqRel);
+            self.read_executors()?;
+        }
+        self.feeds.lock().retain(|node, feed| {
+            let watched = feed.watched.lock();
+            let own = events.iter().filter(|e| concerns(e, *node, &watched));
+            let own: Vec<Bytes> = own.map(|event| event.to_record().into()).collect();
+            own.is_empty() || feed.events.try_send(own).is_ok()
+        });
+        Ok(())
+    }
+
+    /// Ends all feeds, because the ledger has changed without events.
+    pub(crate) fn reset(&self) -> Result<(), StoreError> {
+        self.feeds.lock().clear();
+        self.read_executors()
+    }
+
+    /// Ends all feeds, and refuses further calls.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Release);
+        self.feeds.lock().clear();
+    }
+
+    fn read_executors(&self) -> Result<(), StoreError> {
+        let admitted = self.ledger.view().admissions()?.into_iter();
+        let executors = admitted.filter(|(_, admission)| admission.executor);
+        let executors = executors.map(|(id, admission)| {
+            let (peer, http) = (admission.peer, admission.http);
+            (id, Member { peer, http })
+        });
+        let now: Executors = Arc::new(executors.collect());
+        self.executors
+            .send_if_modified(|known| std::mem::replace(known, now.clone()) != now);
+        Ok(())
+    }
+
+    /// Waits until the ledger shows the entries before `next`.
+    async fn reach(&self, next: u64) -> Result<(), tonic::Status> {
+        if self.is_closed.load(Ordering::Acquire) {
+            return Err(unreadable(&"this node's ledger differs from the others"));
+        }
+        let mut applied = self.ledger.applied();
+        match timeout(CATCH_UP, applied.wait_for(|own| *own >= next)).await {
+            Ok(Ok(_)) => Ok(()),
+            _ => Err(unreadable(&"this node's ledger is behind")),
+        }
+    }
+
+    /// Reads records for an executor node.
+    pub(crate) async fn read(
+        &self,
+        request: v1::ReadRecordsRequest,
+    ) -> Result<v1::ReadRecordsReply, tonic::Status> {
+        self.reach(request.next_index).await?;
+        let wanted = request.wanted;
+        let wanted = wanted.ok_or_else(|| tonic::Status::invalid_argument("no key"))?;
+        let ledger = self.ledger.clone();
+        let read = blocking(move || read(&ledger, wanted)).await;
+        let read = read.map_err(|error| unreadable(&error))?;
+        read.map_err(|error| unreadable(&error))
+    }
+
+    /// Opens the feed of a node. It replaces an earlier one.
+    pub(crate) async fn open(
+        self: Arc<Self>,
+        mut requests: Streaming<v1::FollowRequest>,
+        mut status: watch::Receiver<Status>,
+    ) -> Result<News, tonic::Status> {
+        let first = requests.message().await?;
+        let first = first.ok_or_else(|| tonic::Status::invalid_argument("no first message"))?;
+        self.reach(first.next_index).await?;
+        let (sender, mut events) = mpsc::channel(BACKLOG);
+        let watched = Arc::new(Mutex::new(jobs(&first.watch).collect::<HashSet<_>>()));
+        let feed = Feed {
+            watched: watched.clone(),
+            events: sender,
+        };
+        self.feeds.lock().insert(first.node, feed);
+        let mut told = Told::default();
+        let mut news = self.position(&mut told)?;
+        news.cluster = Some(status.borrow_and_update().to_proto());
+        let (replies, stream) = mpsc::channel(1);
+        tokio::spawn(async move {
+            let mut tick = tokio::time::interval(TICK);
+            tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                if news != v1::FollowReply::default() {
+                    news.next_index = *self.ledger.applied().borrow();
+                    if replies.send(Ok(news)).await.is_err() {
+                        break;
+                    }
+                }
+                news = v1::FollowReply::default();
+                tokio::select! {
+                    own = events.recv() => match own {
+                        Some(own) => news.events = own,
+                        None => break,
+                    },
+                    request = requests.message() => {
+                        let Ok(Some(request)) = request else { break };
+                        let mut watched = watched.lock();
+                        watched.extend(jobs(&request.watch));
+                        for job in jobs(&request.unwatch) {
+                            watched.remove(&job);
+                        }
+                        news.watching = request.watch;
+                    }
+                    changed = status.changed() => match changed {
+                        Ok(()) => news.cluster = Some(status.borrow_and_update().to_proto()),
+                        Err(_) => break,
+                    },
+                    _ = tick.tick() => match self.position(&mut told) {
+                        Ok(position) => news = position,
+                        Err(_) => break,
+                    },
+                }
+            }
+            drop(events);
+            self.feeds.lock().retain(|_, feed| !feed.events.is_closed());
+        });
+        Ok(ReceiverStream::new(stream))
+    }
+
+    /// Returns what has changed since `told`, apart from events. It is empty if nothing has.
+    fn position(&self, told: &mut Told) -> Result<v1::FollowReply, tonic::Status> {
+        let now = Told {
+            next: Some(*self.ledger.applied().borrow()),
+            node_changes: self.node_changes.load(Ordering::Acquire),
+        };
+        let mut news = v1::FollowReply::default();
+        if now != *told {
+            let counters = self.ledger.view().counters();
+            news.counters = counters.map_err(|e| unreadable(&e))?.encode().into();
+            news.nodes_changed = now.node_changes != told.node_changes;
+            *told = now;
+        }
+        Ok(news)
+    }
+}
+
+/// State of the ledger at the last report of a feed.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Told {
+    next: Option<u64>,
+    node_changes: u64,
+}
+
+/// Returns the valid ones of the job ids in a message.
+pub(crate) fn jobs(ids: &[Bytes]) -> impl Iterator<Item = JobId> {
+    ids.iter().filter_map(|id| JobId::from_slice(id))
+}
+
+fn read(ledger: &LedgerStore, wanted: Wanted) -> Result<v1::ReadRecordsReply, StoreError> {
+    let mut reply = v1::ReadRecordsReply::default();
+    let mut found = Vec::new();
+    match wanted {
+        Wanted::Key(key) => found.extend(ledger.get(&key)?.map(|value| (key, value))),
+        Wanted::Last(range) => found.extend(ledger.last(&range.from, &range.to)?),
+        Wanted::First(range) => {
+            let (mut from, mut bytes) = (range.from.to_vec(), 0);
+            while let Some((key, value)) = ledger.first(&from, &range.to)? {
+                bytes += key.len() + value.len();
+                from = [&key[..], &[0]].concat();
+                found.push((key, value));
+                reply.more = found.len() >= range.limit as usize || bytes >= PAGE_BYTES;
+                if reply.more {
+                    break;
+                }
+            }
+        }
+    }
+    let record = |(key, value)| v1::Record { key, value };
+    reply.records = found.into_iter().map(record).collect();
+    reply.next_index = *ledger.applied().borrow();
+    Ok(reply)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn executor_hears_only_of_its_own_and_watched_jobs() {
+        let [own, watched, other] = [1, 2, 3].map(|n| JobId::from_slice(&[n; 16]).unwrap());
+        let assigned = |job, node| Event::Assigned {
+            job,
+            attempt: 1,
+            node,
+            incarnation: 1,
+        };
+        let revoked = |job, node| Event::Revoked {
+            job,
+            attempt: 1,
+            node,
+        };
+        for (event, is_heard) in [
+            (assigned(own, 7), true),
+            (revoked(own, 7), true),
+            (Event::NodeChanged { node: 7 }, true),
+            (assigned(watched, 8), true),
+            (Event::Finished { job: watched }, true),
+            (Event::LanguagesChanged, true),
+            (assigned(other, 8), false),
+            (revoked(other, 8), false),
+            (Event::Queued { job: other }, false),
+            (Event::Finished { job: own }, false),
+            (Event::NodeChanged { node: 8 }, false),
+        ] {
+            let heard = concerns(&event, 7, &HashSet::from([watched]));
+            assert_eq!(heard, is_heard, "{event:?}");
+        }
+    }
+}
