@@ -56,6 +56,9 @@ tests:
       - { series: 'quorun_ledger_applied_index{job="q", instance="2"}', values: "0+9x70" }
       - { series: 'quorun_http_requests_total{job="q", instance="1", route="/", status="500"}', values: "_x50 1x20" }
       - { series: 'quorun_files{job="q", instance="1"}', values: "6x70" }
+      - { series: 'quorun_files{job="q", instance="2"}', values: "0x70" }
+      - { series: 'quorun_ledger_files{job="q", instance="2"}', values: "7x70" }
+      - { series: 'quorun_files_are_cache{job="q", instance="2"}', values: "1x70" }
       - { series: 'quorun_ledger_files{job="q", instance="1"}', values: "7x70" }
       - { series: 'quorun_files_damaged_total{job="q", instance="1"}', values: "0x9 1x60" }
       - { series: 'quorun_clock_ahead_ms{job="q", instance="1"}', values: "-9000x70" }

@@ -76,9 +76,8 @@ groups:
           summary: "Callbacks of {{ $labels.job }} are {{ $value | humanizeDuration }} late"
           description: Their receivers do not answer.
 
-      # With an object storage, the disk of a node is only a cache. Leave this rule out there.
       - alert: QuorunFilesMissing
-        expr: quorun_files < quorun_ledger_files
+        expr: quorun_files < quorun_ledger_files unless quorun_files_are_cache == 1
         for: 30m
         labels: { severity: warning }
         annotations:

@@ -134,13 +134,19 @@ async fn running_job_outlives_the_member_that_its_executor_follows() {
     let paused = upstream(&mut cluster, node);
     cluster.node(paused).pause();
     assert_eq!(client.run(&bash("echo one")).await["stdout"], "one\n");
+    assert_ne!(upstream(&mut cluster, node), paused);
     cluster.node(paused).resume();
     cluster.ready().await;
     let killed = upstream(&mut cluster, node);
-    assert_ne!(killed, paused);
     cluster.node(killed).kill();
     assert_eq!(client.run(&bash("echo two")).await["stdout"], "two\n");
     cluster.node(killed).restart().await;
+    eventually("the node spares the leader", async || {
+        let leader = cluster.leader().await;
+        let spares = upstream(&mut cluster, node) != leader;
+        spares.then_some(()).ok_or_else(String::new)
+    })
+    .await;
     let leader = cluster.leader().await;
     cluster.node(leader).kill();
     assert_eq!(client.run(&bash("echo three")).await["stdout"], "three\n");

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use quorun_ledger::codec::Record as _;
 use quorun_ledger::{Event, JobId, NodeId, Store as _, StoreError};
 use quorun_proto::v1::{self, read_records_request::Wanted};
-use quorun_storage::{LedgerStore, Member, blocking};
+use quorun_storage::{LedgerStore, Member, blocking, next_index};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -110,10 +110,12 @@ impl Feeds {
         self.read_executors()
     }
 
-    /// Ends all feeds, and refuses further calls.
-    pub(crate) fn close(&self) {
-        self.is_closed.store(true, Ordering::Release);
-        self.feeds.lock().clear();
+    /// Ends all feeds and refuses further calls, or accepts them again.
+    pub(crate) fn set_closed(&self, is_closed: bool) {
+        self.is_closed.store(is_closed, Ordering::Release);
+        if is_closed {
+            self.feeds.lock().clear();
+        }
     }
 
     fn read_executors(&self) -> Result<(), StoreError> {
@@ -129,13 +131,19 @@ impl Feeds {
         Ok(())
     }
 
-    /// Waits until the ledger shows the entries before `next`.
+    /// Returns the index after the last entry that a read may have shown. The ledger's channel follows
+    /// a moment later.
+    fn next_index(&self) -> u64 {
+        next_index(self.ledger.state().0.as_ref())
+    }
+
+    /// Waits until the ledger shows the entries before `next`. An empty one is of no use.
     async fn reach(&self, next: u64) -> Result<(), tonic::Status> {
         if self.is_closed.load(Ordering::Acquire) {
             return Err(unreadable(&"this node's ledger differs from the others"));
         }
         let mut applied = self.ledger.applied();
-        match timeout(CATCH_UP, applied.wait_for(|own| *own >= next)).await {
+        match timeout(CATCH_UP, applied.wait_for(|own| *own >= next.max(1))).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(unreadable(&"this node's ledger is behind")),
         }
@@ -152,7 +160,9 @@ impl Feeds {
         let ledger = self.ledger.clone();
         let read = blocking(move || read(&ledger, wanted)).await;
         let read = read.map_err(|error| unreadable(&error))?;
-        read.map_err(|error| unreadable(&error))
+        let mut reply = read.map_err(|error| unreadable(&error))?;
+        reply.next_index = self.next_index();
+        Ok(reply)
     }
 
     /// Opens the feed of a node. It replaces an earlier one.
@@ -171,8 +181,8 @@ impl Feeds {
             events: sender,
         };
         self.feeds.lock().insert(first.node, feed);
-        let mut told = Told::default();
-        let mut news = self.position(&mut told)?;
+        let mut reported = Reported::default();
+        let mut news = self.position(&mut reported)?;
         news.cluster = Some(status.borrow_and_update().to_proto());
         let (replies, stream) = mpsc::channel(1);
         tokio::spawn(async move {
@@ -180,7 +190,7 @@ impl Feeds {
             tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 if news != v1::FollowReply::default() {
-                    news.next_index = *self.ledger.applied().borrow();
+                    news.next_index = self.next_index();
                     if replies.send(Ok(news)).await.is_err() {
                         break;
                     }
@@ -204,7 +214,7 @@ impl Feeds {
                         Ok(()) => news.cluster = Some(status.borrow_and_update().to_proto()),
                         Err(_) => break,
                     },
-                    _ = tick.tick() => match self.position(&mut told) {
+                    _ = tick.tick() => match self.position(&mut reported) {
                         Ok(position) => news = position,
                         Err(_) => break,
                     },
@@ -216,18 +226,18 @@ impl Feeds {
         Ok(ReceiverStream::new(stream))
     }
 
-    /// Returns what has changed since `told`, apart from events. It is empty if nothing has.
-    fn position(&self, told: &mut Told) -> Result<v1::FollowReply, tonic::Status> {
-        let now = Told {
-            next: Some(*self.ledger.applied().borrow()),
+    /// Returns what has changed since `reported`, apart from events. It is empty if nothing has.
+    fn position(&self, reported: &mut Reported) -> Result<v1::FollowReply, tonic::Status> {
+        let now = Reported {
+            next: Some(self.next_index()),
             node_changes: self.node_changes.load(Ordering::Acquire),
         };
         let mut news = v1::FollowReply::default();
-        if now != *told {
+        if now != *reported {
             let counters = self.ledger.view().counters();
             news.counters = counters.map_err(|e| unreadable(&e))?.encode().into();
-            news.nodes_changed = now.node_changes != told.node_changes;
-            *told = now;
+            news.nodes_changed = now.node_changes != reported.node_changes;
+            *reported = now;
         }
         Ok(news)
     }
@@ -235,7 +245,7 @@ impl Feeds {
 
 /// State of the ledger at the last report of a feed.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Told {
+struct Reported {
     next: Option<u64>,
     node_changes: u64,
 }
@@ -266,7 +276,6 @@ fn read(ledger: &LedgerStore, wanted: Wanted) -> Result<v1::ReadRecordsReply, St
     }
     let record = |(key, value)| v1::Record { key, value };
     reply.records = found.into_iter().map(record).collect();
-    reply.next_index = *ledger.applied().borrow();
     Ok(reply)
 }
 

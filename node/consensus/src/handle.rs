@@ -266,11 +266,17 @@ impl Handle {
     }
 
     /// Prevents this node from standing for election from now on. If it leads, it keeps leading,
-    /// and it can still receive the leadership by a transfer. Executor nodes no longer get its ledger.
+    /// and it can still receive the leadership by a transfer.
     pub fn stand_down(&self) {
-        if let Role::Member { raft, feeds, .. } = &self.shared.role {
+        if let Ok(raft) = self.shared.raft() {
             raft.runtime_config().elect(false);
-            feeds.close();
+        }
+    }
+
+    /// Sets whether this node's ledger may differ from the others. No executor node gets it then.
+    pub fn set_suspect(&self, is_suspect: bool) {
+        if let Role::Member { feeds, .. } = &self.shared.role {
+            feeds.set_closed(is_suspect);
         }
     }
 

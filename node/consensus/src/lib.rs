@@ -93,7 +93,7 @@ mod types;
 
 pub use clock::ClockReport;
 pub use error::{Error, ProposeError, ReadError};
-pub use executor_node::{Records, Subscriptions};
+pub use executor_node::{EXECUTOR_FINDS_LEADER, EXECUTOR_REPORTS_EVERY, Records, Subscriptions};
 pub use handle::Handle;
 pub use metrics::Metrics;
 pub use network::{FilesClient, Identity, PeerClient, PeerTransport};

@@ -23,6 +23,8 @@ const MAX_ENTRIES: usize = 512;
 /// Total size of the batches at which a transaction ends, in bytes. It bounds how long reads are
 /// blocked while the writes are added to the ledger.
 const MAX_BYTES: usize = 1 << 20;
+/// Number of queued jobs above which no entry is applied on Raft's own threads.
+const QUICK_QUEUE: u64 = 32;
 
 /// openraft with the stores of this crate.
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
@@ -111,7 +113,8 @@ impl StateMachine {
         let count = entries.len();
         let entries = entries.into_iter().map(conversions::entry_to_stored);
         let mut group = Group::from(entries.collect::<Vec<_>>());
-        let is_quick = store.is_quick(&mut group);
+        // Any entry may assign the whole queue.
+        let is_quick = metrics.figures.queued() <= QUICK_QUEUE && store.is_quick(&mut group);
         let apply = move || {
             let started = Instant::now();
             let (replies, events) = store.apply(group)?;

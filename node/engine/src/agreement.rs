@@ -88,6 +88,7 @@ impl Agreement {
             Verdict::Unknown => {}
             Verdict::Agrees => {
                 if self.refusal.send_replace(None).is_some() {
+                    self.consensus.set_suspect(false);
                     info!(
                         "most of the voters agree with this node's ledger; it serves clients again"
                     );
@@ -106,6 +107,7 @@ impl Agreement {
             return;
         }
         error!(reason = refusal.why, "this node does not serve clients");
+        self.consensus.set_suspect(true);
         if refusal.is_final {
             self.consensus.stand_down();
             if let Err(error) = std::fs::write(&self.marker, &refusal.why) {

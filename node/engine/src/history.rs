@@ -1,8 +1,8 @@
 //! Recent history of the cluster: the throughput and latency of the last hour by minute, and the
 //! attempts that were lost.
 //!
-//! Every node applies every log entry, so every node can observe this. The history is not
-//! persistent: it starts empty when the node starts.
+//! Every member applies every log entry, so it can observe this. An executor node sees only the jobs
+//! that its clients wait for. The history is not persistent: it starts empty when the node starts.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};

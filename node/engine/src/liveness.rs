@@ -158,6 +158,12 @@ impl Liveness {
         state.leading_since.is_some() && heard.is_some_and(|(at, _)| at.elapsed() < self.timeout)
     }
 
+    /// Returns whether a node has reported at all in the current term. Only meaningful on the leader.
+    #[must_use]
+    pub fn has_reported(&self, node: NodeId) -> bool {
+        self.lock().heard.contains_key(&node)
+    }
+
     /// Returns whether a node has reported that its disk has little free space. Only meaningful on
     /// the leader.
     #[must_use]
@@ -207,6 +213,13 @@ impl Liveness {
         }
         let heard = state.heard.get(&node).map(|(at, _)| *at);
         Some(now.saturating_duration_since(heard.map_or(since, |at| at.max(since))))
+    }
+
+    /// Returns for how long this node has led without a pause. Zero if it does not lead.
+    #[must_use]
+    pub fn leading_for(&self) -> Duration {
+        let since = self.lock().leading_since;
+        since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Waits until a report contains a change.

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, ProposeError};
+use quorun_consensus::{EXECUTOR_REPORTS_EVERY, Handle, ProposeError};
 use quorun_executor::{Executor, Health};
 use quorun_files::FileStore;
 use quorun_ledger::{Command, FileTotals, Labels, Node, NodeId, RULES_FILES, Rejection, Reply};
@@ -370,7 +370,11 @@ impl Membership {
             let mut health = self.inner.executor.health();
             let mut draining = self.inner.draining.subscribe();
             let mut disk = self.inner.disk.clone();
-            let mut tick = tokio::time::interval(self.inner.options.node_timeout / 5);
+            let mut every = self.inner.options.node_timeout / 5;
+            if self.inner.consensus.is_executor() {
+                every = every.min(EXECUTOR_REPORTS_EVERY);
+            }
+            let mut tick = tokio::time::interval(every);
             tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             let mut leader = None;
             loop {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, Records};
+use quorun_consensus::{EXECUTOR_FINDS_LEADER, Handle, Records};
 use quorun_ledger::{Command, Node, NodeId, Reply, Store, StoreError, View, next_rules};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -108,7 +108,13 @@ impl Scheduler {
             // because it reports again.
             self.consensus.schedule();
         }
+        let is_new = self.liveness.leading_for() < EXECUTOR_FINDS_LEADER + self.node_timeout;
+        let executors = self.consensus.status().borrow().executors.clone();
         for (node, incarnation) in judgement.lost {
+            // It may still report to the former leader.
+            if is_new && executors.contains_key(&node) && !self.liveness.has_reported(node) {
+                continue;
+            }
             warn!(node, incarnation, "node lost");
             let command = Command::NodeLost { node, incarnation };
             match self.propose(command).await {

@@ -1,5 +1,6 @@
-//! Recent throughput of the cluster. Every node applies every log entry, so every node can count
-//! started and finished jobs. The counts are not persistent: they start empty when the node starts.
+//! Recent throughput of the cluster. Every member applies every log entry, so it can count started and
+//! finished jobs. An executor node sees only some. The counts are not persistent: they start empty
+//! when the node starts.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;

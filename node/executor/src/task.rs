@@ -348,14 +348,15 @@ pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
 }
 
 /// Returns whether one of the words occurs in a job's source files, those with the extension of its
-/// entrypoint. The files of a session's run are those of the kernel, and do not count.
+/// entrypoint. A stored file is not read, and may have any word. The files of a session's run are those
+/// of the kernel, and do not count.
 fn mentions(spec: &JobSpec, words: &str) -> bool {
     let extension = Path::new(&spec.entrypoint).extension();
     let is_source = |file: &&SourceFile| Path::new(&file.name).extension() == extension;
     spec.session.is_none()
         && spec.files.iter().filter(is_source).any(|file| {
             let text = String::from_utf8_lossy(file.content.inline());
-            words.split(' ').any(|word| text.contains(word))
+            file.content.stored().is_some() || words.split(' ').any(|word| text.contains(word))
         })
 }
 

@@ -1,4 +1,4 @@
-//! Events that every node observes as it applies the log, in addition to the replies.
+//! Events that every member observes as it applies the log, in addition to the replies.
 
 use serde::{Deserialize, Serialize};
 

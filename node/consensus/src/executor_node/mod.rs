@@ -8,19 +8,21 @@
 //! - No read shows an older ledger than an earlier read or event did, whichever member answers it.
 //! - Events that may have been missed between two feeds are followed by [`Notice::Resumed`].
 //! - The node leaves an upstream that has not kept up with the leader for [`PATIENCE`].
+//! - It returns to the member that its id names once that one answers.
 
 mod records;
 mod start;
 
 use std::collections::{BTreeSet, HashSet};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use quorun_ledger::codec::Record as _;
-use quorun_ledger::{Counters, Event, JobId, NodeId, StateHash};
-use quorun_proto::v1;
+use quorun_ledger::{Counters, Event, JobId, NodeId, StateHash, keys};
+use quorun_proto::v1::{self, read_records_request::Wanted};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -35,6 +37,13 @@ use crate::status::Status;
 
 /// Time in which an upstream must show what the leader has applied.
 const PATIENCE: Duration = TICK.saturating_mul(3);
+/// Maximum interval between two reports of an executor node, whose answers show whether its upstream
+/// keeps up.
+pub const EXECUTOR_REPORTS_EVERY: Duration = TICK;
+/// Time in which an executor node learns of a new leader, although two members hang.
+pub const EXECUTOR_FINDS_LEADER: Duration = PATIENCE.saturating_mul(2);
+/// Interval at which a node that follows a substitute asks whether its own member is back.
+const RETURN_EVERY: Duration = Duration::from_secs(30);
 /// Pause before another member is asked for a feed.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -112,18 +121,48 @@ struct Follower {
     upstream: Arc<Upstream>,
     changes: mpsc::UnboundedReceiver<(JobId, bool)>,
     watched: HashSet<JobId>,
-    /// Members whose feeds have failed since a follower last kept up with the leader.
+    /// Members whose feeds have failed since one last kept up with the leader.
     failed: BTreeSet<NodeId>,
 }
 
 /// Chooses the upstream of node `id`. The nodes spread evenly over the members, and spare the leader.
+/// An election or a failure moves only those whose member it concerns.
 fn choose(id: NodeId, status: &Status, failed: &BTreeSet<NodeId>) -> Option<NodeId> {
-    let left = status.members.keys().filter(|node| !failed.contains(node));
+    let pick = |number: u64, nodes: &[NodeId]| {
+        let place = number.checked_rem(nodes.len() as u64)?;
+        nodes.get(usize::try_from(place).ok()?).copied()
+    };
+    let all = Vec::from_iter(status.members.keys().copied());
+    let left = all.iter().filter(|node| !failed.contains(node));
     let (leader, others): (Vec<NodeId>, Vec<NodeId>) =
         left.partition(|node| Some(**node) == status.leader);
-    let place = id.checked_rem(others.len() as u64);
-    let other = place.and_then(|place| others.get(usize::try_from(place).ok()?));
-    other.or(leader.first()).copied()
+    let own = pick(id, &all).filter(|own| others.contains(own));
+    own.or_else(|| pick(id.checked_div(all.len() as u64)?, &others))
+        .or(leader.first().copied())
+}
+
+/// Waits until node `id` should follow another member than `upstream`, and that member answers.
+async fn better_upstream(
+    (id, upstream): (NodeId, NodeId),
+    mut status: watch::Receiver<Status>,
+    peers: Arc<Peers>,
+) {
+    loop {
+        let now = status.borrow_and_update().clone();
+        if let Some(better) = choose(id, &now, &BTreeSet::new()).filter(|node| *node != upstream)
+            && let Ok(mut client) = peers.ledger(better, &now.members[&better].peer)
+        {
+            let request = v1::ReadRecordsRequest {
+                next_index: now.applied_index + 1,
+                wanted: Some(Wanted::Key(Bytes::from_static(keys::COUNTERS))),
+            };
+            if let Ok(Ok(_)) = timeout(TICK, client.read_records(request)).await {
+                return;
+            }
+        }
+        let elected = status.wait_for(|later| later.leader != now.leader);
+        let _ = timeout(RETURN_EVERY, elected).await;
+    }
 }
 
 fn to_bytes(job: JobId) -> Bytes {
@@ -140,20 +179,21 @@ impl Follower {
                 tokio::time::sleep(TICK).await;
                 continue;
             };
-            let Err(reason) = self.follow(node, &status.members[&node].peer).await;
-            tracing::info!(upstream = node, reason, "the feed of the ledger has ended");
+            let ended = self.follow(node, &status.members[&node].peer).await;
             self.upstream.client.send_replace(None);
-            self.failed.insert(node);
-            tokio::time::sleep(PAUSE).await;
+            match ended {
+                Ok(()) => self.failed.clear(),
+                Err(reason) => {
+                    tracing::info!(upstream = node, reason, "the feed of the ledger has ended");
+                    self.failed.insert(node);
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
         }
     }
 
-    /// Follows one member. Returns the reason why its feed has ended.
-    async fn follow(
-        &mut self,
-        node: NodeId,
-        address: &str,
-    ) -> Result<std::convert::Infallible, String> {
+    /// Follows one member until there is a better one. The error says why its feed has ended.
+    async fn follow(&mut self, node: NodeId, address: &str) -> Result<(), String> {
         let client = self.parts.peers.ledger(node, address);
         let mut client = client.map_err(|error| error.to_string())?;
         while let Ok((job, is_watched)) = self.changes.try_recv() {
@@ -172,6 +212,8 @@ impl Follower {
         let mut feed = opened.map_err(|e| e.message().to_owned())?.into_inner();
         let mut leader_index = self.upstream.leader_index.subscribe();
         let mut deadline = Instant::now() + PATIENCE;
+        let (status, peers) = (self.parts.status.subscribe(), self.parts.peers.clone());
+        let mut better = pin!(better_upstream((self.parts.id, node), status, peers));
         // Position of the feed, and an index of the leader that it has yet to pass.
         let (mut next, mut awaited) = (None, None);
         loop {
@@ -182,9 +224,6 @@ impl Follower {
                     let news = news.ok_or("the member has closed it")?;
                     let is_first = next.replace(news.next_index).is_none();
                     self.take(news).map_err(|error| error.to_string())?;
-                    if self.has_better(node) {
-                        return Err("the member leads, and has enough to do".to_owned());
-                    }
                     if is_first {
                         tracing::info!(upstream = node, "following the ledger");
                         self.upstream.client.send_replace(Some(client.clone()));
@@ -198,24 +237,16 @@ impl Follower {
                     // If the call has ended, so will the feed.
                     let _ = requests.send(self.note(job, is_watched));
                 }
+                () = &mut better, if next.is_some() => return Ok(()),
                 () = sleep_until(deadline) => {
                     return Err("it does not keep up with a leader".to_owned());
                 }
             }
             if awaited.take_if(|index| next > Some(*index)).is_some() {
                 deadline = Instant::now() + PATIENCE;
-                if self.parts.status.borrow().leader != Some(node) {
-                    self.failed.clear();
-                }
+                self.failed.clear();
             }
         }
-    }
-
-    /// Returns whether the upstream leads, although there is a follower to try.
-    fn has_better(&self, upstream: NodeId) -> bool {
-        let status = self.parts.status.borrow();
-        status.leader == Some(upstream)
-            && choose(self.parts.id, &status, &self.failed) != Some(upstream)
     }
 
     /// Records a change of the watched jobs, and returns its message.
@@ -236,7 +267,8 @@ impl Follower {
         let applied = news.next_index.saturating_sub(1);
         self.parts.status.send_if_modified(|status| {
             let is_news = news.cluster.is_some();
-            if let Some(cluster) = news.cluster {
+            // Without members, this node would have nobody left to ask.
+            if let Some(cluster) = news.cluster.filter(|cluster| !cluster.members.is_empty()) {
                 *status = Status::from_proto(cluster);
             }
             status.applied_index = applied;
@@ -282,9 +314,9 @@ mod tests {
         };
         let chosen = |failed: &[NodeId]| {
             let failed = failed.iter().copied().collect();
-            [4, 5, 6, 7].map(|id| choose(id, &status, &failed))
+            [6, 7, 8, 10].map(|id| choose(id, &status, &failed))
         };
-        assert_eq!(chosen(&[]), [1, 3, 1, 3].map(Some));
+        assert_eq!(chosen(&[]), [1, 1, 3, 3].map(Some));
         assert_eq!(chosen(&[1]), [Some(3); 4]);
         assert_eq!(chosen(&[1, 3]), [Some(2); 4]);
         assert_eq!(chosen(&[1, 2, 3]), [None; 4]);

@@ -65,6 +65,8 @@ enum Purpose {
     /// Snapshots are separate, because heartbeats on the same connection would wait behind them.
     Snapshot,
     Peer,
+    /// Feed and reads of an executor node, which unread output must not hold up.
+    Ledger,
     /// Contents of files, which are as large as snapshots.
     Files,
 }
@@ -143,7 +145,7 @@ impl Peers {
 
     /// Returns a client for reads of the ledger, whose records may be large.
     pub(crate) fn ledger(&self, target: NodeId, address: &str) -> Result<ConsensusClient, Error> {
-        self.consensus_in(Purpose::Peer, target, address)
+        self.consensus_in(Purpose::Ledger, target, address)
     }
 
     fn consensus_in(
@@ -173,7 +175,7 @@ impl Peers {
 
 fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<Endpoint, Error> {
     let patience = match purpose {
-        Purpose::Consensus | Purpose::Peer => PING_PATIENCE,
+        Purpose::Consensus | Purpose::Peer | Purpose::Ledger => PING_PATIENCE,
         Purpose::Snapshot | Purpose::Files => BULK_PING_PATIENCE,
     };
     // The host name is resolved for each new connection, because a container may return with a new

@@ -29,6 +29,10 @@ impl Files {
     pub fn back_up(&self, cluster: ClusterId) -> BoxFuture<'_, Result<BackedUp, Error>> {
         Box::pin(async move {
             let inner = &self.inner;
+            if inner.consensus.is_executor() {
+                let reason = "an executor node has no copy of them".to_owned();
+                return Err(ReadFailed::Store(StoreError::Io(reason)).into());
+            }
             inner.linearize().await?;
             let kept = inner.objects.is_none().then(|| inner.store.keep_all());
             // The ledger changes while it is saved. Files of either moment can be in the backup.

@@ -40,6 +40,8 @@ const CHECK_SLOWLY: u32 = 50;
 pub struct FileFigures {
     /// Undamaged files on this node's disk.
     pub here: FileTotals,
+    /// True if they are only those that the node has used.
+    pub is_cache: bool,
     /// Number of files copied from other nodes since the start.
     pub copied: u64,
     /// Number of copies found to be damaged since the start.
@@ -55,6 +57,7 @@ impl Files {
     pub fn figures(&self) -> FileFigures {
         FileFigures {
             here: self.inner.store.totals(),
+            is_cache: self.is_cache(),
             copied: self.inner.copied.load(Ordering::Relaxed),
             damaged: self.inner.damaged.load(Ordering::Relaxed),
         }

@@ -319,6 +319,7 @@ impl Shown {
     fn files(&self, page: &mut Page<'_>) -> Written {
         let FileFigures {
             here,
+            is_cache,
             copied,
             damaged,
         } = self.files;
@@ -342,6 +343,11 @@ impl Shown {
                 "quorun_file_bytes",
                 "Size of the files on this node's disk",
                 here.bytes,
+            ),
+            (
+                "quorun_files_are_cache",
+                "1 if this node keeps only files that it has used",
+                u64::from(is_cache),
             ),
         ] {
             page.gauge(name, help, value)?;
@@ -450,7 +456,7 @@ impl Shown {
         page.gauge(
             "quorun_raft_members",
             "Nodes that belong to the cluster",
-            status.members.len() as u64,
+            status.nodes().count() as u64,
         )?;
         page.histogram(
             "quorun_batch_commands",

@@ -265,7 +265,7 @@ mod tests {
 
     fn backed_up(data_dir: &Path) -> (Vec<u8>, Origin) {
         let store = LedgerStore::open(data_dir, None).unwrap();
-        store.apply((0..3).map(admit).collect()).unwrap();
+        store.apply((0..3).map(admit).collect::<Vec<_>>()).unwrap();
         let origin = Origin {
             cluster: "c1".to_owned(),
             time_ms: 7,
