@@ -14,6 +14,35 @@ use url::Url;
 
 use crate::connector::Connector;
 
+/// Checks a variable that becomes a part of each request's URL or headers. `object_store` panics at
+/// one that cannot.
+fn check_variable(scheme: &str, name: &str, value: &str) -> anyhow::Result<()> {
+    match (scheme, name) {
+        ("s3", "AWS_ENDPOINT" | "AWS_ENDPOINT_URL" | "AWS_ENDPOINT_URL_S3")
+        | ("az", "AZURE_ENDPOINT" | "AZURE_STORAGE_ENDPOINT") => {
+            let is_web = |url: Url| matches!(url.scheme(), "http" | "https");
+            ensure!(
+                Url::parse(value).is_ok_and(is_web) && value.parse::<http::Uri>().is_ok(),
+                "{name} should be a URL such as https://storage.example:9000"
+            );
+        }
+        ("s3", "AWS_REGION" | "AWS_DEFAULT_REGION") | ("az", "AZURE_STORAGE_ACCOUNT_NAME") => {
+            ensure!(
+                value
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)),
+                "{name} should have only letters, digits, - and _"
+            )
+        }
+        ("s3", "AWS_ACCESS_KEY_ID" | "AWS_SESSION_TOKEN") => ensure!(
+            !value.chars().any(char::is_control),
+            "{name} has a line end or another control character"
+        ),
+        _ => {}
+    }
+    Ok(())
+}
+
 /// Returns the storage, and the path in it before all objects. Sends no request.
 pub fn find(url: &str) -> anyhow::Result<(Box<dyn ObjectStore>, Path)> {
     let parsed = Url::parse(url).context("it is not a URL")?;
@@ -32,6 +61,13 @@ pub fn find(url: &str) -> anyhow::Result<(Box<dyn ObjectStore>, Path)> {
         return Ok((Box::new(store), Path::default()));
     }
     let prefix = Path::from_url_path(parsed.path()).context("its path cannot be used")?;
+    for (name, value) in std::env::vars_os() {
+        check_variable(
+            parsed.scheme(),
+            &name.to_string_lossy(),
+            &value.to_string_lossy(),
+        )?;
+    }
     let connector = Connector::new().context("set up TLS")?;
     // A client waits for the answer.
     let retry = RetryConfig {
@@ -76,5 +112,29 @@ pub fn variables(url: &str) -> &'static str {
         Some("gs") => "GOOGLE_APPLICATION_CREDENTIALS",
         Some("az") => "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
         _ => "the permissions of the folder",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn variables_that_would_break_requests_are_named() {
+        for (name, value, is_valid) in [
+            ("AWS_ENDPOINT_URL", "http://[::1]:9000/s3", true),
+            ("AWS_ENDPOINT_URL", "http://:9100", false),
+            ("AWS_ENDPOINT_URL", "minio:9000", false),
+            ("AWS_ENDPOINT_URL", "http://minio:9000\r", false),
+            ("AWS_REGION", "eu-west-1", true),
+            ("AWS_REGION", "eu west", false),
+            ("AWS_ACCESS_KEY_ID", "AKIA+1", true),
+            ("AWS_ACCESS_KEY_ID", "AKIA\n", false),
+        ] {
+            let error = check_variable("s3", name, value).err();
+            assert_eq!(error.is_none(), is_valid, "{name}={value:?}");
+            assert!(error.is_none_or(|error| error.to_string().starts_with(name)));
+            check_variable("gs", name, value).unwrap();
+        }
     }
 }
