@@ -1,6 +1,6 @@
 //! Executor nodes: they run jobs and answer clients without a log or a ledger of their own.
 
-use quorun_tests::{Client, Cluster, ExecutionRecorder, eventually};
+use quorun_tests::{Client, Cluster, ExecutionRecorder, Tokens, eventually};
 use serde_json::{Value, json};
 
 use crate::files::{content, has, put, sha256};
@@ -215,4 +215,40 @@ async fn executor_leaves_after_its_jobs() {
         (&done["verdict"], &done["attempts"]),
         (&json!("accepted"), &json!(1))
     );
+}
+
+#[test]
+async fn executor_is_not_ready_without_a_majority() {
+    let mut cluster = Cluster::of_processes().await;
+    let node = join(&mut cluster, &[]).await;
+    let leader = cluster.leader().await;
+    for follower in (1..=3).filter(|id| *id != leader) {
+        cluster.node(follower).kill();
+    }
+    eventually("the executor node is not ready", async || {
+        let answer = cluster.client(node).get("/readyz").await;
+        (answer.status == 503)
+            .then_some(())
+            .ok_or_else(|| answer.text())
+    })
+    .await;
+}
+
+#[test]
+async fn executor_needs_tokens_if_the_cluster_has_them() {
+    let tokens = Tokens::new();
+    let admin = tokens.draw("root", "admin", &[]);
+    let mut cluster = Cluster::start(tokens.plan().bearing(&admin)).await;
+    let mut settings = cluster.joining();
+    settings.args = vec!["--executor-only".to_owned()];
+    let mut command = settings.command();
+    command.env("QUORUN_TOKEN", &admin);
+    let ended = tokio::task::spawn_blocking(move || command.output().unwrap());
+    let ended = ended.await.unwrap();
+    let said = String::from_utf8_lossy(&ended.stderr);
+    assert!(
+        !ended.status.success() && said.contains("the same --tokens"),
+        "{said}"
+    );
+    assert_eq!(ids(&cluster.any().cluster().await, "executor"), [].into());
 }

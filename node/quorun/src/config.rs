@@ -244,7 +244,7 @@ mod tests {
             executor_only: true,
             ..settings(1, "1=a:1")
         };
-        assert!(error(executor).contains("--executor-only is for --join"));
+        assert!(error(executor).contains("--executor-only needs --join"));
     }
 
     #[test]

@@ -52,12 +52,28 @@ pub async fn join(
     Ok(identity)
 }
 
+/// Checks that an executor node without tokens does not open a cluster that has them. Any node lets its
+/// clients read all jobs and change the cluster, as far as its own tokens allow.
+///
+/// # Errors
+/// Returns an error if the members want tokens, or in the same cases as [`join`].
+pub async fn require_open(members: &[String], stop: &CancellationToken) -> anyhow::Result<()> {
+    let has_name = |token: &Value| Some(!token.get("name")?.is_null());
+    ensure!(
+        !ask(members, (Method::GET, "/v1/token", None), has_name, stop).await?,
+        "the cluster wants tokens, and this node would let its clients in without: give it the same --tokens FILE"
+    );
+    Ok(())
+}
+
 /// Asks for the peer addresses of the members, from which an executor node reads the ledger.
 ///
 /// # Errors
-/// Returns an error in the same cases as [`join`], or if the members are of another cluster.
+/// Returns an error in the same cases as [`join`], or if the members are of another cluster or know
+/// this node by another address than `peer`.
 pub async fn upstreams(
-    cluster: ClusterId,
+    NodeIdentity { id, cluster }: NodeIdentity,
+    peer: &str,
     members: &[String],
     stop: &CancellationToken,
 ) -> anyhow::Result<BTreeMap<NodeId, Member>> {
@@ -69,6 +85,12 @@ pub async fn upstreams(
             "--join leads to cluster {}, and this node belongs to cluster {cluster}; to join that one, use an empty --data folder",
             found.cluster_id
         );
+        if let Some(own) = found.nodes.iter().find(|n| n.id == id && n.peer != peer) {
+            bail!(
+                "the cluster reaches node {id} at {}, not at {peer}; start it so again, or remove it and join with an empty --data folder",
+                own.peer
+            );
+        }
         let nodes = found.nodes.into_iter().filter(|n| n.role != Role::Executor);
         let members: BTreeMap<_, _> = nodes
             .map(|node| {

@@ -73,6 +73,9 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     http_listener
         .set_nonblocking(true)
         .context("prepare the HTTP listener")?;
+    if config.settings.executor_only && config.access.tokens.is_none() {
+        join::require_open(&config.join, &stop).await?;
+    }
     if !identity::is_listed(&folder, &config)? {
         let identity = match identity::joined(&folder)? {
             Some(identity) => identity,
@@ -113,10 +116,12 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     if let Some(objects) = &config.objects {
         file_store::check(&objects.storage, config.cluster, &config.settings.data).await?;
     }
-    let upstreams = match config.settings.executor_only {
-        true => Some(join::upstreams(config.cluster, &config.join, &stop).await?),
-        false => None,
-    };
+    let mut upstreams = None;
+    if config.settings.executor_only {
+        let (id, cluster) = (config.id, config.cluster);
+        let own = join::NodeIdentity { id, cluster };
+        upstreams = Some(join::upstreams(own, &config.advertise_peer, &config.join, &stop).await?);
+    }
     let (executor, upkeep) = start_executor(&config, incarnation)?;
     let mut tasks = JoinSet::new();
     tasks.spawn(upkeep);

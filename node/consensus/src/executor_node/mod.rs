@@ -171,10 +171,11 @@ fn to_bytes(job: JobId) -> Bytes {
 
 impl Follower {
     async fn run(mut self) {
+        let mut last_reason = String::new();
         loop {
             let status = self.parts.status.borrow().clone();
             let Some(node) = choose(self.parts.id, &status, &self.failed) else {
-                tracing::warn!("no member of the cluster has a ledger that this node can follow");
+                tracing::warn!(last_reason, "this node can follow no member of the cluster");
                 self.failed.clear();
                 tokio::time::sleep(TICK).await;
                 continue;
@@ -185,6 +186,7 @@ impl Follower {
                 Ok(()) => self.failed.clear(),
                 Err(reason) => {
                     tracing::info!(upstream = node, reason, "the feed of the ledger has ended");
+                    last_reason = reason;
                     self.failed.insert(node);
                     tokio::time::sleep(PAUSE).await;
                 }

@@ -71,6 +71,9 @@ impl Membership {
         };
         if reply.applied_index > 0 {
             inner.consensus.leader_has_applied(reply.applied_index);
+        } else if inner.consensus.is_executor() {
+            // Nothing else tells it that the leader has lost its majority.
+            return None;
         }
         for known in reply.peers.iter().filter_map(|peer| peer.report.as_ref()) {
             inner.consensus.remember(known.id, known.applied_index);

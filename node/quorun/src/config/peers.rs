@@ -29,7 +29,7 @@ impl PeerSettings {
         let join = settings.join.as_deref().filter(|urls| !urls.is_empty());
         ensure!(
             !settings.executor_only || (join.is_some() && settings.peers.is_none()),
-            "--executor-only is for --join; the nodes of --peers are the first ones to vote"
+            "--executor-only needs --join with the URL of a running node, and no --peers"
         );
         match join {
             None => Self::listed(settings),
