@@ -32,7 +32,7 @@ fn check_variable(scheme: &str, name: &str, value: &str) -> anyhow::Result<()> {
                     .chars()
                     .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)),
                 "{name} should have only letters, digits, - and _"
-            )
+            );
         }
         ("s3", "AWS_ACCESS_KEY_ID" | "AWS_SESSION_TOKEN") => ensure!(
             !value.chars().any(char::is_control),
