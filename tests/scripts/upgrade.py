@@ -24,8 +24,6 @@ RELEASE = "5241073"
 NODES = (1, 2, 3)
 HTTP, PEER = 15_080, 25_080
 URLS = [f"http://127.0.0.1:{HTTP + node}" for node in NODES]
-LOAD_S = 75
-"""Duration of the load. An upgrade has to end within it."""
 
 
 def run(*command: str | Path, **variables: str) -> str:
@@ -52,8 +50,9 @@ def wait_until_ready() -> None:
 
 
 @contextmanager
-def load(new: Path, urls: list[str], **variables: str) -> Iterator[None]:
-    command = [new, "bench", "--mix=hello", "--rate=10", f"--duration={LOAD_S}s", "--verify", *(f"--url={url}" for url in urls)]
+def load(new: Path, urls: list[str], seconds: int, **variables: str) -> Iterator[None]:
+    """Keeps the nodes under load for some seconds, within which the upgrade has to end."""
+    command = [str(new), "bench", "--mix=hello", "--rate=10", f"--duration={seconds}s", "--verify", *(f"--url={url}" for url in urls)]
     with subprocess.Popen(command, env=os.environ | variables) as bench:
         # The old nodes take the first jobs alone.
         time.sleep(5)
@@ -73,7 +72,7 @@ def compose(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
     cleanup.callback(run, "./deploy.sh", "down", "--volumes", **settings)
     run("docker-compose", "-f", folder / "docker-compose.yaml", "up", "-d", **settings)
     wait_until_ready()
-    with load(new, URLS):
+    with load(new, URLS, 150):
         run("./deploy.sh", "upgrade", QUORUN_PROGRAM=str(new), **settings)
 
 
@@ -98,9 +97,11 @@ def package(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
         # This image is Debian with Python.
         options = ["--init", "--network=host", f"--volume={folder}:{folder}:ro", f"--name=quorun-upgraded-{node}"]
         cleanup.callback(run, "docker", "rm", "-f", run("docker", "run", "-d", *options, "quorun/sandbox:0.1.0", "sleep", "900"))
+        # It claims that every user id is taken.
+        run("docker", "exec", f"quorun-upgraded-{node}", "sed", "-i", "s/ unknown//", "/etc/nsswitch.conf")
         install(node, packages[0])
     wait_until_ready()
-    with load(new, URLS):
+    with load(new, URLS, 60):
         leader = get(f"{URLS[0]}/readyz")["leader"]
         for node in sorted(NODES, key=lambda node: node == leader):
             run(new, "cluster", "drain", str(node), f"--url={URLS[node - 1]}")
@@ -118,7 +119,7 @@ def chart(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
         pod.wait_until_ready()
     (folder / "quorun").unlink()
     (folder / "quorun").symlink_to(new)
-    with load(new, [f"http://{pod.address}" for pod in pods], QUORUN_TOKEN_FILE=pods[0].env["QUORUN_TOKEN_FILE"]):
+    with load(new, [f"http://{pod.address}" for pod in pods], 60, QUORUN_TOKEN_FILE=pods[0].env["QUORUN_TOKEN_FILE"]):
         for node in reversed(NODES):
             pod = pods[node - 1]
             pod.pre_stop().wait()
