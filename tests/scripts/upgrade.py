@@ -10,6 +10,7 @@ pods as processes, and needs the tools of `deploy/check.sh`: helm on the PATH, a
 import importlib
 import json
 import os
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -113,7 +114,10 @@ def package(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
 def chart(old: Path, new: Path, folder: Path, cleanup: ExitStack) -> None:
     sys.path.insert(0, "deploy/helm")
     check = importlib.import_module("check")
-    release = check.Release(old, [str(HTTP), str(PEER), ""], folder, cleanup)
+    # The release had no chart, and refuses this variable even if it is empty.
+    (folder / "old").write_text(f'#!/bin/sh\nunset QUORUN_JOIN\nexec {shlex.quote(str(old))} "$@"\n')
+    (folder / "old").chmod(0o755)
+    release = check.Release(folder / "old", [str(HTTP), str(PEER), ""], folder, cleanup)
     pods = [check.Pod(release, "voter", node) for node in NODES]
     for pod in pods:
         pod.wait_until_ready()
