@@ -1,5 +1,6 @@
 //! Executor nodes: they run jobs and answer clients without a log or a ledger of their own.
 
+use quorun_tests::node::Node;
 use quorun_tests::{Client, Cluster, ExecutionRecorder, Tokens, eventually};
 use serde_json::{Value, json};
 
@@ -241,14 +242,11 @@ async fn executor_needs_tokens_if_the_cluster_has_them() {
     let mut cluster = Cluster::start(tokens.plan().bearing(&admin)).await;
     let mut settings = cluster.joining();
     settings.args = vec!["--executor-only".to_owned()];
-    let mut command = settings.command();
-    command.env("QUORUN_TOKEN", &admin);
-    let ended = tokio::task::spawn_blocking(move || command.output().unwrap());
-    let ended = ended.await.unwrap();
-    let said = String::from_utf8_lossy(&ended.stderr);
-    assert!(
-        !ended.status.success() && said.contains("the same --tokens"),
-        "{said}"
-    );
+    settings.env.push(("QUORUN_TOKEN".to_owned(), admin));
+    let log = settings.data.with_extension("log");
+    let mut node = Node::new(settings, log);
+    node.start();
+    assert!(!node.ends().await.success());
+    assert!(node.log().contains("the same --tokens"), "{}", node.log());
     assert_eq!(ids(&cluster.any().cluster().await, "executor"), [].into());
 }

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::one_node;
 
 /// Types that unit tests of the server provoke, or that cannot be provoked.
-const ELSEWHERE: [(&str, &str); 8] = [
+const ELSEWHERE: [(&str, &str); 7] = [
     (
         "too-many-languages",
         "http/languages_set.rs: it takes 256 of them",
@@ -27,10 +27,6 @@ const ELSEWHERE: [(&str, &str); 8] = [
     (
         "unconfirmed",
         "http/problem.rs: it takes a leader that dies at one moment",
-    ),
-    (
-        "node-failing",
-        "http/problem.rs: a node with such a disk ends soon after",
     ),
     ("internal", "http/members.rs: it takes a bug"),
     ("not-finished", "nowhere: it takes ten minutes"),

@@ -252,6 +252,8 @@ async fn session_uses_numpy_of_its_template() {
     // Its library is mapped before the import once the template has loaded it.
     let code = "print('_multiarray_umath' in open('/proc/self/maps').read())\nimport numpy\nint(numpy.arange(3).max())";
     quorun_tests::eventually("the template has NumPy", async || {
+        let names_it = json!({ "language": "python", "source": "# numpy" });
+        client.run(&names_it).await;
         let session = create(client, &json!({ "idle_s": 0, "limits": limits() })).await;
         let ended = run(client, &session, code).await;
         assert_eq!(ended["stderr"], "", "{ended}");
