@@ -15,6 +15,7 @@ import statistics
 import threading
 import time
 from collections import Counter
+from typing import Any
 
 from contest import Cluster, kill
 
@@ -38,7 +39,10 @@ def use(cluster: Cluster, number: int, until: float, times: list[float]) -> Coun
         began = time.monotonic()
         runs += 1
         body = json.dumps({"code": CODE}).encode()
-        answer = cluster.send("POST", f"/v1/sessions/{session}/runs?wait=100", body, key=f"{session} {runs}")
+        answer: dict[str, Any] = {}
+        # A node that stops answers with the state that the run has then.
+        while answer.get("state") != "finished":
+            answer = cluster.send("POST", f"/v1/sessions/{session}/runs?wait=100", body, key=f"{session} {runs}")
         times.append(time.monotonic() - began)
         restored, shown = answer["restored"], answer["results"]
         if not shown or not shown[0]["text/plain"].startswith(f"({runs}, True, "):
