@@ -3,7 +3,7 @@
 
 Each job is two commands, its submission and its result. Each command, and each report of an executor node, is a call that one of
 Raft's two threads handles. Commands wait for one of four batches in flight, which goes over the leader's link to four followers, is
-synced, and is applied by one thread. The defaults are processor times from docs/benchmarks.md.
+synced, and is applied by one thread. The defaults are estimates: give the options what you measure on your machines.
 """
 
 import argparse
