@@ -55,8 +55,8 @@ def load(new: Path, urls: list[str], seconds: int, **variables: str) -> Iterator
     """Keeps the nodes under load for some seconds, within which the upgrade has to end."""
     command = [str(new), "bench", "--mix=hello", "--rate=10", f"--duration={seconds}s", "--verify", *(f"--url={url}" for url in urls)]
     with subprocess.Popen(command, env=os.environ | variables) as bench:
-        # The old nodes take the first jobs alone.
-        time.sleep(5)
+        # The old nodes finish the first 50 jobs alone. The list has a heading.
+        wait(lambda: len(run(new, "jobs", "--state=finished", "--limit=50", f"--url={urls[0]}", **variables).splitlines()) > 50)
         yield
         assert bench.poll() is None, "the load has ended before the upgrade"
     assert bench.returncode == 0, "a job was lost or wrong"
