@@ -29,18 +29,21 @@ def create(number: int) -> str:
 
 
 def report(moment: str) -> None:
+    """Prints what the nodes hold. Fails if an interpreter is among it."""
     most, ended = Counter[str](), threading.Event()
     threading.Timer(2, ended.set).start()
     measure(urls, most, ended)
     sandboxes = [node["sandboxes"] for node in cluster.send("GET", "/v1/cluster")["nodes"]]
     waiting, warm = (sum(counts.get(state, 0) for counts in sandboxes) for state in ("sessions", "warm"))
     print(f"{moment}: {waiting} interpreters, {warm} warm sandboxes; largest of a node, in bytes: {dict(most)}")
+    if waiting:
+        sys.exit("idle sessions hold interpreters")
 
 
 report("before")
 with concurrent.futures.ThreadPoolExecutor(8) as pool:
     sessions = list(pool.map(create, range(count)))
-# The allocator returns free memory after ten seconds.
+# The allocator returns free memory after ten seconds, and no event shows it.
 time.sleep(20)
 report(f"{count} idle sessions")
 for number in range(0, count, 50):
