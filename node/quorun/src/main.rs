@@ -14,6 +14,7 @@ mod node;
 mod restore;
 mod serve;
 mod settings;
+mod stderr;
 mod telemetry;
 mod token;
 mod usage;
@@ -29,5 +30,7 @@ use tikv_jemallocator::Jemalloc;
 static ALLOCATOR: Jemalloc = Jemalloc;
 
 fn main() -> ExitCode {
-    command::main()
+    let code = command::main();
+    stderr::end(None);
+    code
 }

@@ -1,10 +1,11 @@
-//! Logging to stderr.
+//! Filter and format of the log.
 
-use std::io::{self, Write};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::io;
 
 use anyhow::Context;
 use tracing_subscriber::EnvFilter;
+
+use crate::stderr::Stderr;
 
 /// Filter added to a bare level. At `info`, openraft and the transport log much that only their
 /// authors need, and openraft warns of every call to a node that is down.
@@ -15,35 +16,6 @@ const QUIET: &str =
 const SERVER: [&str; 4] = ["quorun::", "quorun_engine", "quorun_http", "quorun_client"];
 /// Crates that `quorun_consensus` stood for in the first release.
 const CONSENSUS: [&str; 2] = ["quorun_consensus", "quorun_storage"];
-
-/// Set when the last line has been written. Accessed under the lock of stderr.
-static ENDED: AtomicBool = AtomicBool::new(false);
-
-/// Writer to stderr that discards everything after the last line.
-struct Stderr;
-
-impl Write for Stderr {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut stderr = io::stderr().lock();
-        if ENDED.load(Ordering::Relaxed) {
-            return Ok(bytes.len());
-        }
-        stderr.write(bytes)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
-    }
-}
-
-/// Prints why the program ends, as the last line on stderr. Tasks that still run afterwards cannot
-/// log any more.
-pub fn write_final_message(text: &str) {
-    let mut stderr = io::stderr().lock();
-    ENDED.store(true, Ordering::Relaxed);
-    // If stderr cannot be written, the exit code has to suffice.
-    let _ = writeln!(stderr, "quorun: {text}");
-}
 
 /// Lets filters that were written for the first release select the same code: replaces the target
 /// `quorun_server`, or a module of it, by today's targets, and adds the modules that have moved out
@@ -78,7 +50,7 @@ pub fn init(text: &str, json: bool) -> anyhow::Result<()> {
     })?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(|| Stderr)
+        .with_writer(Stderr::start())
         .with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
     if json {
         builder.json().init();

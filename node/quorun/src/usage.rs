@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use clap::{ArgAction, CommandFactory};
 use quorun_client::error::{UsageError, to_json};
 
-use crate::telemetry;
+use crate::stderr;
 
 /// Returns `true` if a command line asks for JSON, even if it is otherwise invalid: it contains
 /// `--json`, and its command has such a switch.
@@ -43,7 +43,7 @@ pub fn tell(error: &anyhow::Error, json: bool) {
     if json {
         eprintln!("{}", to_json(error));
     } else {
-        telemetry::write_final_message(&format!("{error:#}"));
+        stderr::end(Some(&format!("{error:#}")));
     }
 }
 
