@@ -81,13 +81,8 @@ impl Credentials {
                     .with_context(|| format!("--ca-file {}", path.display()))?;
             }
         } else if secure {
-            // Some of the system's certificates are not suitable. Ignore them.
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+            roots = tls::or_public(rustls_native_certs::load_native_certs().certs);
         }
-        ensure!(
-            !secure || !roots.is_empty(),
-            "for https, give --ca-file FILE: the CA of the node's certificate, PEM"
-        );
         tls::trusting(roots)
     }
 }

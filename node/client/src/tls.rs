@@ -21,6 +21,17 @@ pub fn trusting(roots: impl Into<Arc<RootCertStore>>) -> anyhow::Result<ClientCo
         .with_no_client_auth())
 }
 
+/// Returns the usable CAs among those of the system, or the CAs of browsers if there is none, as in
+/// the image of a node.
+pub(crate) fn or_public(system: Vec<CertificateDer<'static>>) -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(system);
+    if roots.is_empty() {
+        roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+    }
+    roots
+}
+
 /// Reads all certificates of a PEM file. `option` is the command line option to name in errors.
 ///
 /// # Errors
@@ -37,4 +48,17 @@ pub fn certificates(option: &str, path: &Path) -> anyhow::Result<Vec<Certificate
         path.display()
     );
     Ok(found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn system_without_cas_trusts_those_of_browsers() {
+        for system in [vec![], vec![CertificateDer::from(vec![1, 2, 3])]] {
+            let roots = or_public(system).roots;
+            assert_eq!(roots, webpki_roots::TLS_SERVER_ROOTS);
+        }
+    }
 }
