@@ -67,6 +67,8 @@ mod confirm;
 mod conversions;
 mod error;
 mod executor_node;
+#[cfg(test)]
+mod fake_peer;
 mod feeds;
 mod handle;
 mod history_guard;

@@ -595,6 +595,7 @@ async fn every_call_requires_the_secret() {
         }
         // These streams never end, so the calls must be rejected before the streams are read.
         refused!(consensus.stream_append(futures::stream::pending()));
+        refused!(consensus.stream_propose(futures::stream::pending()));
         refused!(consensus.install_snapshot(futures::stream::pending()));
         refused!(consensus.vote(v1::VoteRequest::default()));
         refused!(consensus.transfer_leader(v1::TransferLeaderRequest::default()));

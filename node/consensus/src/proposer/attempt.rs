@@ -12,8 +12,8 @@ use quorun_proto::v1;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use super::forwarder::{Forwarder, NoReply};
 use super::{Dependencies, Proposal, Refusal};
-use crate::network::never_sent;
 use crate::state_machine::Raft;
 use crate::status::Status;
 use crate::types::{EncodedBatch, Replies, TypeConfig};
@@ -143,6 +143,7 @@ async fn hold<F: Future>(result: F, slot: OwnedSemaphorePermit, patience: Durati
 /// Forwards a batch of commands to the leader.
 pub(super) async fn forward(
     parts: Arc<Dependencies>,
+    forwarder: Arc<Forwarder>,
     leader: NodeId,
     proposals: Vec<Proposal>,
     slot: OwnedSemaphorePermit,
@@ -156,7 +157,7 @@ pub(super) async fn forward(
         .get(&leader)
         .map(|member| member.peer.clone());
     let client = address.and_then(|address| parts.peers.consensus(leader, &address).ok());
-    let Some(mut client) = client else {
+    let Some(client) = client else {
         return AttemptResult::Again { proposals, asked };
     };
     let deadline = last_deadline(&proposals, parts.patience);
@@ -174,7 +175,7 @@ pub(super) async fn forward(
         }
     };
     let called = hold(
-        timeout_at(deadline, client.propose(request)),
+        timeout_at(deadline, forwarder.propose(leader, client, request)),
         slot,
         parts.patience,
     );
@@ -184,7 +185,7 @@ pub(super) async fn forward(
         () = deposed => return uncertain(proposals, asked),
     };
     match called {
-        Ok(Ok(reply)) => match reply.into_inner().result {
+        Ok(Ok(reply)) => match reply.result {
             Some(Reply::Replies(replies)) => {
                 parts.metrics.forward.took(started.elapsed());
                 let decoded: Result<Vec<_>, _> = replies
@@ -206,8 +207,8 @@ pub(super) async fn forward(
             Some(Reply::NotLeader(_)) => AttemptResult::Again { proposals, asked },
             Some(Reply::Unknown(_)) | None => uncertain(proposals, asked),
         },
-        Ok(Err(status)) if never_sent(&status) => AttemptResult::Again { proposals, asked },
-        Ok(Err(status)) => {
+        Ok(Err(NoReply::NotSent)) => AttemptResult::Again { proposals, asked },
+        Ok(Err(NoReply::Broken(status))) => {
             tracing::debug!(%status, target_node = leader, "a proposal was not answered");
             uncertain(proposals, asked)
         }

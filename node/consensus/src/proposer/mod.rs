@@ -17,6 +17,7 @@
 //! no harm.
 
 mod attempt;
+mod forwarder;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use self::attempt::{AttemptResult, forward, write};
+use self::forwarder::Forwarder;
 use crate::error::ProposeError;
 use crate::metrics::Metrics;
 use crate::network::Peers;
@@ -191,6 +193,7 @@ pub(crate) fn proposer(parts: Dependencies) -> (Proposer, impl Future<Output = (
     let schedule = Arc::new(Notify::new());
     let looping = Loop {
         parts: Arc::new(parts),
+        forwarder: Arc::default(),
         waiting,
         schedule: schedule.clone(),
         scheduling: false,
@@ -204,6 +207,7 @@ pub(crate) fn proposer(parts: Dependencies) -> (Proposer, impl Future<Output = (
 
 struct Loop {
     parts: Arc<Dependencies>,
+    forwarder: Arc<Forwarder>,
     waiting: mpsc::Receiver<Proposal>,
     schedule: Arc<Notify>,
     scheduling: bool,
@@ -363,7 +367,9 @@ impl Loop {
             }
             Target::Peer(_) if proposals.is_empty() => {}
             Target::Peer(leader) => {
-                self.attempts.spawn(forward(parts, leader, proposals, slot));
+                let forwarder = self.forwarder.clone();
+                self.attempts
+                    .spawn(forward(parts, forwarder, leader, proposals, slot));
             }
         }
     }

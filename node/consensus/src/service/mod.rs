@@ -1,8 +1,8 @@
 //! Consensus service, which handles the calls of the peers.
 
 mod append;
+mod propose;
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -11,21 +11,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
-use quorun_ledger::Batch;
-use quorun_ledger::codec::Record as _;
 use quorun_proto::v1;
 use quorun_storage::{LedgerSnapshot, Received, blocking, of_part, snapshot_folder};
 use tokio::sync::{Semaphore, watch};
-use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
 use self::append::AppendReplies;
+use self::propose::ProposeReplies;
 use crate::clock::Clocks;
 use crate::confirm::{Confirmer, Unconfirmed};
 use crate::conversions;
 use crate::feeds::{Feeds, News};
 use crate::history_guard::HistoryGuard;
-use crate::proposer::{Proposer, Refusal};
+use crate::proposer::Proposer;
 use crate::startup_check::{self, PeerProgress};
 use crate::state_machine::Raft;
 use crate::status;
@@ -246,37 +244,18 @@ impl v1::consensus_server::Consensus for Service {
         &self,
         request: Request<v1::ProposeRequest>,
     ) -> Result<Response<v1::ProposeReply>, Status> {
-        use v1::propose_reply::Result as Outcome;
-        let message = request.into_inner();
-        let commands = message.commands;
-        // The commands go into the log unchanged, and one that cannot be decoded would stop every
-        // node. They are therefore decoded here as they will be later: as one batch.
-        let together = Batch::encode_with(0, BTreeSet::new(), None, &commands);
-        let read = Batch::from_record(&together)
-            .map_err(|error| Status::invalid_argument(format!("a command: {error}")))?;
-        if read.commands.len() != commands.len() || read.to_record() != together {
-            return Err(Status::invalid_argument(
-                "commands with something behind them",
-            ));
-        }
-        let deadline =
-            Instant::now() + Duration::from_millis(message.deadline_ms).min(MAX_DEADLINE);
-        let result = match self.proposer.propose_here(commands, deadline).await {
-            Ok(replies) => Outcome::Replies(v1::Replies {
-                replies: replies
-                    .iter()
-                    .map(|reply| reply.to_record().into())
-                    .collect(),
-            }),
-            Err(Refusal::NotLeader(leader)) => Outcome::NotLeader(v1::NotLeader {
-                leader: leader.unwrap_or(0),
-            }),
-            Err(Refusal::Unknown) => Outcome::Unknown("no answer in time".to_owned()),
-            Err(Refusal::Stopped) => return Err(stopped(&"shut down")),
-        };
-        Ok(Response::new(v1::ProposeReply {
-            result: Some(result),
-        }))
+        let reply = propose::answer(self.proposer.clone(), request.into_inner());
+        reply.await.map(Response::new)
+    }
+
+    type StreamProposeStream = ProposeReplies;
+
+    async fn stream_propose(
+        &self,
+        request: Request<Streaming<v1::ProposeRequest>>,
+    ) -> Result<Response<ProposeReplies>, Status> {
+        let replies = propose::answer_all(self.proposer.clone(), request.into_inner());
+        Ok(Response::new(replies))
     }
 
     type FollowStream = News;

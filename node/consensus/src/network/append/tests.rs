@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use openraft::errors::RPCError;
 use openraft::network::RaftNetworkFactory;
 use quorun_storage::{ClusterId, History, Member};
-use tonic::{Request, Response};
 
 use super::*;
+use crate::fake_peer::Peer;
 use crate::network::client::{Connections, Peers};
 use crate::peer_access::PeerAccess;
 use crate::snapshot_policy::SnapshotTransfers;
@@ -86,127 +86,6 @@ fn commit_after_entries_of_same_stream_is_quiet() {
         last_sent: None,
     };
     assert!(!fresh.encode(&commit(5)).quiet, "a probe is to be answered");
-}
-
-type ReplyStream = BoxStream<'static, Result<v1::AppendReply, Status>>;
-
-/// Peer that counts its streams and answers every append with either a match or a conflict.
-#[derive(Clone, Default)]
-struct Peer {
-    streams: Arc<AtomicU64>,
-    asked: Arc<AtomicU64>,
-    refuses: Arc<AtomicBool>,
-}
-
-impl Peer {
-    /// Serves the peer on its own runtime. Its connections end with that runtime.
-    fn serve(&self, listener: std::net::TcpListener) -> tokio::runtime::Runtime {
-        listener.set_nonblocking(true).unwrap();
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
-        let service = v1::consensus_server::ConsensusServer::new(self.clone());
-        runtime.spawn(async {
-            let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-            let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
-            tonic::transport::Server::builder()
-                .add_service(service)
-                .serve_with_incoming(incoming)
-                .await
-        });
-        runtime
-    }
-}
-
-fn unused<T>() -> Result<Response<T>, Status> {
-    Err(Status::unimplemented("not in this test"))
-}
-
-#[tonic::async_trait]
-impl v1::consensus_server::Consensus for Peer {
-    type StreamAppendStream = ReplyStream;
-
-    async fn stream_append(
-        &self,
-        request: Request<Streaming<v1::AppendRequest>>,
-    ) -> Result<Response<ReplyStream>, Status> {
-        self.streams.fetch_add(1, Ordering::AcqRel);
-        let peer = self.clone();
-        let replies = request.into_inner().map(move |_| {
-            peer.asked.fetch_add(1, Ordering::AcqRel);
-            let result = if peer.refuses.load(Ordering::Acquire) {
-                Err(openraft::raft::StreamAppendError::Conflict(id(9)))
-            } else {
-                Ok(None)
-            };
-            Ok(conversions::append_reply_to_proto(&result, 1))
-        });
-        Ok(Response::new(Box::pin(replies)))
-    }
-
-    async fn vote(&self, _: Request<v1::VoteRequest>) -> Result<Response<v1::VoteReply>, Status> {
-        unused()
-    }
-
-    async fn install_snapshot(
-        &self,
-        _: Request<Streaming<v1::SnapshotChunk>>,
-    ) -> Result<Response<v1::SnapshotReply>, Status> {
-        unused()
-    }
-
-    async fn transfer_leader(
-        &self,
-        _: Request<v1::TransferLeaderRequest>,
-    ) -> Result<Response<v1::TransferLeaderReply>, Status> {
-        unused()
-    }
-
-    async fn propose(
-        &self,
-        _: Request<v1::ProposeRequest>,
-    ) -> Result<Response<v1::ProposeReply>, Status> {
-        unused()
-    }
-
-    type FollowStream = crate::feeds::News;
-
-    async fn follow(
-        &self,
-        _: Request<Streaming<v1::FollowRequest>>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
-        unused()
-    }
-
-    async fn read_records(
-        &self,
-        _: Request<v1::ReadRecordsRequest>,
-    ) -> Result<Response<v1::ReadRecordsReply>, Status> {
-        unused()
-    }
-
-    async fn confirm_term(
-        &self,
-        _: Request<v1::ConfirmTermRequest>,
-    ) -> Result<Response<v1::ConfirmTermReply>, Status> {
-        unused()
-    }
-
-    async fn recall(
-        &self,
-        _: Request<v1::RecallRequest>,
-    ) -> Result<Response<v1::RecallReply>, Status> {
-        unused()
-    }
-
-    async fn read_index(
-        &self,
-        _: Request<v1::ReadIndexRequest>,
-    ) -> Result<Response<v1::ReadIndexReply>, Status> {
-        unused()
-    }
 }
 
 /// Sends a heartbeat as openraft does.

@@ -1,0 +1,199 @@
+//! Transport of forwarded commands to the leader.
+//!
+//! A call for each batch would cost both nodes several times as much as its two messages. Batches
+//! therefore use streams that stay open, one batch at a time.
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use parking_lot::Mutex;
+use quorun_ledger::NodeId;
+use quorun_proto::v1;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Status, Streaming};
+
+use super::IN_FLIGHT;
+use crate::network::{ConsensusClient, never_sent};
+
+/// Size in bytes from which a batch gets a call of its own. A stream would keep buffers of that size.
+const LARGE: usize = 64 << 10;
+
+/// Reason why a batch has no reply.
+#[derive(Debug)]
+pub(super) enum NoReply {
+    /// The leader has not received it.
+    NotSent,
+    /// The leader may have received it.
+    Broken(Status),
+}
+
+/// Streams on which no reply is due. At most [`IN_FLIGHT`] are kept.
+#[derive(Debug, Default)]
+pub(super) struct Forwarder(Mutex<Vec<ProposalStream>>);
+
+#[derive(Debug)]
+struct ProposalStream {
+    leader: NodeId,
+    requests: mpsc::Sender<v1::ProposeRequest>,
+    replies: Streaming<v1::ProposeReply>,
+}
+
+impl Forwarder {
+    /// Sends a batch and waits for its reply. If the caller stops waiting, the stream is dropped
+    /// together with the reply.
+    pub(super) async fn propose(
+        &self,
+        leader: NodeId,
+        mut client: ConsensusClient,
+        request: v1::ProposeRequest,
+    ) -> Result<v1::ProposeReply, NoReply> {
+        if request.commands.iter().map(Bytes::len).sum::<usize>() >= LARGE {
+            return call(client, request).await;
+        }
+        let mut stream = match self.take(leader) {
+            Some(stream) => stream,
+            None => match ProposalStream::open(leader, &mut client).await {
+                Ok(stream) => stream,
+                // The leader runs the first release.
+                Err(status) if status.code() == Code::Unimplemented => {
+                    return call(client, request).await;
+                }
+                Err(status) => {
+                    tracing::debug!(%status, target_node = leader, "no stream for proposals");
+                    return Err(NoReply::NotSent);
+                }
+            },
+        };
+        let reply = stream.propose(request).await?;
+        let mut idle = self.0.lock();
+        if idle.len() < IN_FLIGHT {
+            idle.push(stream);
+        }
+        Ok(reply)
+    }
+
+    /// Returns a stream to this leader that is not known to have ended.
+    fn take(&self, leader: NodeId) -> Option<ProposalStream> {
+        let mut idle = self.0.lock();
+        std::iter::from_fn(|| idle.pop()).find_map(|mut stream| {
+            let is_open = stream.replies.message().now_or_never().is_none();
+            (is_open && stream.leader == leader).then_some(stream)
+        })
+    }
+}
+
+impl ProposalStream {
+    async fn open(leader: NodeId, client: &mut ConsensusClient) -> Result<Self, Status> {
+        let (requests, outgoing) = mpsc::channel(1);
+        let replies = client.stream_propose(ReceiverStream::new(outgoing)).await?;
+        Ok(Self {
+            leader,
+            requests,
+            replies: replies.into_inner(),
+        })
+    }
+
+    async fn propose(&mut self, request: v1::ProposeRequest) -> Result<v1::ProposeReply, NoReply> {
+        let sent = self.requests.send(request).await;
+        sent.map_err(|_| NoReply::NotSent)?;
+        let reply = self.replies.message().await.map_err(NoReply::Broken)?;
+        reply.ok_or_else(|| NoReply::Broken(Status::unavailable("the stream has ended")))
+    }
+}
+
+async fn call(
+    mut client: ConsensusClient,
+    request: v1::ProposeRequest,
+) -> Result<v1::ProposeReply, NoReply> {
+    match client.propose(request).await {
+        Ok(reply) => Ok(reply.into_inner()),
+        Err(status) if never_sent(&status) => Err(NoReply::NotSent),
+        Err(status) => Err(NoReply::Broken(status)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::atomic::Ordering;
+
+    use quorun_storage::ClusterId;
+    use tokio::runtime::{Handle, Runtime};
+
+    use super::*;
+    use crate::fake_peer::Peer;
+    use crate::network::Peers;
+    use crate::peer_access::PeerAccess;
+
+    fn serve(peer: &Peer) -> (Runtime, ConsensusClient) {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let peers = Peers::new(
+            ClusterId([1; 16]),
+            1,
+            Handle::current(),
+            BTreeMap::new(),
+            PeerAccess::default(),
+        );
+        (peer.serve(listener), peers.consensus(2, &address).unwrap())
+    }
+
+    /// Proposes a command of this size, and checks that the reply belongs to it.
+    async fn propose(
+        forwarder: &Forwarder,
+        leader: NodeId,
+        client: &ConsensusClient,
+        size: usize,
+    ) -> Result<(), NoReply> {
+        let commands = vec![Bytes::from(vec![7; size])];
+        let request = v1::ProposeRequest {
+            commands: commands.clone(),
+            deadline_ms: 1000,
+        };
+        let reply = forwarder.propose(leader, client.clone(), request).await?;
+        let expected = v1::propose_reply::Result::Replies(v1::Replies { replies: commands });
+        assert_eq!(reply.result, Some(expected));
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn batches_to_one_leader_share_a_stream() {
+        let (forwarder, peer) = (Forwarder::default(), Peer::default());
+        let (served, client) = serve(&peer);
+        for (leader, size, streams) in [(2, LARGE, 0), (2, 1, 1), (2, 2, 1), (3, 3, 2)] {
+            propose(&forwarder, leader, &client, size).await.unwrap();
+            assert_eq!(peer.streams.load(Ordering::Acquire), streams);
+        }
+        served.shutdown_background();
+    }
+
+    #[tokio::test]
+    async fn leader_without_streams_is_called() {
+        let peer = Peer {
+            is_old: true,
+            ..Peer::default()
+        };
+        let (served, client) = serve(&peer);
+        propose(&Forwarder::default(), 2, &client, 1).await.unwrap();
+        assert_eq!(peer.asked.load(Ordering::Acquire), 1);
+        served.shutdown_background();
+    }
+
+    #[tokio::test]
+    async fn only_a_batch_that_was_sent_is_uncertain() {
+        let (forwarder, peer) = (Forwarder::default(), Peer::default());
+        let (served, client) = serve(&peer);
+        peer.refuses.store(true, Ordering::Release);
+        let broken = propose(&forwarder, 2, &client, 1).await;
+        assert!(matches!(broken, Err(NoReply::Broken(_))), "{broken:?}");
+        peer.refuses.store(false, Ordering::Release);
+        propose(&forwarder, 2, &client, 1).await.unwrap();
+
+        tokio::task::spawn_blocking(|| drop(served)).await.unwrap();
+        let mut idle = forwarder.0.lock().pop().unwrap();
+        assert!(!matches!(idle.replies.message().await, Ok(Some(_))));
+        forwarder.0.lock().push(idle);
+        let dead = propose(&forwarder, 2, &client, 1).await;
+        assert!(matches!(dead, Err(NoReply::NotSent)), "{dead:?}");
+    }
+}
