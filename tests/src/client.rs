@@ -82,15 +82,14 @@ impl Answer {
 fn is_documented(kind: &str, body: &Value) {
     let page = include_str!("../../docs/errors.md");
     let (status, title) = (&body["status"], body["title"].as_str().unwrap_or_default());
-    let row = format!("| [`{kind}`](#{kind}) | {status} | {title} |");
-    assert!(page.contains(&row), "docs/errors.md has no {row}");
     let (_, section) = page
-        .split_once(&format!("\n## {kind}\n"))
-        .expect("a section");
+        .split_once(&format!("\n## {kind}\n\n{status}: **{title}**"))
+        .unwrap_or_else(|| panic!("docs/errors.md has no {kind} with {status} and {title}"));
     let section = section.split("\n## ").next().unwrap_or_default();
+    let (_, members) = section.split_once("\nMembers: ").unwrap_or_default();
     for member in body.as_object().into_iter().flat_map(|body| body.keys()) {
         let usual = ["type", "title", "status", "detail"].contains(&member.as_str());
-        let documented = section.contains(&format!("\n| `{member}` | "));
+        let documented = members.contains(&format!("`{member}`"));
         assert!(
             usual || documented,
             "{member} is not in docs/errors.md#{kind}: {body}"

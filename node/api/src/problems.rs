@@ -50,7 +50,7 @@ pub struct ProblemRequest {
     /// Limits of submissions; those of the language apply to the others. A submission can change them.
     #[serde(default)]
     pub limits: LimitsRequest,
-    /// Factors by which languages have more or less CPU time.
+    /// Factors by which languages have more or less CPU time and wall-clock time.
     #[serde(default, skip_serializing_if = "is_empty")]
     #[schema(value_type = BTreeMap<String, f64>)]
     pub time_factors: BoundedMap<f64, MAX_LANGUAGES>,

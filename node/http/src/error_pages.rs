@@ -44,8 +44,8 @@ pub async fn one(slug: Result<Path<String>, PathRejection>) -> Result<Response, 
     Ok(markdown(&section(kind)))
 }
 
-/// Renders the section of the documentation about an error type, in Markdown.
-fn section(kind: ErrorType) -> String {
+/// Renders the status, the meaning and the remedy of an error type, in Markdown.
+fn explanation(kind: ErrorType) -> String {
     let ErrorDescription {
         slug,
         status,
@@ -53,17 +53,20 @@ fn section(kind: ErrorType) -> String {
         means,
         remedy,
         retry,
-        members,
         ..
     } = kind.described();
-    let mut text = format!("## {slug}\n\n{}: **{title}**", status.as_u16());
-    if *retry {
-        text += ", with `Retry-After`";
-    }
-    let _ = write!(text, "\n\n{means}\n\n{remedy}\n");
+    let status = status.as_u16();
+    let retry = if *retry { ", with `Retry-After`" } else { "" };
+    format!("## {slug}\n\n{status}: **{title}**{retry}\n\n{means}\n\n{remedy}\n")
+}
+
+/// Renders the page of an error type: its explanation, its members and an example.
+fn section(kind: ErrorType) -> String {
+    let mut text = explanation(kind);
+    let members = kind.described().members;
     if !members.is_empty() {
         text += "\n| member | |\n| --- | --- |\n";
-        for (name, says) in *members {
+        for (name, says) in members {
             let _ = writeln!(text, "| `{name}` | {says} |");
         }
     }
@@ -134,16 +137,29 @@ mod tests {
     /// Marker in `docs/errors.md`. The text after it is generated from the list.
     const WRITTEN: &str = "<!-- From here on written by `QUORUN_WRITE_DOCS=1 cargo test`. -->\n\n";
 
+    /// Renders the part of the manual: all explanations, with only the names of the members.
+    fn manual() -> String {
+        let sections = ErrorType::ALL.iter().map(|kind| {
+            let members = kind.described().members.iter();
+            let names: Vec<_> = members.map(|(name, _)| format!("`{name}`")).collect();
+            match names.join(", ").as_str() {
+                "" => explanation(*kind),
+                names => format!("{}\nMembers: {names}\n", explanation(*kind)),
+            }
+        });
+        sections.collect::<Vec<_>>().join("\n")
+    }
+
     #[test]
     fn page_matches_registry() {
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/errors.md");
         let there = std::fs::read_to_string(file).unwrap();
         let (written_by_hand, there) = there.split_once(WRITTEN).unwrap();
         if std::env::var_os("QUORUN_WRITE_DOCS").is_some() {
-            std::fs::write(file, format!("{written_by_hand}{WRITTEN}{}", page())).unwrap();
+            std::fs::write(file, format!("{written_by_hand}{WRITTEN}{}", manual())).unwrap();
         } else {
             let hint = "docs/errors.md is not what the list says; QUORUN_WRITE_DOCS=1 writes it";
-            assert!(there == page(), "{hint}");
+            assert!(there == manual(), "{hint}");
         }
     }
 

@@ -480,7 +480,7 @@ error_types! {
 
     UnknownSession "unknown-session" NOT_FOUND "There is no such session"
         means "No session of the caller has this id, or it has expired."
-        remedy "Create a new session. `retention_s` says how long one is kept after its last run."
+        remedy "Create a new session. `ttl_s` says how long one is kept after its last run."
         member "session" "the id"
         example r#"{"detail": "there is no such session; it may have expired", "session": "01900000-0000-7000-8000-000000000000"}"#
 
