@@ -46,7 +46,7 @@ def read_stdin() -> bool:
     """Makes the input of the request the standard input, for programs that it starts as well. Returns whether there is one."""
     name = f"{OWN}/stdin"
     is_given = os.path.exists(name)
-    with open(name if is_given else os.devnull, "rb") as given:
+    with open(name if is_given else os.devnull, "rb", buffering=0) as given:
         os.dup2(given.fileno(), 0)
     sys.stdin = os.fdopen(0, encoding="utf-8", errors="surrogateescape", closefd=False)
     return is_given
@@ -127,7 +127,7 @@ class Session:
         self.restore(request)
         has_stdin = not request["interactive"] and read_stdin()
         saved.remove([OWN, *request["removed"]])
-        home, env = os.getcwd(), dict(os.environ)
+        home, env = os.getcwd(), {name: os.environ[name] for name in request["env"] if name in os.environ}
         report: Report = {"display": [], "error": [], "value": None}
         context = request["context"]
         lost, has_run = self.lost.get(context, []), False
@@ -164,8 +164,8 @@ def wait(code: int, seconds: int) -> None:
     if KEEP is None or not seconds:
         # Other threads of the program end with it.
         os._exit(code)
-    with open(KEEP, "w", encoding="utf-8") as file:
-        file.write(f"{code} {seconds}")
+    with open(KEEP, "wb") as file:
+        file.write(b"%d %d" % (code, seconds))
     os.kill(os.getpid(), signal.SIGSTOP)
 
 
@@ -185,8 +185,8 @@ def shortened(report: Report) -> Report:
 
 def answer(report: object) -> None:
     """Leaves the report of a request."""
-    with open(f"{OWN}/result.json", "w", encoding="utf-8") as file:
-        file.write(json.dumps(report))
+    with open(f"{OWN}/result.json", "wb") as file:
+        file.write(json.dumps(report).encode())
 
 
 def start() -> None:
@@ -194,7 +194,7 @@ def start() -> None:
     session, is_live = Session(), False
     signal.signal(signal.SIGINT, lambda *_: setattr(session, "is_interrupted", True))
     while True:
-        with open(f"{OWN}/request.json", encoding="utf-8") as file:
+        with open(f"{OWN}/request.json", "rb") as file:
             request = json.load(file)
         if "cells" in request:
             return answer(notebook.run_all(request["cells"]))
