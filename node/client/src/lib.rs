@@ -81,7 +81,7 @@ impl Credentials {
                     .with_context(|| format!("--ca-file {}", path.display()))?;
             }
         } else if secure {
-            roots = tls::or_public(rustls_native_certs::load_native_certs().certs);
+            roots = tls::or_public(rustls_native_certs::load_native_certs())?;
         }
         tls::trusting(roots)
     }

@@ -32,7 +32,7 @@ pub struct Target {
     /// File with the API token; also QUORUN_TOKEN_FILE, or the token itself in QUORUN_TOKEN
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// CA certificate of the nodes, PEM, for https; also QUORUN_CA_FILE [default: the system's CAs]
+    /// CA certificate of the nodes, PEM, for https; also QUORUN_CA_FILE [default: the system's CAs, or else those of browsers]
     #[arg(long, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
     /// Settings of this command line: url, token, token_file, ca_file [default:

@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
+use rustls_native_certs::CertificateResult;
 
 /// Returns the configuration of a client that trusts these CAs and has no certificate of its own.
 ///
@@ -21,15 +22,18 @@ pub fn trusting(roots: impl Into<Arc<RootCertStore>>) -> anyhow::Result<ClientCo
         .with_no_client_auth())
 }
 
-/// Returns the usable CAs among those of the system, or the CAs of browsers if there is none, as in
-/// the image of a node.
-pub(crate) fn or_public(system: Vec<CertificateDer<'static>>) -> RootCertStore {
+/// Returns the usable CAs of the system, or the CAs of browsers if it has none, as in the image of a
+/// node. CAs that cannot be read are an error: their replacement might trust more than was meant.
+pub(crate) fn or_public(system: CertificateResult) -> anyhow::Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(system);
+    roots.add_parsable_certificates(system.certs);
     if roots.is_empty() {
+        if let Some(error) = system.errors.first() {
+            bail!("the CAs of the system cannot be read: {error}; give --ca-file FILE");
+        }
         roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     }
-    roots
+    Ok(roots)
 }
 
 /// Reads all certificates of a PEM file. `option` is the command line option to name in errors.
@@ -56,9 +60,15 @@ mod tests {
 
     #[test]
     fn system_without_cas_trusts_those_of_browsers() {
-        for system in [vec![], vec![CertificateDer::from(vec![1, 2, 3])]] {
-            let roots = or_public(system).roots;
-            assert_eq!(roots, webpki_roots::TLS_SERVER_ROOTS);
-        }
+        let roots = or_public(CertificateResult::default()).unwrap().roots;
+        assert_eq!(roots, webpki_roots::TLS_SERVER_ROOTS);
+    }
+
+    #[test]
+    fn unreadable_cas_are_not_replaced() {
+        let file = Path::new("/no/such/ca.pem");
+        let system = rustls_native_certs::load_certs_from_paths(Some(file), None);
+        let error = or_public(system).unwrap_err().to_string();
+        assert!(error.contains("/no/such/ca.pem"), "{error}");
     }
 }
