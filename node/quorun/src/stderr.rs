@@ -97,6 +97,7 @@ impl Stderr {
         let thread = std::thread::Builder::new().name("stderr".to_owned());
         if has_reader().unwrap_or(false) && thread.spawn(end_periods).is_ok() {
             lines().mode = Mode::Quiet;
+            flush_before_panics();
         }
         Self(Level::ERROR)
     }
@@ -129,6 +130,18 @@ fn has_reader() -> io::Result<bool> {
     let stderr = File::from(io::stderr().as_fd().try_clone_to_owned()?);
     let kind = stderr.metadata()?.file_type();
     Ok(kind.is_fifo() || kind.is_socket())
+}
+
+/// Lets the message of a panic follow the lines that lead to it.
+fn flush_before_panics() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        // This thread may hold the lock itself.
+        if let Ok(mut lines) = LINES.try_lock() {
+            let _ = lines.flush(&mut io::stderr());
+        }
+        report(panic);
+    }));
 }
 
 fn end_periods() {
