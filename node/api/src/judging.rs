@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::bounded::BoundedVec;
-use super::submission::{FileRequest, FilesRequest, LimitsRequest, MAX_ARGS};
+use super::program::{FileRequest, FilesRequest, LimitsRequest, MAX_ARGS};
 use super::words::{Aggregation, Verdict};
 
 /// Maximum number of test groups in a job.

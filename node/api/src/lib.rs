@@ -23,6 +23,7 @@ pub mod mcp;
 mod object;
 pub mod problem;
 pub mod problems;
+mod program;
 pub mod rejudging;
 pub mod session;
 pub mod submission;

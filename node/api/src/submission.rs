@@ -15,16 +15,13 @@ use utoipa::{PartialSchema, ToSchema};
 use super::attach::Terminal;
 use super::bounded::{BoundedMap, BoundedVec};
 use super::judging::{ArgsRequest, GroupRequest, GroupsRequest, InteractorRequest};
+pub use super::program::{FileRequest, FilesRequest, LimitsRequest, MAX_ARGS, MAX_FILES};
 use super::words;
 
-/// Maximum number of files in a program.
-pub const MAX_FILES: usize = 100;
 /// Maximum number of test cases in a job.
 pub const MAX_TESTS: usize = 1_000;
 /// Maximum number of entries in `outputs`.
 pub const MAX_OUTPUTS: usize = 16;
-/// Maximum number of arguments, of the program and of the compiler each.
-pub const MAX_ARGS: usize = 256;
 /// Maximum number of environment variables.
 pub const MAX_ENV: usize = 64;
 /// Maximum number of labels.
@@ -257,64 +254,6 @@ pub type RequirementsRequest = BoundedVec<String, MAX_REQUIREMENTS>;
 
 /// Hosts in the network of a submission.
 pub type HostsRequest = BoundedVec<String, MAX_HOSTS>;
-
-/// A file of a program, with `content`, `content_base64` or `sha256`.
-#[derive(Debug, Deserialize, Serialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-#[schema(as = SourceFile)]
-pub struct FileRequest {
-    /// Relative path in the job's folder, without empty, `.` or `..` parts. It must not begin with
-    /// `-`.
-    #[schema(min_length = 1, max_length = 255, pattern = "^[^-/]")]
-    pub name: String,
-    /// Content as text.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub content: Option<String>,
-    /// Content in base64.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(content_encoding = "base64")]
-    pub content_base64: Option<String>,
-    /// SHA-256 of a stored file with the content.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
-    pub sha256: Option<String>,
-}
-
-/// The files of a program.
-pub type FilesRequest = BoundedVec<FileRequest, MAX_FILES>;
-
-/// Limits of a run. Omitted limits are those of the language. The settings of the nodes cap each
-/// value.
-#[derive(Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
-#[serde(default, deny_unknown_fields)]
-#[schema(as = Limits)]
-pub struct LimitsRequest {
-    /// CPU time (user and system) of all processes.
-    #[schema(minimum = 1)]
-    pub cpu_ms: Option<u64>,
-    /// Wall-clock time.
-    #[schema(minimum = 1)]
-    pub wall_ms: Option<u64>,
-    /// Memory, including the files that the program writes.
-    #[schema(minimum = 16384)]
-    pub memory_kb: Option<u64>,
-    /// Number of processes and threads at one time.
-    #[schema(minimum = 1)]
-    pub processes: Option<u64>,
-    /// Size of the output that is kept, for stdout and stderr each.
-    #[schema(minimum = 1)]
-    pub output_kb: Option<u64>,
-    /// Number of open files per process.
-    #[schema(minimum = 32)]
-    pub open_files: Option<u64>,
-    /// Size of a single file.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(minimum = 1)]
-    pub file_kb: Option<u64>,
-    /// Size of the stack.
-    #[schema(minimum = 128)]
-    pub stack_kb: Option<u64>,
-}
 
 /// Checker of a submission: a name, or an object with options.
 #[derive(Debug, Serialize)]

@@ -8,8 +8,8 @@ use quorun_metrics::Histogram;
 use quorun_storage::Member;
 use tokio::sync::{mpsc, watch};
 
-use super::{Dependencies, upstream};
 use crate::clock::Clocks;
+use crate::executor_node::{Dependencies, upstream};
 use crate::handle::{Handle, Role, Shared};
 use crate::metrics::Metrics;
 use crate::network::Peers;

@@ -67,6 +67,7 @@ mod confirm;
 mod conversions;
 mod error;
 mod executor_node;
+mod executor_start;
 #[cfg(test)]
 mod fake_peer;
 mod feeds;

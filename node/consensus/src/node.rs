@@ -28,7 +28,7 @@ use crate::snapshot_policy::SnapshotTransfers;
 use crate::startup_check::{Formation, PeerProgress, StartupCheck};
 use crate::state_machine::{Notice, Raft, StateMachine};
 use crate::status::{Progress, Status};
-use crate::{executor_node, proposer, raft_runtime, read, snapshot_policy, status};
+use crate::{executor_start, proposer, raft_runtime, read, snapshot_policy, status};
 
 /// Worker threads for Raft and the peer port. A single thread is no faster, and any
 /// task that blocked it would also block Raft.
@@ -200,7 +200,8 @@ where
     ));
     let (id, (shutdown_tx, shutdown)) = (options.id, watch::channel(false));
     if let Some(members) = options.upstreams.clone() {
-        let (handle, notices) = executor_node::start(options, members, peers, (shutdown_tx, ended));
+        let (handle, notices) =
+            executor_start::start(options, members, peers, (shutdown_tx, ended));
         let node = Running {
             id,
             member: None,
@@ -320,7 +321,7 @@ where
         options.log_kept,
     ));
     tokio::spawn(status::run(
-        raft.clone(),
+        raft.metrics(),
         ledger.applied(),
         feeds.executors(),
         options.election_max,

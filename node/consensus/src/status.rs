@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{Instant as _, RaftMetrics, ServerState};
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
@@ -12,7 +13,6 @@ use quorun_storage::{Member, failure};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::state_machine::Raft;
 use crate::types::{TypeConfig, next_index};
 
 /// Addresses of the executor nodes. They are shared, because there may be hundreds.
@@ -133,7 +133,7 @@ impl Progress {
 
 /// Keeps the status and the progress up to date, and reports when Raft has ended.
 pub(crate) async fn run(
-    raft: Raft,
+    mut metrics: WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>,
     mut applied: watch::Receiver<u64>,
     mut executors: watch::Receiver<Executors>,
     lease: Duration,
@@ -141,7 +141,6 @@ pub(crate) async fn run(
     progress: watch::Sender<Progress>,
     fatal: watch::Sender<Option<String>>,
 ) {
-    let mut metrics = raft.metrics();
     loop {
         let (now, lapse, ended) = {
             let metrics = metrics.borrow_and_update();

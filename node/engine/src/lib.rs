@@ -18,6 +18,7 @@ pub mod clock;
 pub mod disk_space;
 pub mod files;
 pub mod history;
+pub mod hosts;
 pub mod image_manager;
 pub mod image_name;
 pub mod input_channel;

@@ -20,7 +20,7 @@ use quorun_metrics::Histogram;
 use crate::admission::{LimitExceeded, Scope};
 
 pub use callbacks::{AttemptResult, CallbackMetrics, LookupResult};
-pub use exposition::Shown;
+pub use exposition::{FileFigures, Shown};
 
 /// Routes with their own metrics. All other requests count as `other`.
 pub const ROUTES: [(&str, &str); 81] = [

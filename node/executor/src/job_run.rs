@@ -18,6 +18,7 @@ use quorun_warden::protocol::End;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use crate::artefacts::{Artefact, ArtefactKey};
 use crate::cases::{Cases, MAX_CASE_OUTPUT, Turn, beginning, is_over};
 use crate::input::Input;
 use crate::interaction;
@@ -28,10 +29,10 @@ use crate::program::{Program, RunParams};
 use crate::runtime_errors::SYNTAX_ERROR;
 use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
-use crate::spare::Shared;
 use crate::task::Task;
-use crate::warden_client::{Interrupted, Link, SandboxError, Transcript};
-use crate::{check, task, verdict};
+use crate::verdict::failure;
+use crate::warden_client::{Interrupted, Link, SandboxError};
+use crate::{check, task};
 
 /// Maximum length of the quote from a program's stderr in a job's message, in characters.
 const MAX_QUOTE: usize = 200;
@@ -50,6 +51,16 @@ pub(crate) struct JobRun<'a> {
     /// Passes of the current test case.
     passes: Passes,
     helpers: Helpers<'a>,
+}
+
+/// Compiled programs of a job, for its further runs.
+#[derive(Debug)]
+pub(crate) struct Shared<'a> {
+    pub(crate) program: Program<'a>,
+    /// The program's artefact, if it is to be cached.
+    pub(crate) artefact: Option<(ArtefactKey, Artefact)>,
+    /// The checker or interactor, if it was compiled.
+    pub(crate) checker: Option<Program<'a>>,
 }
 
 /// Relation of a run to others of the same job.
@@ -416,14 +427,6 @@ impl<'a> JobRun<'a> {
     pub(crate) fn program_mut(&mut self) -> &mut Program<'a> {
         &mut self.program
     }
-}
-
-/// Returns the reason if the sandbox failed before the program ran, or if a stored file could not be
-/// read. Another try may work.
-pub(crate) fn failure(transcript: &Transcript, input: &mut Input) -> Option<String> {
-    input
-        .take_failure()
-        .or_else(|| verdict::sandbox_failed(transcript))
 }
 
 /// Returns the exit code of a failed case and the last line of its stderr. They go into the job's

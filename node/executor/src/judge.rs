@@ -23,12 +23,12 @@ pub(crate) use self::check_result::CheckResult;
 use self::check_result::interpret;
 use self::kattis::Feedback;
 use crate::input::Input;
-use crate::job_run::failure;
 use crate::output_log::OutputLog;
 use crate::pool::{DiscardReason, Lease};
 use crate::program::{Program, RunParams};
 use crate::sandboxes::{RunResult, Sandboxes, TRIES};
 use crate::task::{self, Task};
+use crate::verdict::failure;
 
 /// A pass of a test case that is to be judged.
 #[derive(Debug)]

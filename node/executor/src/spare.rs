@@ -8,26 +8,15 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
-use crate::artefacts::{Artefact, ArtefactKey};
 use crate::cases::Cases;
 use crate::executor::Executor;
 use crate::input::Input;
-use crate::job_run::{Helpers, JobRun};
+use crate::job_run::{Helpers, JobRun, Shared};
 use crate::judge::Judge;
 use crate::program::Program;
 use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
 use crate::task::Task;
-
-/// Compiled programs of a job, for its further runs.
-#[derive(Debug)]
-pub(crate) struct Shared<'a> {
-    pub(crate) program: Program<'a>,
-    /// The program's artefact, if it is to be cached.
-    pub(crate) artefact: Option<(ArtefactKey, Artefact)>,
-    /// The checker or interactor, if it was compiled.
-    pub(crate) checker: Option<Program<'a>>,
-}
 
 impl Executor {
     /// Runs test cases on up to `most` spare slots, once the job's own run has sent the program. Ends

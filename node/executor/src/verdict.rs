@@ -5,6 +5,7 @@ use quorun_ledger::job::{Compile, JobResult, Limits, Outcome, Output, OutputFile
 use quorun_warden::protocol::network::MAX_SOCKETS;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
+use crate::input::Input;
 use crate::runtime_errors;
 use crate::task::{self, OUTPUT_EXCESS, Task};
 use crate::text;
@@ -317,6 +318,12 @@ fn signal_name(signal: i32) -> &'static str {
         31 => " (SIGSYS)",
         _ => "",
     }
+}
+
+/// Returns the reason if the sandbox failed before the program ran, or if a stored file could not be
+/// read. Another try may work.
+pub(crate) fn failure(transcript: &Transcript, input: &mut Input) -> Option<String> {
+    input.take_failure().or_else(|| sandbox_failed(transcript))
 }
 
 #[cfg(test)]

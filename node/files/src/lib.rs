@@ -11,6 +11,7 @@
 //! No function here keeps more than two pieces of a file in memory. All work on the disk runs on
 //! threads that may block.
 
+mod blocking;
 mod format;
 mod reader;
 mod store;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use rustix::fs::{Advice, fadvise};
 
+use crate::blocking::blocking;
 use crate::format::{BLOCK, Checksums};
-use crate::store::blocking;
 
 /// Number of blocks that are read at a time.
 const BLOCKS: usize = 4;

@@ -9,12 +9,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorun_ledger::{FileHash, FileTotals};
-use tokio::task::JoinError;
 use tracing::warn;
 
+use crate::blocking::blocking;
 use crate::format::Checksums;
 use crate::reader::Reader;
-use crate::upload::{Upload, UploadError, Writer};
 
 /// Prefix of the names of files that are being written or removed.
 const TEMPORARY: &str = "tmp-";
@@ -69,18 +68,6 @@ impl Entry {
     }
 }
 
-/// Runs `work` on a thread that may block.
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    joined(tokio::task::spawn_blocking(work).await)
-}
-
-/// Flattens the result of work on another thread.
-pub fn joined<T>(result: Result<io::Result<T>, JoinError>) -> io::Result<T> {
-    result.unwrap_or_else(|error| Err(io::Error::other(error)))
-}
-
 impl FileStore {
     /// Opens the store in `folder`, which is created if it does not exist. Removes what interrupted
     /// uploads have left. Uploads fail if they would leave less than `keep_free` bytes of free space.
@@ -128,7 +115,7 @@ impl FileStore {
         self.inner.folder.join(hash.to_string())
     }
 
-    fn temporary(&self) -> PathBuf {
+    pub(crate) fn temporary(&self) -> PathBuf {
         let number = self.inner.next.fetch_add(1, Ordering::Relaxed);
         self.inner.folder.join(format!("{TEMPORARY}{number}"))
     }
@@ -189,16 +176,6 @@ impl FileStore {
             totals.bytes += file.size;
         }
         totals
-    }
-
-    /// Begins to write a new file.
-    ///
-    /// # Errors
-    /// Returns an error if the disk is full or has failed.
-    pub async fn upload(&self) -> Result<Upload, UploadError> {
-        let (store, path) = (self.clone(), self.temporary());
-        let writer = blocking(move || Writer::create(store, path)).await?;
-        Ok(Upload::new(writer))
     }
 
     /// Opens a file. Returns `None` if it is not here, or was reported as damaged.

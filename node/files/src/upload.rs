@@ -10,8 +10,9 @@ use quorun_ledger::FileHash;
 use sha2::{Digest as _, Sha256};
 use tokio::task::JoinHandle;
 
+use crate::blocking::{blocking, joined};
 use crate::format::Summing;
-use crate::store::{FileStore, blocking, joined};
+use crate::store::FileStore;
 
 /// Number of bytes that are written at a time. An upload has two such pieces in memory.
 const PIECE: usize = 128 << 10;
@@ -188,5 +189,17 @@ impl Drop for Writer {
     fn drop(&mut self) {
         // A complete file has another name by now.
         let _ = fs::remove_file(&self.path);
+    }
+}
+
+impl FileStore {
+    /// Begins to write a new file.
+    ///
+    /// # Errors
+    /// Returns an error if the disk is full or has failed.
+    pub async fn upload(&self) -> Result<Upload, UploadError> {
+        let (store, path) = (self.clone(), self.temporary());
+        let writer = blocking(move || Writer::create(store, path)).await?;
+        Ok(Upload::new(writer))
     }
 }

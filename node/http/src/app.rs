@@ -23,7 +23,7 @@ use quorun_ledger::NodeId;
 use tokio_util::sync::CancellationToken;
 
 use super::access::config::Access;
-use super::federation::Federation;
+use super::federated_clusters::Federation;
 use super::language_reports::ReportCache;
 use super::rules::Rules;
 

@@ -14,8 +14,7 @@ use quorun_ledger::{Callback, CallbackFormat, JobState, Secret};
 use url::{Host, Url};
 
 use super::app::App;
-use super::drop_in::judge0;
-use super::json::{Json, text};
+use super::json::Json;
 use super::path_parameters::{job_id, path};
 use super::problem::{ErrorType, Problem, cut};
 use super::view;
@@ -184,14 +183,6 @@ pub async fn send_again(
         Ok(details) => Ok((StatusCode::ACCEPTED, Json(view::details(&details)))),
         Err(Error::NotDeliverable(_)) => Err(not_deliverable(&app.jobs.get(id, false).await?)),
         Err(error) => Err(error.into()),
-    }
-}
-
-/// Returns the body of a job's callback.
-pub fn delivered(callback: &Callback, details: &Details) -> Vec<u8> {
-    match callback.format {
-        CallbackFormat::Quorun => text(&view::details(details)).into_bytes(),
-        CallbackFormat::Judge0 => judge0::delivered(details),
     }
 }
 

@@ -10,7 +10,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
 use quorun_client::{Answer, Client, Credentials, IDEMPOTENCY_KEY};
 use tokio::time::{sleep, timeout};
 
-use super::super::problem::{ErrorType, Problem};
+use super::problem::{ErrorType, Problem};
 
 /// Header with the name of the cluster that a request was passed on to. It goes no further.
 pub const PASSED_TO: &str = "quorun-cluster";
@@ -20,13 +20,13 @@ const CHECK: Duration = Duration::from_secs(3);
 /// Clusters behind one address.
 #[derive(Debug)]
 pub struct Federation {
-    pub(super) own: Cluster,
-    pub(super) others: Vec<Cluster>,
+    pub(crate) own: Cluster,
+    pub(crate) others: Vec<Cluster>,
 }
 
 #[derive(Debug)]
-pub(super) struct Cluster {
-    pub(super) name: String,
+pub(crate) struct Cluster {
+    pub(crate) name: String,
     urls: Vec<String>,
     /// Index of the node that has answered last.
     current: AtomicUsize,
@@ -82,7 +82,7 @@ impl Federation {
 
     /// Returns the home of an idempotency key, unless it is this cluster. With rendezvous hashing, a new
     /// cluster moves no key between the others. All versions must compute the same.
-    pub(super) fn home(&self, key: &[u8]) -> Option<&Cluster> {
+    pub(crate) fn home(&self, key: &[u8]) -> Option<&Cluster> {
         let rank = |cluster: &&Cluster| {
             *blake3::hash(&[cluster.name.as_bytes(), &[0], key].concat()).as_bytes()
         };
@@ -95,7 +95,7 @@ impl Federation {
 
 impl Cluster {
     /// Sends a request to the first node that takes it. It is repeated only if that is safe.
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &self,
         method: &Method,
         path: &str,
@@ -148,7 +148,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn unreachable(&self) -> Problem {
+    pub(crate) fn unreachable(&self) -> Problem {
         let text = format!(
             "the cluster {} does not answer, and this request needs it",
             self.name

@@ -6,10 +6,8 @@ use quorun_api::bounded::BoundedVec;
 use quorun_api::judging::{ArgsRequest, GroupRequest, GroupsRequest, MAX_GROUPS, MAX_POINTS};
 use quorun_ledger::{Aggregation, Points, TestCase, TestGroup};
 
-use super::judging::MAX_NAME;
 use super::problem::{Problem, quoted};
-use super::rules::not_printable;
-use super::submission::word;
+use super::rules::{MAX_NAME, not_printable, word};
 
 /// Groups by name, while a submission is validated.
 #[derive(Default)]

@@ -1,4 +1,4 @@
-//! A program of another API on its way to the queue.
+//! A program of a session, a tool or another API on its way to the queue.
 
 use std::collections::BTreeMap;
 
@@ -22,11 +22,11 @@ use quorun_ledger::{
     CallbackFormat, Commands, Content, FileHash, IdempotencyKey, JobSpec, RULES_FILES,
 };
 
-use super::super::admission::{self, Admission};
-use super::super::app::App;
-use super::super::problem::{ErrorType, Problem};
-use super::super::rules::JSON_SETTINGS;
-use super::super::{body, content, languages};
+use super::admission::{self, Admission};
+use super::app::App;
+use super::problem::{ErrorType, Problem};
+use super::rules::JSON_SETTINGS;
+use super::{body, content, languages};
 use crate::access::Caller;
 
 /// Client of a request, for whom programs are run.

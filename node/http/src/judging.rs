@@ -11,11 +11,9 @@ use super::content::content;
 use super::groups;
 use super::limits::{MAX_RUNS_WALL, limit};
 use super::problem::{ErrorType, Problem, quoted};
-use super::rules::{Rules, STDIN_SETTING, not_printable};
+use super::rules::{MAX_NAME, Rules, STDIN_SETTING, not_printable};
 use super::source_files::{data_files, file_name};
 
-/// Maximum length of a test case's name, in bytes.
-pub const MAX_NAME: usize = 128;
 /// Maximum weight of a test case.
 pub const MAX_WEIGHT: u32 = 1_000_000;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorun_api::submission::HostsRequest;
-use quorun_engine::network::hosts::{HostPattern, NotAHost};
+use quorun_engine::hosts::{HostPattern, NotAHost};
 use quorun_ledger::Language;
 
 use super::problem::{Problem, quoted};

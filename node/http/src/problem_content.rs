@@ -7,8 +7,10 @@ use quorun_api::problems::ProblemRequest;
 use quorun_api::submission::{JobRequest, LimitsRequest};
 use quorun_ledger::{Manifest, ProblemLimits};
 
-use super::problem_rules::DEFAULT;
 use super::resubmission;
+
+/// Name of the included files for languages that have none of their own.
+pub const DEFAULT: &str = "default";
 
 /// Returns a request that stores the same problem.
 pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {

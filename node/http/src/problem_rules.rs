@@ -7,27 +7,23 @@ use quorun_api::bounded::{BoundedMap, BoundedVec};
 use quorun_api::problems::ProblemRequest;
 use quorun_api::submission::{FileRequest, JobRequest, LimitsRequest};
 use quorun_engine::files;
-use quorun_ledger::{self as ledger, JobProblem, JobSpec, Limits, Manifest, ProblemLimits};
+use quorun_ledger::{JobProblem, JobSpec, Limits, Manifest, ProblemLimits};
 
 use super::app::App;
 use super::judging::{Judging, JudgingRequest};
 use super::problem::{ErrorType, Problem, quoted};
-use super::rules::{Rules, not_printable};
+use super::problem_content::DEFAULT;
+use super::rules::{NamedProblems, Rules, not_printable};
 use super::source_files::data_files;
 use super::{problems, requirements};
 use crate::access::Caller;
 
 /// Language of submissions that are answers.
 const ANSWERS: &str = "text";
-/// Name of the included files for languages that have none of their own.
-pub const DEFAULT: &str = "default";
 /// Maximum factor of the time for a language.
 const MAX_FACTOR: f64 = 100.0;
 /// Maximum length of a title, in bytes.
 const MAX_TITLE: usize = 256;
-
-/// Problems by name, each with its current manifest.
-pub type NamedProblems = BTreeMap<String, (ledger::Problem, Arc<Manifest>)>;
 
 /// Looks up problems of the caller's owner. Unknown names are missing in the result.
 pub async fn find(

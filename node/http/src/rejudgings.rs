@@ -22,7 +22,8 @@ use super::problem::{ErrorType, Problem, quoted};
 use super::query::{Parameters, RawQuery, wait_time};
 use super::rules::Rules;
 use super::values::{time, verdict};
-use super::{admission, body, cursor, job_ids, list as lists, results, view};
+use super::view::judgement;
+use super::{admission, body, cursor, job_ids, list as lists, view};
 use crate::access::Caller;
 
 /// Default number of jobs on a page.
@@ -288,21 +289,6 @@ fn show(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudging {
         },
         verdicts: verdicts.collect(),
         owner: rejudging.selection.owner,
-    }
-}
-
-/// Returns the compared part of a job's result.
-pub fn judgement(job: JobId, result: Option<&ledger::Judgement>) -> api::Judgement {
-    let judged = result.and_then(|result| result.judged);
-    let earned = judged.and_then(|judged| judged.earned);
-    api::Judgement {
-        id: view::id(job),
-        max_points: earned.map(|earned| earned.most.get()),
-        points: earned.map(|earned| earned.points.get()),
-        score: judged.map(|judged| results::score(judged.score)),
-        tests_passed: judged.map(|judged| judged.passed),
-        tests_total: judged.map(|judged| judged.total),
-        verdict: result.map(|result| verdict(result.verdict)),
     }
 }
 

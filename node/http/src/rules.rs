@@ -1,5 +1,6 @@
 //! Rules that submissions are validated against, and helpers of the validation.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,11 +10,19 @@ use bytes::Bytes;
 use quorun_engine::language_registry::{RegisteredLanguage, Snapshot};
 use quorun_engine::limits::Ceilings;
 use quorun_engine::network;
-use quorun_ledger::Language;
+use quorun_ledger::{Language, Manifest};
 
 use super::problem::{ErrorType, Problem, quoted};
-use super::problem_rules::NamedProblems;
 use super::suggestions;
+
+/// Maximum length of an argument or an environment variable, in bytes.
+pub const MAX_WORD: usize = 4096;
+
+/// Maximum length of a test case's name, in bytes.
+pub const MAX_NAME: usize = 128;
+
+/// Problems by name, each with its current manifest.
+pub type NamedProblems = BTreeMap<String, (quorun_ledger::Problem, Arc<Manifest>)>;
 
 /// Names of the settings that limit the size of a program and of its stdin.
 pub const SOURCE_SETTING: &str = "--max-source-kb";
@@ -99,4 +108,18 @@ pub fn text_or_base64(
         },
         (None, None) => Ok(None),
     }
+}
+
+/// Validates a string that becomes an argument or an environment variable.
+pub fn word(field: &str, text: &str) -> Result<(), Problem> {
+    if text.len() > MAX_WORD {
+        return Err(Problem::too_long(field, text.len(), MAX_WORD, "bytes"));
+    }
+    if text.contains('\0') {
+        return Err(Problem::invalid(
+            field,
+            format!("{field} has a NUL byte, which no argument or variable can hold"),
+        ));
+    }
+    Ok(())
 }

@@ -10,13 +10,12 @@ use quorun_ledger::{Commands, JobSpec, Priority};
 
 use super::judging::{Judging, JudgingRequest};
 use super::problem::Problem;
-use super::rules::{Rules, STDIN_SETTING, not_printable};
+use super::rules::{Rules, STDIN_SETTING, not_printable, word};
 use super::{callback, content, interactive};
 
 /// Number of attempts before a job ends with `internal_error`.
 const MAX_ATTEMPTS: u32 = 3;
 /// Maximum lengths of parts of a submission, in bytes.
-pub const MAX_WORD: usize = 4096;
 pub const MAX_LABEL: usize = 128;
 pub const MAX_ISOLATION_KEY: usize = 128;
 /// Maximum retention time that a submission may request for its finished job, in seconds: 30 days.
@@ -257,20 +256,6 @@ pub fn variables(env: &BTreeMap<String, String>) -> Result<(), Problem> {
         }
         word(&field, name)?;
         word(&field, value)?;
-    }
-    Ok(())
-}
-
-/// Validates a string that becomes an argument or an environment variable.
-pub fn word(field: &str, text: &str) -> Result<(), Problem> {
-    if text.len() > MAX_WORD {
-        return Err(Problem::too_long(field, text.len(), MAX_WORD, "bytes"));
-    }
-    if text.contains('\0') {
-        return Err(Problem::invalid(
-            field,
-            format!("{field} has a NUL byte, which no argument or variable can hold"),
-        ));
     }
     Ok(())
 }

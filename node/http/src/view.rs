@@ -6,9 +6,9 @@ use quorun_engine::jobs::Details;
 use quorun_ledger::{self as ledger, Compile, Output};
 use uuid::{Uuid, uuid};
 
+use super::delivery;
 use super::results::{self, ViewOptions};
 use super::values::{Encoding, priority, state, time, us_to_ms, verdict, whole_ms};
-use super::{delivery, rejudgings};
 
 /// Returns the id of a job as answers contain it.
 pub fn id(id: ledger::JobId) -> Uuid {
@@ -39,7 +39,7 @@ pub fn summary(job: &ledger::Job) -> Job {
         problem: job.problem.clone(),
         rejudge_of: job.rejudge.map(|rejudge| id(rejudge.job)),
         replaced_by: job.replaced_by.as_ref().map(|new| {
-            let result = rejudgings::judgement(new.job, Some(&new.result));
+            let result = judgement(new.job, Some(&new.result));
             Box::new(result)
         }),
         score: judged.map(|j| results::score(j.score)),
@@ -231,5 +231,23 @@ fn compile_step(compile: &Compile, encoding: Encoding) -> Compilation {
         stdout_base64,
         truncated: compile.truncated,
         wall_ms: us_to_ms(compile.wall_us),
+    }
+}
+
+/// Returns the compared part of a job's result.
+pub fn judgement(
+    job: quorun_ledger::JobId,
+    result: Option<&quorun_ledger::rejudging::Judgement>,
+) -> quorun_api::rejudging::Judgement {
+    let judged = result.and_then(|result| result.judged);
+    let earned = judged.and_then(|judged| judged.earned);
+    quorun_api::rejudging::Judgement {
+        id: id(job),
+        max_points: earned.map(|earned| earned.most.get()),
+        points: earned.map(|earned| earned.points.get()),
+        score: judged.map(|judged| results::score(judged.score)),
+        tests_passed: judged.map(|judged| judged.passed),
+        tests_total: judged.map(|judged| judged.total),
+        verdict: result.map(|result| verdict(result.verdict)),
     }
 }

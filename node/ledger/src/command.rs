@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::callback::DeliveryAttempt;
 use crate::file::FileHash;
+pub use crate::job::IdempotencyKey;
 use crate::job::{JobId, JobResult, JobSpec};
 use crate::language::Language;
 use crate::node::NodeId;
@@ -415,13 +416,4 @@ pub struct Submission {
     /// Idempotency key of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<IdempotencyKey>,
-}
-
-/// Idempotency key of a submission. A retry with the same key joins the first job.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IdempotencyKey {
-    /// The key.
-    pub key: String,
-    /// Digest of the request. Detects a key that is reused for a different request.
-    pub fingerprint: [u8; 16],
 }

@@ -11,25 +11,9 @@ use crate::job::{Job, JobId};
 use crate::keys;
 use crate::node::NodeId;
 use crate::priority::{Level, LevelScheduler, Priority, QueueSize};
-
-/// Rules 1: the ledger has an age index of finished jobs.
-pub const RULES_AGE_INDEX: u32 = 1;
-/// Rules 2: the stored size of a job is that of its records, and jobs with a pending callback are
-/// removed last.
-pub const RULES_STORED_SIZE: u32 = 2;
-/// Rules 3: owners take turns within a level of the queue, and finished jobs can be purged.
-pub const RULES_FAIR_QUEUE: u32 = 3;
-/// Rules 4: languages can define templates ([`Language::preload`](crate::Language::preload)), and
-/// jobs can do without them ([`JobSpec::fresh_interpreter`](crate::JobSpec::fresh_interpreter)).
-/// Programs without these rules lose both fields.
-pub const RULES_TEMPLATES: u32 = 4;
-/// Rules 5: the ledger has records of files and problems. Jobs can have test groups, interactors and the
-/// other fields of contest problems. Nodes can have labels, and jobs and languages can require them. See
-/// [`JobSpec::needed_rules`](crate::JobSpec::needed_rules).
-pub const RULES_FILES: u32 = 5;
-/// The newest rules that this program knows. The effect of a command may only change through
-/// another command, which activates new rules once every node knows them.
-pub const RULES: u32 = RULES_FILES;
+pub use crate::versions::{
+    RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_STORED_SIZE, RULES_TEMPLATES,
+};
 
 /// Counters and scheduling state of the ledger, kept in one record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,9 @@
 mod groups;
 mod judging;
 pub mod network;
+mod references;
 mod result;
+pub mod session;
 mod spec;
 
 use std::borrow::Cow;
@@ -18,16 +20,18 @@ pub use self::judging::{
     Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase, TestResult, Tolerance,
     Words,
 };
+pub use self::references::{
+    IdempotencyKey, JobProblem, Judgement, Rejudge, RejudgingId, Replacement,
+};
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
+use self::session::Run;
 pub use self::spec::{JobSpec, Terminal};
 use crate::codec::is_false;
 use crate::language;
 use crate::node::NodeId;
 use crate::priority::Priority;
 pub use crate::program::{Commands, Limits, SourceFile, StepLimits};
-use crate::rejudging::{Rejudge, Replacement};
 use crate::requirement::with_requirements;
-use crate::session::Run;
 
 /// Permanent ID of a job. It is a UUID of version 7, so that IDs sort by the time of submission.
 /// The node that accepts the job generates it.

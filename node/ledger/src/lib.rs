@@ -64,12 +64,12 @@ mod records;
 pub mod rejudging;
 pub mod requirement;
 mod rules;
-pub mod session;
 pub mod settings;
 pub mod store;
 pub mod stored_size;
 pub mod tombstone_cache;
 pub mod transaction;
+mod versions;
 pub mod view;
 
 pub use callback::{Callback, CallbackFormat, Delivery, DeliveryAttempt, DeliveryState, Secret};
@@ -86,6 +86,7 @@ pub use event::Event;
 pub use fair_queue::{FairQueue, OwnerQueue};
 pub use file::{FileHash, FileTotals, StoredFile};
 pub use hash::StateHash;
+pub use job::session;
 pub use job::{
     Aggregation, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree, Job, JobId,
     JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Points, Protocol, Score,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::is_false;
 use crate::content::StoredContent;
 use crate::file::FileHash;
+pub use crate::job::JobProblem;
 use crate::job::JobSpec;
 use crate::program::SourceFile;
 
@@ -44,21 +45,6 @@ impl ProblemContent {
     pub fn all_files(&self) -> impl Iterator<Item = FileHash> {
         std::iter::once(self.manifest.hash).chain(self.files.iter().copied())
     }
-}
-
-/// Reference of a job to the problem that it is judged by.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JobProblem {
-    /// Name of the problem.
-    pub name: String,
-    /// Manifest of the version that the job is judged by.
-    pub manifest: StoredContent,
-    /// True if the job takes only the test cases and the checker.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub tests_only: bool,
-    /// True if the submission has set limits of its own, in place of the problem's.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub own_limits: bool,
 }
 
 /// How submissions to a problem are judged. It is stored as a file, encoded like a record.

@@ -8,15 +8,11 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
 
 use crate::content::StoredContent;
-use crate::job::{Job, JobId, JobState, Judged, Verdict};
+use crate::job::{Job, JobId, Verdict};
+pub use crate::job::{Judgement, Rejudge, RejudgingId, Replacement};
 use crate::program::Limits;
-use crate::view::JobFilter;
-
-/// Permanent ID of a rejudging: a UUID that the node generates that is asked for it.
-pub type RejudgingId = Uuid;
 
 /// Jobs to judge again: those in the list, or otherwise those that match the filter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,21 +44,6 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Returns a filter for a list that contains all selected jobs, oldest first.
-    #[must_use]
-    pub fn filter(&self) -> JobFilter {
-        JobFilter {
-            owner: self.owner.clone(),
-            states: [JobState::Finished].into(),
-            languages: self.languages.clone(),
-            labels: self.labels.clone(),
-            from_ms: self.from_ms,
-            until_ms: self.until_ms,
-            oldest_first: true,
-            ..JobFilter::default()
-        }
-    }
-
     /// Returns whether a job that the filter finds, or the list names, is judged again. Jobs of
     /// rejudgings are not.
     #[must_use]
@@ -156,63 +137,6 @@ impl RejudgedJob {
     pub fn is_changed(&self) -> bool {
         self.after.is_some_and(|after| after.differs(&self.before))
     }
-}
-
-/// Part of a result that is compared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Judgement {
-    /// The verdict.
-    pub verdict: Verdict,
-    /// Passed test cases, score and points, if the job has test cases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub judged: Option<Judged>,
-}
-
-impl Judgement {
-    /// Returns the result of a job, or `None` if it has not finished.
-    #[must_use]
-    pub fn of(job: &Job) -> Option<Self> {
-        let outcome = job.outcome.as_ref()?;
-        Some(Self {
-            verdict: outcome.verdict,
-            judged: outcome.judged,
-        })
-    }
-
-    /// Returns the result that counts for a job: its own, unless another job has replaced it.
-    #[must_use]
-    pub fn that_counts(job: &Job) -> Option<Self> {
-        let replaced = job.replaced_by.as_ref();
-        replaced.map(|new| new.result).or_else(|| Self::of(job))
-    }
-
-    /// Returns whether the verdict, the score or the points differ.
-    #[must_use]
-    pub fn differs(&self, other: &Self) -> bool {
-        let earned = |result: &Self| {
-            let judged = result.judged?;
-            Some((judged.score, judged.earned.map(|earned| earned.points)))
-        };
-        self.verdict != other.verdict || earned(self) != earned(other)
-    }
-}
-
-/// Reference of a new job to the one that it judges again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rejudge {
-    /// The rejudging.
-    pub rejudging: RejudgingId,
-    /// The job that is judged again.
-    pub job: JobId,
-}
-
-/// The job whose result counts instead of an older one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Replacement {
-    /// The job.
-    pub job: JobId,
-    /// Its result.
-    pub result: Judgement,
 }
 
 /// A new job that a batch creates. Everything else is as in the old one.

@@ -14,7 +14,7 @@ use quorun_warden::protocol::File;
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::spawn::User;
+use crate::user::User;
 
 pub(crate) const FOLDER: OFlags = OFlags::RDONLY
     .union(OFlags::DIRECTORY)

@@ -12,33 +12,16 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use quorun_warden::protocol::{StartError, Step, WindowSize};
-use rustix::process::{Gid, Pid, Uid};
+use rustix::process::Pid;
 
 use crate::environment::Variable;
 use crate::memory::ForkExclusion;
-use crate::options::FIRST_UID;
+pub(crate) use crate::user::User;
 
 pub(crate) use child::rlimits;
 use child::{ChildSetup, FAILURE_LENGTH, Stage, parse_failure};
 use streams::{Pipe, StandardStreams};
 pub(crate) use streams::{high, high_pipe};
-
-/// User that a job runs as. Its group has the same number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct User(pub(crate) u32);
-
-impl User {
-    /// User of template interpreters. It may change to any other user.
-    pub(crate) const TEMPLATE: Self = Self(FIRST_UID - 1);
-
-    pub(crate) fn uid(self) -> Uid {
-        Uid::from_raw(self.0)
-    }
-
-    pub(crate) fn gid(self) -> Gid {
-        Gid::from_raw(self.0)
-    }
-}
 
 /// Limit that no program reaches, in microseconds.
 pub(crate) const UNLIMITED_CPU_US: u64 = u64::MAX / 4;

@@ -12,7 +12,6 @@ use crate::processes::{self, Reaped};
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
 use crate::terminal;
-use crate::warden::KeepRequest;
 
 /// Interval at which the processes are sampled if the cgroup cannot measure them.
 const SAMPLE_EVERY: Duration = Duration::from_millis(20);
@@ -425,4 +424,12 @@ impl StartCounters {
             started: Instant::now(),
         }
     }
+}
+
+/// Request of a program to be kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct KeepRequest {
+    pub(crate) exit_code: i32,
+    /// Time for which it wants to be kept.
+    pub(crate) seconds: u32,
 }

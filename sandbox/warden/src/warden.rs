@@ -43,7 +43,6 @@ use crate::terminal;
 use crate::zygote::WaitingZygote;
 
 use arriving::Arriving;
-pub(crate) use kept::KeepRequest;
 use kept::Kept;
 use network::Network;
 use out_queue::{OUT_HIGH, OutQueue};

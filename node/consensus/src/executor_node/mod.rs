@@ -11,7 +11,6 @@
 //! - It returns to the member that its id names once that one answers.
 
 mod records;
-mod start;
 
 use std::collections::{BTreeSet, HashSet};
 use std::pin::pin;
@@ -28,7 +27,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 pub use self::records::Records;
-pub(crate) use self::start::start;
 use crate::feeds::{self, TICK};
 use crate::metrics::Metrics;
 use crate::network::{ConsensusClient, Peers};
@@ -86,17 +84,17 @@ impl Upstream {
 }
 
 /// Dependencies of the loop that follows the feeds.
-struct Dependencies {
-    id: NodeId,
-    peers: Arc<Peers>,
-    metrics: Arc<Metrics>,
+pub(crate) struct Dependencies {
+    pub(crate) id: NodeId,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) metrics: Arc<Metrics>,
     /// Initially it has the members that are asked first.
-    status: watch::Sender<Status>,
-    notices: mpsc::UnboundedSender<Notice>,
+    pub(crate) status: watch::Sender<Status>,
+    pub(crate) notices: mpsc::UnboundedSender<Notice>,
 }
 
 /// Creates the connection and the future that drives it.
-fn upstream(parts: Dependencies) -> (Arc<Upstream>, impl Future<Output = ()> + Send) {
+pub(crate) fn upstream(parts: Dependencies) -> (Arc<Upstream>, impl Future<Output = ()> + Send) {
     let (subscriptions, changes) = mpsc::unbounded_channel();
     let upstream = Arc::new(Upstream {
         subscriptions: Subscriptions(subscriptions),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use quorun_files::UploadError;
-use quorun_ledger::{FileHash, FileTotals, NodeId};
+use quorun_ledger::{FileHash, NodeId};
 use quorun_proto::v1::{CopyFileRequest, ReadFileRequest};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -20,6 +20,7 @@ use tracing::{debug, info, warn};
 use super::{Error, Files};
 use crate::jobs::{self, DEADLINE};
 use crate::ledger;
+use crate::metrics::FileFigures;
 
 /// Time for which a copy is kept although no record names the file. The record of a new file is
 /// written after its copies.
@@ -34,19 +35,6 @@ pub(super) const AT_ONCE: usize = 4;
 const CHECK_EVERY: Duration = Duration::from_secs(3_600);
 /// Pause after the check of a file, as a multiple of the time that the check took.
 const CHECK_SLOWLY: u32 = 50;
-
-/// Number of files on this node, and its work on them.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct FileFigures {
-    /// Undamaged files on this node's disk.
-    pub here: FileTotals,
-    /// True if they are only those that the node has used.
-    pub is_cache: bool,
-    /// Number of files copied from other nodes since the start.
-    pub copied: u64,
-    /// Number of copies found to be damaged since the start.
-    pub damaged: u64,
-}
 
 impl Files {
     /// Time within which the record of a new file must be written after its copies.

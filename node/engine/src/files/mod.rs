@@ -44,7 +44,6 @@ use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
 
 pub use backup::BackedUp;
-pub use copies::FileFigures;
 pub use error::Error;
 pub use objects::Objects;
 pub use outputs::Outputs;

@@ -8,7 +8,7 @@ use serde::Deserialize;
 
 use super::DefinitionError;
 use super::limits::{PartialLimits, PartialStepLimits, check_minimum};
-use crate::network::hosts::HostPattern;
+use crate::hosts::HostPattern;
 
 /// Maximum lengths, in bytes, and maximum numbers of items in a language definition.
 const MAX_NAME: usize = 40;

@@ -16,7 +16,6 @@ use quorun_metrics::Histogram;
 
 use super::{FIRST_STATUS, Metrics, REASONS, ROUTES};
 use crate::admission::{AdmissionControl, Resource};
-use crate::files::FileFigures;
 use crate::process::{self, Process};
 
 /// Everything that `/metrics` shows, at one point in time.
@@ -574,4 +573,17 @@ fn process_of(process: &Process, page: &mut Page<'_>) -> Written {
         MetricType::Gauge,
         |mut family| family.encode_gauge(&process.started),
     )
+}
+
+/// Number of files on this node, and its work on them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FileFigures {
+    /// Undamaged files on this node's disk.
+    pub here: quorun_ledger::FileTotals,
+    /// True if they are only those that the node has used.
+    pub is_cache: bool,
+    /// Number of files copied from other nodes since the start.
+    pub copied: u64,
+    /// Number of copies found to be damaged since the start.
+    pub damaged: u64,
 }

@@ -1,6 +1,6 @@
 //! Network of jobs: an HTTP proxy on the executing node, which connects to allowed hosts alone.
 //!
-//! - [`hosts`] compares hosts with what a job asks for and the operator allows.
+//! - [`hosts`](crate::hosts) compares hosts with what a job asks for and the operator allows.
 //! - [`addresses`] judges the addresses to which the name of a host leads.
 //! - `proxy` serves the connections of programs.
 //! - `secrets` adds headers to requests that programs must not see.
@@ -9,7 +9,6 @@
 
 pub mod addresses;
 mod cache;
-pub mod hosts;
 pub mod packages;
 mod proxy;
 pub mod secrets;
@@ -28,11 +27,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use self::addresses::{AddressRange, is_allowed};
-use self::hosts::HostPattern;
 use self::secrets::Secrets;
 use self::transfers::{Counted, Transfers};
 use crate::callbacks::lookup::Lookups;
 use crate::files::Files;
+use crate::hosts::HostPattern;
 use crate::metrics::CallbackMetrics;
 
 /// Time limit for connecting to one address, and the number of addresses that are tried.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use anyhow::{Context, bail, ensure};
 use url::Url;
 
-use super::hosts::HostPattern;
 use super::tls::Tls;
+use crate::hosts::HostPattern;
 
 /// Endings of the files of packages. Registries never change such a file.
 const FILES: [&str; 5] = [".whl", ".whl.metadata", ".tar.gz", ".tgz", ".zip"];

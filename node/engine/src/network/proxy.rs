@@ -25,11 +25,11 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::cache::{CachedFile, Pieces};
-use super::hosts::canonical;
 use super::packages::{self, Source, Sources};
 use super::tls::Tls;
 use super::transfers::Counted;
 use super::{JobNetwork, Refusal};
+use crate::hosts::canonical;
 
 /// Maximum size of the head of a request or response, in bytes.
 const HEAD: usize = 64 << 10;

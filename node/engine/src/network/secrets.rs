@@ -12,8 +12,8 @@ use anyhow::{Context, anyhow, bail, ensure};
 use http::{HeaderName, HeaderValue};
 use serde::Deserialize;
 
-use super::hosts::HostPattern;
 use super::tls::Tls;
+use crate::hosts::HostPattern;
 
 /// Name of the option, for errors.
 const OPTION: &str = "--network-secrets";

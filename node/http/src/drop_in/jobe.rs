@@ -23,9 +23,9 @@ use super::super::problem::{ErrorType, Explanation, Problem};
 use super::base64_text;
 use super::ended::Ended;
 use super::languages::{LANGUAGES, version};
-use super::program::{Guest, Program};
 use super::{Answer, Api, Refusal};
 use crate::access::Caller;
+use crate::guest::{Guest, Program};
 
 /// Maximum time to wait for a program.
 const PATIENCE: Duration = Duration::from_secs(600);

@@ -21,7 +21,6 @@ pub mod judge0;
 mod language_page;
 mod languages;
 mod piston;
-pub mod program;
 mod sandboxfusion;
 
 use axum::Router;

@@ -9,14 +9,14 @@ use http::{Method, StatusCode};
 use serde_json::Value;
 
 use super::super::cancelling::CancelledJobs;
-use super::super::drop_in::program::Guest;
 use super::super::job_ids::MAX_BODY;
 use super::super::json::Json;
 use super::super::problem::{ErrorType, Problem};
 use super::super::waiting::{Waited, WaitedItem};
 use super::super::{admission, body};
-use super::clusters::Federation;
 use super::credentials;
+use crate::federated_clusters::Federation;
+use crate::guest::Guest;
 
 /// Waits for jobs or cancels them in all clusters, and merges the answers.
 pub async fn ask_all(

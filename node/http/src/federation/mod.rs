@@ -1,7 +1,6 @@
 //! Several clusters behind one address. They share no state: a node passes a request on to the cluster
 //! that has its job or session, or that is the home of its idempotency key.
 
-mod clusters;
 mod many;
 
 use std::sync::Arc;
@@ -23,13 +22,13 @@ use quorun_ledger::JobId;
 use uuid::Uuid;
 
 use super::app::App;
-use super::drop_in::program::Guest;
 use super::problem::{ErrorType, Problem};
 use super::sessions::chain;
 use super::{admission, body};
-use clusters::{Cluster, PASSED_TO};
+use crate::federated_clusters::{Cluster, PASSED_TO};
+use crate::guest::Guest;
 
-pub use clusters::Federation;
+pub use crate::federated_clusters::Federation;
 
 /// Middleware that lets the responsible cluster answer.
 pub(crate) async fn route(

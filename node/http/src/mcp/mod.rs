@@ -22,11 +22,11 @@ use quorun_ledger::{IdempotencyKey, JobId, JobState};
 use serde_json::{Map, Value, json};
 
 use super::app::App;
-use super::drop_in::program::Guest;
 use super::json::Json;
 use super::problem::Problem;
 use super::{admission, body, idempotency, values};
 use crate::access::Caller;
+use crate::guest::Guest;
 use tools::{Call, Tool};
 
 /// Revisions with a handshake, the newest first.

@@ -16,10 +16,10 @@ use serde_json::{Value, json};
 
 use super::super::admission;
 use super::super::app::App;
-use super::super::drop_in::program::{Guest, Program};
 use super::super::problem::Problem;
 use super::super::sessions::{self, run};
 use super::super::view;
+use crate::guest::{Guest, Program};
 
 /// Maximum size of a file that a tool reads, in bytes.
 const MAX_READ: u64 = 8 << 20;

@@ -442,7 +442,7 @@ mod tests {
             ("Submission/properties/args/maxItems", MAX_ARGS),
             (
                 "Submission/properties/args/items/maxLength",
-                submission::MAX_WORD,
+                crate::rules::MAX_WORD,
             ),
             ("Submission/properties/env/maxProperties", MAX_ENV),
             ("Submission/properties/labels/maxItems", MAX_LABELS),
@@ -456,7 +456,7 @@ mod tests {
             ),
             ("Submission/properties/tests/maxItems", MAX_TESTS),
             ("Submission/properties/outputs/maxItems", MAX_OUTPUTS),
-            ("TestCase/properties/name/maxLength", judging::MAX_NAME),
+            ("TestCase/properties/name/maxLength", crate::rules::MAX_NAME),
             (
                 "TestCase/properties/weight/maximum",
                 judging::MAX_WEIGHT as usize,

@@ -9,8 +9,8 @@ use quorun_engine::ledger;
 use quorun_ledger::{IdempotencyKey, JobId, JobSpec, StoreError, View};
 use uuid::Uuid;
 
-use super::super::drop_in::program::Guest;
 use super::super::problem::{ErrorType, Problem};
+use crate::guest::Guest;
 
 /// Prefixes of the keys that number runs, and of the clients' keys for them. Clients cannot send keys
 /// with this character.

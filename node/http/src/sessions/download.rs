@@ -14,11 +14,11 @@ use futures::stream;
 use http::header;
 use tar::{Builder, EntryType, Header};
 
-use super::super::drop_in::program::Guest;
 use super::super::path_parameters::path;
 use super::super::problem::Problem;
 use super::archive::{Archive, Entry, PIECE};
 use super::files;
+use crate::guest::Guest;
 
 /// Size of a block, in bytes. The parts of an archive are multiples of it.
 const BLOCK: u64 = 512;

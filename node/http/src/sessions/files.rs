@@ -9,7 +9,6 @@ use quorun_api::bounded::BoundedVec;
 use quorun_api::session::{SessionFile, SessionFiles};
 use quorun_api::submission::FileRequest;
 
-use super::super::drop_in::program::Guest;
 use super::super::json::Json;
 use super::super::path_parameters::path;
 use super::super::problem::{ErrorType, Problem, quoted};
@@ -17,6 +16,7 @@ use super::super::values;
 use super::archive::{Archive, Entry};
 use super::run::{Settings, Step};
 use super::{Parts, chain, change, parts, state_of};
+use crate::guest::Guest;
 
 /// Returns the files, folders and links of a session, with the archive that has them.
 pub async fn all(guest: &Guest, id: &str) -> Result<(Archive, Vec<Entry>), Problem> {

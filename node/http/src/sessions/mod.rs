@@ -23,13 +23,13 @@ use quorun_engine::jobs::{Details, Error};
 use quorun_ledger::{IdempotencyKey, JobState, SourceFile, Verdict};
 use uuid::uuid;
 
-use super::drop_in::program::Guest;
 use super::json::Json;
 use super::path_parameters::path;
 use super::problem::{ErrorType, Problem};
 use super::query::{MAX_WAIT_S, Parameters, RawQuery, wait_time};
 use super::rules::JSON_SETTINGS;
 use super::{admission, body, idempotency, values, view};
+use crate::guest::Guest;
 use chain::Head;
 use run::{Settings, Step};
 use state::Report;

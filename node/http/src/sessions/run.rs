@@ -20,11 +20,11 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::super::admission::{self, Admission};
-use super::super::drop_in::program::{Guest, Program, read_content};
 use super::super::problem::{ErrorType, Problem};
 use super::super::{languages, submission, view};
 use super::chain::{self, Head};
 use super::state::{self, Report};
+use crate::guest::{Guest, Program, read_content};
 
 /// Label of all jobs of sessions.
 const LABEL: &str = "session";

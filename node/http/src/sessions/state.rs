@@ -9,9 +9,9 @@ use quorun_ledger::session::Interpreter;
 use quorun_ledger::{Content, JobSpec, OutputFile, SourceFile, StoredContent};
 use serde::Deserialize;
 
-use super::super::drop_in::program::{Guest, read_content};
 use super::super::problem::Problem;
 use super::chain;
+use crate::guest::{Guest, read_content};
 
 /// Maximum size of a report, in bytes.
 const MAX_REPORT: u64 = 10 << 20;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::command::IdempotencyKey;
+use crate::job::IdempotencyKey;
 use crate::job::JobId;
 use crate::node::NodeId;
 

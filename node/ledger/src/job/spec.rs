@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::JobProblem;
+use super::Rejudge;
 use super::groups::TestGroup;
 use super::judging::{Checker, Protocol, TestCase, is_lines};
+use super::session::InSession;
 use crate::callback::{Callback, CallbackFormat};
 use crate::codec::is_false;
 use crate::content::{Content, StoredContent};
-use crate::counters::{RULES_FILES, RULES_TEMPLATES};
 use crate::language::{Pinned, needed};
 use crate::owner::Owner;
 use crate::priority::Priority;
-use crate::problem::JobProblem;
 use crate::program::{Commands, Limits, SourceFile};
-use crate::rejudging::Rejudge;
 use crate::requirement::with_requirements;
-use crate::session::InSession;
+use crate::versions::{RULES_FILES, RULES_TEMPLATES};
 
 /// Size of a terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

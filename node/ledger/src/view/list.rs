@@ -9,6 +9,7 @@ use crate::job::{Job, JobId, JobState, Verdict};
 use crate::keys;
 use crate::node::NodeId;
 use crate::priority::Priority;
+use crate::rejudging::Selection;
 use crate::store::{Store, StoreError};
 
 /// Filter for a list of jobs. Fields without a value match all jobs.
@@ -164,5 +165,22 @@ impl<S: Store> View<S> {
             }
         }
         Ok(page)
+    }
+}
+
+impl Selection {
+    /// Returns a filter for a list that contains all selected jobs, oldest first.
+    #[must_use]
+    pub fn filter(&self) -> JobFilter {
+        JobFilter {
+            owner: self.owner.clone(),
+            states: [JobState::Finished].into(),
+            languages: self.languages.clone(),
+            labels: self.labels.clone(),
+            from_ms: self.from_ms,
+            until_ms: self.until_ms,
+            oldest_first: true,
+            ..JobFilter::default()
+        }
     }
 }

@@ -1,9 +1,9 @@
 //! Network that jobs may have.
 
 use anyhow::anyhow;
+use quorun_engine::hosts;
 use quorun_engine::network::Rules;
 use quorun_engine::network::addresses::AddressRange;
-use quorun_engine::network::hosts;
 use quorun_engine::network::packages::Sources;
 use quorun_engine::network::secrets::Secrets;
 

@@ -13,6 +13,7 @@ use super::Warden;
 use crate::files::{self, ActingAs, Incomplete, WriteError};
 use crate::processes;
 use crate::spawn::{Started, User};
+use crate::step::KeepRequest;
 
 /// Maximum length of what a program writes to be kept.
 const MAX_REQUEST: usize = 32;
@@ -33,14 +34,6 @@ pub(super) struct Kept {
     /// CPU time that its processes had used when they were stopped, in microseconds.
     cpu_us: u64,
     pub(super) next_check: Instant,
-}
-
-/// Request of a program to be kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct KeepRequest {
-    pub(crate) exit_code: i32,
-    /// Time for which it wants to be kept.
-    pub(crate) seconds: u32,
 }
 
 impl KeepRequest {

@@ -22,10 +22,10 @@ use super::super::super::sessions::chain::Head;
 use super::super::super::sessions::run::{self, LANGUAGES, Settings, Step};
 use super::super::super::sessions::{self, patience};
 use super::super::super::values;
-use super::super::program::Guest;
 use super::output::{Event, Followed, take_text};
 use super::sandbox::Sandbox;
 use super::{Answer, Failure, files, inside};
+use crate::guest::Guest;
 
 /// Forms of a result, by media type.
 const FORMS: [(&str, &str); 6] = [

@@ -18,8 +18,8 @@ use super::super::super::problem::quoted;
 use super::super::super::sessions::archive::Entry;
 use super::super::super::sessions::run::{Settings, Step};
 use super::super::super::{sessions, values};
-use super::super::program::Guest;
 use super::{Answer, Failure, inside};
+use crate::guest::Guest;
 
 /// Home folder of a sandbox in E2B, which is the folder of the session here.
 pub const HOME: &str = "/home/user";

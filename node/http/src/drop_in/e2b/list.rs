@@ -13,9 +13,9 @@ use super::super::super::json::Json;
 use super::super::super::list::moment;
 use super::super::super::problem::Problem;
 use super::super::super::sessions::chain;
-use super::super::program::Guest;
 use super::Answer;
 use super::sandbox::{Found, load};
+use crate::guest::Guest;
 
 /// Maximum number of sandboxes on a page.
 const PAGE: usize = 100;

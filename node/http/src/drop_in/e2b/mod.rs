@@ -27,7 +27,7 @@ use super::super::app::App;
 use super::super::json::Json;
 use super::super::problem::{Explanation, Problem};
 use super::Form;
-use super::program::Guest;
+use crate::guest::Guest;
 use sandbox::Found;
 
 /// Lifetime of a sandbox without a timeout, in seconds. The first version of the call has a shorter one.

@@ -28,10 +28,10 @@ use super::super::super::sessions::run::{self, Settings, Step};
 use super::super::super::sessions::{self, patience};
 use super::super::super::{admission, body};
 use super::super::ended::Ended;
-use super::super::program::Guest;
 use super::output::{Event, Followed, input};
 use super::sandbox::Found;
 use super::{Answer, Failure, connect, files, inside};
+use crate::guest::Guest;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]

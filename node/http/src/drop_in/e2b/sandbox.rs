@@ -17,10 +17,10 @@ use super::super::super::sessions::chain::{self, Head};
 use super::super::super::sessions::run::{self, Settings, Step};
 use super::super::super::{sessions, values};
 use super::super::Api;
-use super::super::program::Guest;
 use super::code::Context;
 use super::{Answer, Failure, LIFETIME_S};
 use crate::access::Caller;
+use crate::guest::Guest;
 
 /// Templates that sandboxes can be made from. All of them are the image of Python.
 const TEMPLATES: [&str; 2] = ["code-interpreter-v1", "base"];

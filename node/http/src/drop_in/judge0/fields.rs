@@ -12,9 +12,9 @@ use super::super::super::problem::Problem;
 use super::super::super::values::time;
 use super::super::Refusal;
 use super::super::ended::Ended;
-use super::super::program::read_content;
 use super::limits::SETTINGS;
 use super::submission::{LANGUAGE_ID, SWITCHES, kept, language, zip};
+use crate::guest::read_content;
 
 /// Fields of an answer if the request names none.
 pub const DEFAULT: [&str; 8] = [

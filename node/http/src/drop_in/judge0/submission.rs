@@ -10,9 +10,9 @@ use zip::ZipArchive;
 
 use super::super::Api;
 use super::super::languages::{ForeignNames, LANGUAGES};
-use super::super::program::Program;
 use super::limits::{self, RUNS, SETTINGS};
 use super::parameters::Parameters;
+use crate::guest::Program;
 
 /// Languages that Judge0 no longer runs, with the number of their versions. Their ids begin with 1.
 const ARCHIVED: [(&str, usize); 20] = [

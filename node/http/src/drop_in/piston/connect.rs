@@ -22,9 +22,9 @@ use super::super::super::attach;
 use super::super::super::problem::Problem;
 use super::super::Refusal;
 use super::super::ended::{Ended, signal_name, signal_number};
-use super::super::program::{Guest, Program};
 use super::request::Request;
 use super::{PATIENCE, Runtime, runtimes};
+use crate::guest::{Guest, Program};
 
 /// Time for the first message to arrive.
 const INIT: Duration = Duration::from_secs(1);

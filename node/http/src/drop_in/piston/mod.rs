@@ -22,8 +22,8 @@ use super::super::languages::{node_reports, shown};
 use super::super::problem::{ErrorType, Explanation, Problem};
 use super::ended::{Ended, signal_name};
 use super::languages::{LANGUAGES, version};
-use super::program::{Guest, Program};
 use super::{Answer, Refusal};
+use crate::guest::{Guest, Program};
 use request::{Request, accepts};
 
 /// Maximum time to wait for a program.

@@ -7,9 +7,9 @@ use quorun_ledger::Limits;
 use serde_json::{Map, Value, json};
 
 use super::super::base64_text;
-use super::super::program::Program;
 use super::super::{Api, Refusal};
 use super::{Runtime, refuse};
+use crate::guest::Program;
 
 /// Time limits of a run that names none, in milliseconds.
 const RUN_MS: u64 = 3_000;

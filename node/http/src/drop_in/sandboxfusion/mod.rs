@@ -32,8 +32,8 @@ use super::super::json::Json;
 use super::super::languages::rejection;
 use super::super::problem::{ErrorType, Problem};
 use super::ended::Ended;
-use super::program::{Guest, Program, read_content};
 use super::{Answer, Api, Refusal};
+use crate::guest::{Guest, Program, read_content};
 use fields::Fields;
 use languages::{RUNNERS, Runner};
 

@@ -1,0 +1,92 @@
+//! References of a job to its request, its problem and its rejudging.
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Job, JobId, Judged, Verdict};
+use crate::codec::is_false;
+use crate::content::StoredContent;
+
+/// Idempotency key of a submission. A retry with the same key joins the first job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdempotencyKey {
+    /// The key.
+    pub key: String,
+    /// Digest of the request. Detects a key that is reused for a different request.
+    pub fingerprint: [u8; 16],
+}
+
+/// Reference of a job to the problem that it is judged by.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobProblem {
+    /// Name of the problem.
+    pub name: String,
+    /// Manifest of the version that the job is judged by.
+    pub manifest: StoredContent,
+    /// True if the job takes only the test cases and the checker.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub tests_only: bool,
+    /// True if the submission has set limits of its own, in place of the problem's.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub own_limits: bool,
+}
+
+/// Permanent ID of a rejudging: a UUID that the node generates that is asked for it.
+pub type RejudgingId = Uuid;
+
+/// Reference of a new job to the one that it judges again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rejudge {
+    /// The rejudging.
+    pub rejudging: RejudgingId,
+    /// The job that is judged again.
+    pub job: JobId,
+}
+
+/// The job whose result counts instead of an older one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replacement {
+    /// The job.
+    pub job: JobId,
+    /// Its result.
+    pub result: Judgement,
+}
+
+/// Part of a result that is compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Judgement {
+    /// The verdict.
+    pub verdict: Verdict,
+    /// Passed test cases, score and points, if the job has test cases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub judged: Option<Judged>,
+}
+
+impl Judgement {
+    /// Returns the result of a job, or `None` if it has not finished.
+    #[must_use]
+    pub fn of(job: &Job) -> Option<Self> {
+        let outcome = job.outcome.as_ref()?;
+        Some(Self {
+            verdict: outcome.verdict,
+            judged: outcome.judged,
+        })
+    }
+
+    /// Returns the result that counts for a job: its own, unless another job has replaced it.
+    #[must_use]
+    pub fn that_counts(job: &Job) -> Option<Self> {
+        let replaced = job.replaced_by.as_ref();
+        replaced.map(|new| new.result).or_else(|| Self::of(job))
+    }
+
+    /// Returns whether the verdict, the score or the points differ.
+    #[must_use]
+    pub fn differs(&self, other: &Self) -> bool {
+        let earned = |result: &Self| {
+            let judged = result.judged?;
+            Some((judged.score, judged.earned.map(|earned| earned.points)))
+        };
+        self.verdict != other.verdict || earned(self) != earned(other)
+    }
+}
