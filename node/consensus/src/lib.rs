@@ -47,7 +47,7 @@
 //! # Executor nodes
 //!
 //! An executor node is no member and stores nothing. It has the same [`Handle`], which reads records
-//! and receives events from a member (`executor_node`, `feeds`).
+//! and receives events from a member (`executor_node`, `feeds`). `executor_start` composes it.
 //!
 //! # Snapshots
 //!

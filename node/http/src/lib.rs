@@ -9,7 +9,8 @@
 //! - `access` holds the tokens and the other access rules, and `authorization` applies them.
 //! - `problem` holds the error responses, and `error_types` the registry of their types.
 //! - `rules` and `submission` validate jobs.
-//! - `federation` passes requests on to other clusters.
+//! - `guest` submits the jobs of sessions, tools and other APIs.
+//! - `federation` passes requests on to other clusters, which `federated_clusters` lists and calls.
 //! - `drop_in` translates the APIs of other systems.
 
 pub mod access;

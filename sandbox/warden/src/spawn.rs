@@ -16,7 +16,7 @@ use rustix::process::Pid;
 
 use crate::environment::Variable;
 use crate::memory::ForkExclusion;
-pub(crate) use crate::user::User;
+use crate::user::User;
 
 pub(crate) use child::rlimits;
 use child::{ChildSetup, FAILURE_LENGTH, Stage, parse_failure};

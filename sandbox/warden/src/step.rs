@@ -433,3 +433,29 @@ pub(crate) struct KeepRequest {
     /// Time for which it wants to be kept.
     pub(crate) seconds: u32,
 }
+
+impl KeepRequest {
+    /// Reads the exit code and the seconds, with a space between them.
+    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+        let (exit_code, seconds) = std::str::from_utf8(text).ok()?.trim().split_once(' ')?;
+        Some(Self {
+            exit_code: exit_code.parse().ok()?,
+            seconds: seconds.parse().ok()?,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_has_exit_code_and_seconds() {
+        let (exit_code, seconds) = (3, 60);
+        let request = KeepRequest { exit_code, seconds };
+        assert_eq!(KeepRequest::parse(b"3 60\n"), Some(request));
+        for other in [&b""[..], b"3", b"3 -1", b"3 4 5", b"\xff 1"] {
+            assert_eq!(KeepRequest::parse(other), None);
+        }
+    }
+}

@@ -26,10 +26,10 @@ use rustix::process::Pid;
 
 use crate::processes;
 use crate::spawn::{
-    self, ExtraDescriptor, Launch, SpawnContext, SpawnError, Started, UNLIMITED_CPU_US, User,
-    rlimits,
+    self, ExtraDescriptor, Launch, SpawnContext, SpawnError, Started, UNLIMITED_CPU_US, rlimits,
 };
 use crate::stdin_file::StdinFile;
+use crate::user::User;
 
 /// Number of programs after which a template is replaced when the sandbox is idle, and after which
 /// it is replaced in any case. All programs of a template have the same hash seed and the same

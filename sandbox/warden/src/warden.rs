@@ -34,12 +34,13 @@ use crate::options::Options;
 use crate::pattern;
 use crate::processes::{self, Reap};
 use crate::remains::InitialResources;
-use crate::spawn::{Started, User};
+use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::StdinFile;
 use crate::step::{Meters, RunningStep};
 use crate::template::Template;
 use crate::terminal;
+use crate::user::User;
 use crate::zygote::WaitingZygote;
 
 use arriving::Arriving;

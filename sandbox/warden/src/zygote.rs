@@ -18,8 +18,9 @@ use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 
 use crate::processes;
-use crate::spawn::{self, ExtraDescriptor, SpawnContext, SpawnError, Started, User};
+use crate::spawn::{self, ExtraDescriptor, SpawnContext, SpawnError, Started};
 use crate::stdin_file::StdinFile;
+use crate::user::User;
 
 /// Time that a newly started interpreter may take until it waits. Interpreters need less than a
 /// tenth of it.

@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::job::IdempotencyKey;
-use crate::job::JobId;
+use super::{IdempotencyKey, JobId};
 use crate::node::NodeId;
 
 /// Place of a submission in its session.

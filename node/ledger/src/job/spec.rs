@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::JobProblem;
-use super::Rejudge;
 use super::groups::TestGroup;
 use super::judging::{Checker, Protocol, TestCase, is_lines};
 use super::session::InSession;
+use super::{JobProblem, Rejudge};
 use crate::callback::{Callback, CallbackFormat};
 use crate::codec::is_false;
 use crate::content::{Content, StoredContent};

@@ -8,7 +8,7 @@ use super::Warden;
 use super::out_queue::OUT_HIGH;
 use crate::archive::Archive;
 use crate::files::ActingAs;
-use crate::spawn::User;
+use crate::user::User;
 
 impl Warden {
     pub(super) fn load_archive(&mut self, data: &[u8]) -> io::Result<()> {

@@ -5,8 +5,8 @@ use crate::archive::Archive;
 use crate::files::{self, ActingAs};
 use crate::processes::{self, Reap};
 use crate::remains::{self, Own};
-use crate::spawn::User;
 use crate::template::Template;
+use crate::user::User;
 
 impl Warden {
     /// Empties every folder but the box after a compile step. The archive contains only the box.

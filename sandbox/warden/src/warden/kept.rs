@@ -12,8 +12,9 @@ use rustix::process::Signal;
 use super::Warden;
 use crate::files::{self, ActingAs, Incomplete, WriteError};
 use crate::processes;
-use crate::spawn::{Started, User};
+use crate::spawn::Started;
 use crate::step::KeepRequest;
+use crate::user::User;
 
 /// Maximum length of what a program writes to be kept.
 const MAX_REQUEST: usize = 32;
@@ -34,16 +35,6 @@ pub(super) struct Kept {
     /// CPU time that its processes had used when they were stopped, in microseconds.
     cpu_us: u64,
     pub(super) next_check: Instant,
-}
-
-impl KeepRequest {
-    fn parse(text: &[u8]) -> Option<Self> {
-        let (exit_code, seconds) = std::str::from_utf8(text).ok()?.trim().split_once(' ')?;
-        Some(Self {
-            exit_code: exit_code.parse().ok()?,
-            seconds: seconds.parse().ok()?,
-        })
-    }
 }
 
 impl Warden {
@@ -134,20 +125,5 @@ impl Warden {
             message: "the program has ended since its last run".to_owned(),
             submission: false,
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn request_has_exit_code_and_seconds() {
-        let (exit_code, seconds) = (3, 60);
-        let request = KeepRequest { exit_code, seconds };
-        assert_eq!(KeepRequest::parse(b"3 60\n"), Some(request));
-        for other in [&b""[..], b"3", b"3 -1", b"3 4 5", b"\xff 1"] {
-            assert_eq!(KeepRequest::parse(other), None);
-        }
     }
 }

@@ -14,10 +14,11 @@ use super::{Job, Warden};
 use crate::files::{self, ActingAs, Incomplete, WriteError};
 use crate::pattern;
 use crate::processes::{self, Reap};
-use crate::spawn::{self, SpawnContext, SpawnError, User};
+use crate::spawn::{self, SpawnContext, SpawnError};
 use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::{self, StdinFile};
 use crate::step::{RunningStep, StartCounters};
+use crate::user::User;
 use crate::zygote::WaitingZygote;
 use rustix::process::Signal;
 

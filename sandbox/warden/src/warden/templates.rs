@@ -11,9 +11,10 @@ use rustix::process::{Signal, WaitOptions};
 
 use super::Warden;
 use crate::files::{self, ActingAs};
-use crate::spawn::{Started, User};
+use crate::spawn::Started;
 use crate::stdin_file::StdinFile;
 use crate::template::Template;
+use crate::user::User;
 
 /// Time that the threads of a template may take to end after an import.
 const THREAD_PATIENCE: Duration = Duration::from_secs(2);
