@@ -12,7 +12,7 @@ import site
 import subprocess
 import sys
 from contextlib import suppress
-from typing import Any
+from typing import Any, TextIO
 
 import __notebook__ as notebook
 import __saved__ as saved
@@ -42,14 +42,31 @@ GRACE_S = 1
 """Seconds that the processes of a command have to end after it."""
 
 
+empty_stdin: TextIO | None = None
+"""Standard input of the last request, if that had no input."""
+
+
 def read_stdin() -> bool:
     """Makes the input of the request the standard input, for programs that it starts as well. Returns whether there is one."""
+    global empty_stdin
     name = f"{OWN}/stdin"
-    is_given = os.path.exists(name)
-    with open(name if is_given else os.devnull, "rb", buffering=0) as given:
-        os.dup2(given.fileno(), 0)
-    sys.stdin = os.fdopen(0, encoding="utf-8", errors="surrogateescape", closefd=False)
+    is_given = os.access(name, os.F_OK)
+    given = os.open(name if is_given else os.devnull, os.O_RDONLY)
+    # The code of an earlier run may have closed the descriptor.
+    if given == 0:
+        os.set_inheritable(0, True)
+    else:
+        os.dup2(given, 0)
+        os.close(given)
+    if is_given or empty_stdin is None or sys.stdin is not empty_stdin or not is_open(empty_stdin):
+        sys.stdin = os.fdopen(0, encoding="utf-8", errors="surrogateescape", closefd=False)
+    empty_stdin = None if is_given else sys.stdin
     return is_given
+
+
+def is_open(stream: TextIO) -> bool:
+    """Returns whether a stream has been neither closed nor detached from its buffer."""
+    return stream.buffer is not None and not stream.closed
 
 
 def run_command(command: str) -> int:
@@ -126,7 +143,8 @@ class Session:
         """Carries out a request, and returns its report."""
         self.restore(request)
         has_stdin = not request["interactive"] and read_stdin()
-        saved.remove([OWN, *request["removed"]])
+        saved.remove_own()
+        saved.remove(request["removed"])
         home, env = os.getcwd(), {name: os.environ[name] for name in request["env"] if name in os.environ}
         report: Report = {"display": [], "error": [], "value": None}
         context = request["context"]
@@ -164,7 +182,7 @@ def wait(code: int, seconds: int) -> None:
     if KEEP is None or not seconds:
         # Other threads of the program end with it.
         os._exit(code)
-    with open(KEEP, "wb") as file:
+    with open(KEEP, "wb", buffering=0) as file:
         file.write(b"%d %d" % (code, seconds))
     os.kill(os.getpid(), signal.SIGSTOP)
 
@@ -194,8 +212,8 @@ def start() -> None:
     session, is_live = Session(), False
     signal.signal(signal.SIGINT, lambda *_: setattr(session, "is_interrupted", True))
     while True:
-        with open(f"{OWN}/request.json", "rb") as file:
-            request = json.load(file)
+        with open(f"{OWN}/request.json", "rb", buffering=0) as file:
+            request = json.loads(file.read().decode())
         if "cells" in request:
             return answer(notebook.run_all(request["cells"]))
         report = session.serve(request)

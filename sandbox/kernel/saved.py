@@ -33,6 +33,17 @@ def remove(paths: list[str]) -> None:
             os.remove(path)
 
 
+def remove_own() -> None:
+    """Removes the kernel's folder. Most runs find no parts in it, and `remove` takes three times as long."""
+    try:
+        for name in os.listdir(OWN):
+            path = f"{OWN}/{name}"
+            (os.rmdir if path == PARTS else os.remove)(path)
+        os.rmdir(OWN)
+    except OSError:
+        remove([OWN])
+
+
 def read(entry: dict[str, Any]) -> bytes:
     """Returns the content of a file, with the size that it is listed with: a thread may still write to it."""
     with open(entry["path"], "rb") as file:

@@ -503,6 +503,31 @@ async fn commands_see_files_of_session() {
     }
 }
 
+#[test]
+async fn each_run_has_its_own_stdin() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    let path = format!("{session}/runs");
+    let read = "import os, sys\nprint(repr(sys.stdin.readline()), os.system('cat'))";
+    for spoil in [
+        "pass",
+        "sys.stdin.close()",
+        "sys.stdin.detach()",
+        "sys.stdin = None",
+        "os.close(0)",
+    ] {
+        for (stdin, expected) in [(Some("a\nb"), "'a\\n' 0\n"), (None, "'' 0\n")] {
+            // The second run finds what the first has done to the same kind of input.
+            for _ in 0..2 {
+                let request = json!({ "code": format!("{read}\n{spoil}"), "stdin": stdin });
+                let ran = client.post_json(&path, &request).await.expect(200);
+                assert_eq!(ran["stdout"], expected, "{spoil}: {ran}");
+            }
+        }
+    }
+}
+
 /// Calls the tools with the official client of the Model Context Protocol.
 #[test]
 async fn language_models_use_tools() {
