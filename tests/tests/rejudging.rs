@@ -164,6 +164,19 @@ async fn owners_rejudge_only_their_jobs() {
 }
 
 #[test]
+async fn jobs_of_a_removed_problem_are_left_out() {
+    let shared = SharedCluster::join().await;
+    let client = shared.any();
+    put(client, "4").await;
+    let old = client.run(&submission(true)).await;
+    assert_eq!(client.delete("/v1/problems/sum").await.status, 204);
+    let named = json!({ "ids": [old["id"]] });
+    let created = client.post_json("/v1/rejudgings", &named).await.expect(201);
+    let ready = reaches(&[client], created["id"].as_str().expect("an id"), "ready").await;
+    assert_eq!(ready["jobs"], 0, "{ready}");
+}
+
+#[test]
 async fn unfinished_rejudging_cannot_be_applied() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1).slots(1)).await;
     cluster.last_rules().await;

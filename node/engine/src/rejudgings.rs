@@ -382,7 +382,10 @@ fn select(
                 Some(own) => view.problem(owner, &own.name)?,
                 None => None,
             };
-            selected.push((job, spec, problem));
+            // The job's own version of a removed problem would undo all later corrections.
+            if problem.is_some() || spec.problem.is_none() {
+                selected.push((job, spec, problem));
+            }
         }
         behind = Some(id);
     }
