@@ -81,7 +81,8 @@ impl Credentials {
                     .with_context(|| format!("--ca-file {}", path.display()))?;
             }
         } else if secure {
-            roots = tls::or_public(rustls_native_certs::load_native_certs())?;
+            roots = tls::system_roots()
+                .map_err(|error| anyhow::anyhow!("{error}; give --ca-file FILE"))?;
         }
         tls::trusting(roots)
     }

@@ -24,12 +24,19 @@ pub fn trusting(roots: impl Into<Arc<RootCertStore>>) -> anyhow::Result<ClientCo
 
 /// Returns the usable CAs of the system, or the CAs of browsers if it has none, as in the image of a
 /// node. CAs that cannot be read are an error: their replacement might trust more than was meant.
-pub(crate) fn or_public(system: CertificateResult) -> anyhow::Result<RootCertStore> {
+///
+/// # Errors
+/// Returns an error if the system has CAs, and none of them can be read.
+pub fn system_roots() -> anyhow::Result<RootCertStore> {
+    or_public(rustls_native_certs::load_native_certs())
+}
+
+fn or_public(system: CertificateResult) -> anyhow::Result<RootCertStore> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(system.certs);
     if roots.is_empty() {
         if let Some(error) = system.errors.first() {
-            bail!("the CAs of the system cannot be read: {error}; give --ca-file FILE");
+            bail!("the CAs of the system cannot be read: {error}");
         }
         roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
     }

@@ -1,6 +1,5 @@
 //! HTTP client for the object storage, with the TLS library of the other clients.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,7 +13,8 @@ use object_store::client::{
     HttpResponse, HttpResponseBody, HttpService,
 };
 use object_store::{ClientConfigKey, ClientOptions};
-use rustls::{ClientConfig, RootCertStore};
+use quorun_client::tls;
+use rustls::ClientConfig;
 
 /// Creates the clients for one storage: for its objects, and for its credentials.
 #[derive(Clone, Debug)]
@@ -24,18 +24,8 @@ pub struct Connector {
 
 impl Connector {
     /// Trusts the CAs of the system, or those of browsers if it has none.
-    pub fn new() -> Result<Self, rustls::Error> {
-        let mut roots = RootCertStore::empty();
-        // Some of the system's certificates are not suitable. Ignore them.
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if roots.is_empty() {
-            roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
-        }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let tls = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+    pub fn new() -> anyhow::Result<Self> {
+        let tls = tls::trusting(tls::system_roots()?)?;
         Ok(Self { tls })
     }
 }
