@@ -120,7 +120,7 @@ fn forked_programs_are_indistinguishable() {
     );
 }
 
-/// Returns the process ids of the templates in a node's sandboxes.
+/// Returns the process ids of the templates and their spares in a node's sandboxes.
 fn templates(labels: &Labels) -> Vec<String> {
     let processes = containers(labels)
         .into_iter()
@@ -147,7 +147,7 @@ fn idle_template_is_renewed_after_many_programs() {
                 assert!(seeds.len() <= 2, "{seeds:?}");
             }
             let worn = templates(&labels);
-            assert_eq!(worn.len(), 2);
+            assert!(worn.len() >= 2, "{worn:?}");
             let deadline = Instant::now() + common::PATIENCE;
             while templates(&labels).iter().any(|pid| worn.contains(pid)) {
                 assert!(Instant::now() < deadline, "{worn:?} are still there");
@@ -155,6 +155,69 @@ fn idle_template_is_renewed_after_many_programs() {
             }
             let next = run(&executor, &task, true).await;
             assert!(!seeds.contains_key(&next.output.stdout));
+        },
+    );
+}
+
+/// Runs programs until a spare waits in every sandbox that has a template. Returns the spares.
+async fn spares(executor: &Executor, labels: &Labels) -> Vec<String> {
+    let task = common::task(common::python(), "");
+    run(executor, &task, true).await;
+    let deadline = Instant::now() + common::PATIENCE;
+    loop {
+        let all = templates(labels);
+        // A template leads its own session, and a spare is in that of its template.
+        let is_spare = |pid: &&String| {
+            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"));
+            stat.is_ok_and(|stat| stat.split(' ').nth(5) != Some(pid.as_str()))
+        };
+        let spares: Vec<String> = all.iter().filter(is_spare).cloned().collect();
+        if !all.is_empty() && 2 * spares.len() == all.len() {
+            return spares;
+        }
+        assert!(Instant::now() < deadline, "no spares among {all:?}");
+        run(executor, &task, true).await;
+    }
+}
+
+#[test]
+fn spare_becomes_the_next_program_or_gives_way() {
+    with_labels(
+        |_| {},
+        |executor, labels| async move {
+            const COUNT: &str = "import os; print(sum(map(str.isdigit, os.listdir('/proc'))))";
+            let forked = common::task(common::python(), COUNT);
+            let mut plain = forked.clone();
+            plain.spec.fresh_interpreter = true;
+            let numpy = common::task(common::python(), format!("import numpy; {COUNT}"));
+            for (task, is_forked) in [(&forked, true), (&plain, false), (&numpy, true)] {
+                spares(&executor, &labels).await;
+                // The warden, the template and the program.
+                common::assert_prints(&run(&executor, task, is_forked).await, b"3\n");
+            }
+
+            let mut rejected = forked.clone();
+            let mut file = rejected.spec.files[0].clone();
+            file.name += "/below";
+            rejected.spec.files.push(file);
+            spares(&executor, &labels).await;
+            run(&executor, &rejected, false).await;
+
+            let killed = spares(&executor, &labels).await;
+            let kill = std::process::Command::new("kill")
+                .arg("-9")
+                .args(killed)
+                .status();
+            assert!(kill.unwrap().success());
+            common::assert_prints(&run(&executor, &forked, true).await, b"3\n");
+
+            spares(&executor, &labels).await;
+            common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+            let counts = executor.sandboxes();
+            for reason in ["unclean", "ended", "hung", "broken"] {
+                let count = counts.get(&format!("discarded.{reason}"));
+                assert_eq!(count.unwrap_or(&0), &0, "{counts:?}");
+            }
         },
     );
 }

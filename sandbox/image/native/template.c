@@ -5,6 +5,8 @@
  * a copy of this one, but a child of the warden. Between the fork and the program it takes the same steps, in the same order,
  * as the warden's own children (`spawn/child.rs`).
  *
+ * Between two jobs the warden may ask for a spare: a copy that is forked ahead, and gets its request on a socket of its own.
+ *
  * It sets a field of Python's internal structures, so it serves only the version for which it was compiled.
  */
 #define _GNU_SOURCE
@@ -32,7 +34,10 @@
 /* Descriptor of the socket to the warden. */
 enum { WARDEN = 3 };
 
-enum action { IMPORT, RUN };
+enum action { IMPORT, RUN, SPARE };
+
+/* The first answer. It tells the warden that this template knows SPARE; the two are not always of the same release. */
+enum { HAS_SPARES = 1 };
 
 /* Stages of `spawn/child.rs`. */
 enum stage { SESSION, REDIRECT, PARENT, OOM_SCORE, LIMITS, USER, FOLDER, PRIVILEGES, DESCRIPTORS, EXECUTE };
@@ -59,7 +64,7 @@ static struct request request;
 static int descriptors[DESCRIPTOR_COUNT];
 
 /* Callbacks of quorun_template.py. */
-static PyObject *prepare_state, *import_module, *begin, *adopt;
+static PyObject *prepare_state, *import_module, *rehearse, *begin, *adopt;
 /* Closes files; returns whether the list has nothing else. */
 static PyObject *close_files;
 /* atexit._run_exitfuncs */
@@ -90,8 +95,9 @@ static int receive(void) {
     while (length < 0 && errno == EINTR);
     if (length < (ssize_t)offsetof(struct request, text)) return 0;
     struct cmsghdr *header = CMSG_FIRSTHDR(&message);
-    if (header != NULL && header->cmsg_len == CMSG_LEN(sizeof descriptors))
-        memcpy(descriptors, CMSG_DATA(header), sizeof descriptors);
+    memset(descriptors, -1, sizeof descriptors);
+    if (header != NULL && header->cmsg_len <= CMSG_LEN(sizeof descriptors))
+        memcpy(descriptors, CMSG_DATA(header), header->cmsg_len - CMSG_LEN(0));
     return 1;
 }
 
@@ -362,7 +368,6 @@ static _Noreturn void run_program(void) {
     char **argv = split(arguments, request.arguments);
     environ = split(environment, request.environment);
     if (argv == NULL || environ == NULL || prctl(PR_SET_MM, PR_SET_MM_MAP, &memory, sizeof memory, 0)) fail(EXECUTE);
-    PyOS_AfterFork_Child();
 
     char *executable = NULL;
     PyObject *program = PyObject_CallFunction(begin, "y#y#", arguments, (Py_ssize_t)request.arguments, environment,
@@ -388,6 +393,14 @@ static _Noreturn void run_program(void) {
 
 /* ---- the template ---- */
 
+/* Waits in a spare for the request of its program. */
+static void wait_as_spare(void) {
+    if (dup2(descriptors[0], WARDEN) < 0 || close(descriptors[0])) _exit(1);
+    PyObject *done = PyObject_CallNoArgs(rehearse);
+    if (done == NULL || !receive()) _exit(1);
+    Py_DECREF(done);
+}
+
 static int64_t fork_program(void) {
     PyOS_BeforeFork();
     /* Like fork() of the C library, except that the child is the warden's. */
@@ -396,18 +409,20 @@ static int64_t fork_program(void) {
     long process = syscall(SYS_clone, flags, 0, 0, thread_id, thread_id);
     if (process == 0) {
         syscall(SYS_set_robust_list, robust_list, robust_length);
+        PyOS_AfterFork_Child();
+        if (request.action == SPARE) wait_as_spare();
         run_program();
     }
     int64_t result = process < 0 ? -errno : process;
     PyOS_AfterFork_Parent();
-    for (int i = 0; i < DESCRIPTOR_COUNT; i++) close(descriptors[i]);
+    for (int i = 0; i < DESCRIPTOR_COUNT && descriptors[i] >= 0; i++) close(descriptors[i]);
     return result;
 }
 
 /* Serves the warden until it closes the socket. Python calls this to ask how it should read its program. That is the last step
  * of its own start, and no Python code waits for the answer. */
 static PyObject *serve(PyObject *self, PyObject *path) {
-    int64_t result = 0;
+    int64_t result = HAS_SPARES;
     if (PyList_SetSlice(PySys_GetObject("path_hooks"), 0, 1, NULL) || PyDict_DelItem(PySys_GetObject("path_importer_cache"), path)
         || PyObject_CallNoArgs(prepare_state) == NULL)
         _exit(1);
@@ -457,10 +472,10 @@ static int read_memory_map(void) {
     return field[51] == 0 ? -1 : 0;
 }
 
-/* setup(hidden, find_and_load, prepare, import_module, begin, adopt, close_files, run_exit_functions) */
+/* setup(hidden, find_and_load, prepare, import_module, rehearse, begin, adopt, close_files, run_exit_functions) */
 static PyObject *setup(PyObject *self, PyObject *arguments) {
-    if (!PyArg_ParseTuple(arguments, "OOOOOOOO", &hidden, &find_and_load, &prepare_state, &import_module, &begin, &adopt,
-                          &close_files, &run_exit_functions)) return NULL;
+    if (!PyArg_ParseTuple(arguments, "OOOOOOOOO", &hidden, &find_and_load, &prepare_state, &import_module, &rehearse, &begin,
+                          &adopt, &close_files, &run_exit_functions)) return NULL;
     Py_INCREF(arguments);
     if (Py_Version != PY_VERSION_HEX || prctl(PR_SET_DUMPABLE, 0) || prctl(PR_GET_TID_ADDRESS, &thread_id)
         || syscall(SYS_get_robust_list, 0, &robust_list, &robust_length) || read_memory_map()) {

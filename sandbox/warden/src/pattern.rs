@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 
+use quorun_warden::protocol::is_pattern;
 use rustix::fs::{AtFlags, CWD, FileType, Mode};
 
-use crate::files::{FOLDER, entries};
+use crate::files::{self, FOLDER, entries};
 
 /// Maximum number of folder entries examined for one pattern.
 const ENTRIES: usize = 10_000;
@@ -61,8 +62,13 @@ impl Walk {
         if any_folders {
             self.folder(folder, path, behind, depth);
         }
-        // Skip folders that cannot be read, because their files cannot be read either.
-        for name in entries(folder.as_fd()).unwrap_or_default() {
+        let names = if is_pattern(part) {
+            // Skip folders that cannot be read, because their files cannot be read either.
+            entries(folder.as_fd()).unwrap_or_default()
+        } else {
+            files::parts(part.as_bytes()).unwrap_or_default()
+        };
+        for name in names {
             if self.left == 0 {
                 return;
             }
@@ -221,6 +227,8 @@ mod tests {
             ),
             ("plots/**", &["plots/c.png", "plots/deep/d.png"]),
             ("*.jpg", &[]),
+            ("way/*.png", &[]),
+            ("plots/../*.png", &[]),
         ] {
             let found: Vec<_> = find(root, pattern).into_keys().collect();
             assert_eq!(found, names, "{pattern}");

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::io;
+use std::io::{self, Read as _};
 
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions};
@@ -96,11 +96,19 @@ pub(crate) fn own_cpu_us() -> u64 {
     microseconds(usage.ru_utime) + microseconds(usage.ru_stime)
 }
 
+/// Returns the text of a file of `/proc`, or none if it cannot be read. Such a file has no size, so
+/// [`fs::read`] would take it in many small parts.
+pub(crate) fn read_kernel_file(path: &str) -> String {
+    let mut bytes = Vec::with_capacity(4096);
+    let _ = fs::File::open(path).and_then(|file| file.take(u64::MAX).read_to_end(&mut bytes));
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
 /// Returns the resident memory of a process without file pages, in bytes, or 0 if it cannot be read.
 /// `None` stands for the warden itself.
 pub(crate) fn memory_bytes(pid: Option<Pid>) -> u64 {
     let name = pid.map_or_else(|| "self".to_owned(), |pid| pid.to_string());
-    let text = fs::read_to_string(format!("/proc/{name}/statm")).unwrap_or_default();
+    let text = read_kernel_file(&format!("/proc/{name}/statm"));
     let mut pages = text.split(' ').skip(1).map(|word| word.parse::<u64>());
     let (Some(Ok(resident)), Some(Ok(of_files))) = (pages.next(), pages.next()) else {
         return 0;
@@ -110,7 +118,7 @@ pub(crate) fn memory_bytes(pid: Option<Pid>) -> u64 {
 
 /// Returns the largest resident memory that a process has had, in KiB, or 0 if it cannot be read.
 pub(crate) fn peak_kb(pid: Pid) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    let status = read_kernel_file(&format!("/proc/{pid}/status"));
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
     let peak = peak.and_then(|peak| peak.trim().strip_suffix(" kB")?.parse().ok());
     peak.unwrap_or_default()
@@ -134,6 +142,13 @@ pub(crate) fn cpu_us_of(pid: Pid) -> u64 {
     let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
     let rest = u64::try_from(time.tv_nsec).unwrap_or_default();
     seconds * 1_000_000 + rest / 1000
+}
+
+/// Kills a child and waits for its end.
+pub(crate) fn end(pid: Pid) -> io::Result<()> {
+    rustix::process::kill_process(pid, Signal::KILL)?;
+    rustix::io::retry_on_intr(|| rustix::process::waitpid(Some(pid), WaitOptions::empty()))?;
+    Ok(())
 }
 
 /// Kills all other processes and returns when none is left.

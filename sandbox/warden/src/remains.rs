@@ -7,7 +7,6 @@
 //! therefore checks the resources that the next job would miss: free space in the file systems in
 //! memory, and memory of the container.
 
-use std::fs;
 use std::io;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -129,8 +128,7 @@ pub(crate) fn free_sockets_in_flight() {
 /// Returns the number of Unix sockets of this container plus one for the heading, or 0 if the list
 /// cannot be read.
 fn sockets() -> usize {
-    let list = fs::read(SOCKETS).unwrap_or_default();
-    list.iter().filter(|byte| **byte == b'\n').count()
+    processes::read_kernel_file(SOCKETS).lines().count()
 }
 
 #[cfg(test)]

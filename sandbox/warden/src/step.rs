@@ -202,10 +202,15 @@ impl RunningStep {
     /// Returns the program if it has stopped instead of ending.
     pub(crate) fn into_kept(self) -> Option<Started> {
         self.keep_s?;
+        // The counters of the cgroup need no such correction.
+        let is_sampled = self.cgroup_cpu_us.is_none();
         Some(Started {
             pid: self.main,
-            // The counters of the cgroup need no such correction.
-            cpu_us: processes::sample().cpu_us,
+            cpu_us: if is_sampled {
+                processes::sample().cpu_us
+            } else {
+                0
+            },
             inherited_kb: self.inherited_kb,
             stdin: None,
             stdout: self.stdout.into_fd()?,

@@ -9,6 +9,8 @@
 //!   descriptors. Its only capabilities let a program's process change to the job's user.
 //! - A program's process is a child of the warden, not of the template. Before it runs the program,
 //!   it takes the same steps as one that the warden starts itself (`sandbox/image/native`).
+//! - The process for the next program may be forked ahead. Such a spare knows nothing of any job, and
+//!   never exists beside the processes of one.
 
 use std::collections::BTreeSet;
 use std::io::IoSlice;
@@ -56,6 +58,17 @@ const PROGRAM: &str = "program";
 enum Action {
     Import = 0,
     Run = 1,
+    Spare = 2,
+}
+
+/// First answer of a template that knows [`Action::Spare`]. That of an older image answers 0.
+const HAS_SPARES: i64 = 1;
+
+/// A fork of the template that waits for a program.
+#[derive(Debug)]
+struct Spare {
+    pid: Pid,
+    socket: OwnedFd,
 }
 
 /// A template interpreter.
@@ -70,6 +83,10 @@ pub(crate) struct Template {
     needed: BTreeSet<String>,
     /// `true` until it has answered.
     is_busy: bool,
+    has_spares: bool,
+    spare: Option<Spare>,
+    /// `true` from a program until the spare for the next one is forked, or a run has no use for one.
+    wants_spare: bool,
     programs: u32,
     last_used: Instant,
     /// Memory of the sandbox's jobs, in KiB.
@@ -91,13 +108,7 @@ impl Template {
         limit_kb: u64,
     ) -> Result<Self, SpawnError> {
         let failed = |error: Errno| SpawnError::Sandbox(format!("the socket: {error}"));
-        let (socket, near) = rustix::net::socketpair(
-            AddressFamily::UNIX,
-            SocketType::SEQPACKET,
-            SocketFlags::CLOEXEC,
-            None,
-        )
-        .map_err(failed)?;
+        let (socket, near) = socket_pair().map_err(failed)?;
         let other = spawn::high(&near).map_err(failed)?;
         drop(near);
         let mut step = Step {
@@ -126,7 +137,10 @@ impl Template {
             socket,
             imported: 0,
             needed: BTreeSet::new(),
-            is_busy: true,
+            is_busy: false,
+            has_spares: false,
+            spare: None,
+            wants_spare: false,
             programs: 0,
             last_used: Instant::now(),
             limit_kb,
@@ -135,9 +149,11 @@ impl Template {
         };
         // The end of the template closes the socket only if the warden has no copy of that end.
         drop(other);
-        if !template.wait() {
+        let Some(greeting) = template.answer() else {
             return Err(SpawnError::Sandbox("it does not wait".into()));
-        }
+        };
+        template.has_spares = greeting == HAS_SPARES;
+        template.measure();
         template.initial_kb = template.memory_kb;
         Ok(template)
     }
@@ -196,9 +212,11 @@ impl Template {
     }
 
     fn import(&mut self, module: &str) -> bool {
+        self.end_spare();
         self.is_busy = true;
         let module = [module.as_bytes(), b"\0"].concat();
-        self.send(Action::Import, &[], [module.len(), 0, 0], &module, &[])
+        let sizes = [module.len(), 0, 0];
+        send(&self.socket, Action::Import, &[], sizes, &module, &[])
     }
 
     /// Waits until it has answered. Returns `false` if it has ended or takes too long.
@@ -207,8 +225,52 @@ impl Template {
             return false;
         }
         self.is_busy = false;
-        self.memory_kb = processes::memory_bytes(Some(self.pid)) / 1024;
+        self.measure();
         true
+    }
+
+    fn measure(&mut self) {
+        self.memory_kb = processes::memory_bytes(Some(self.pid)) / 1024;
+    }
+
+    /// Returns `true` if it waits, and should fork the process of the next program now.
+    pub(crate) fn wants_spare(&self) -> bool {
+        self.wants_spare && !self.is_busy
+    }
+
+    /// Forks the process of the next program. Returns `false` if the template has ended.
+    pub(crate) fn fork_spare(&mut self) -> bool {
+        self.wants_spare = false;
+        let Ok((socket, other)) = socket_pair() else {
+            return true;
+        };
+        let other = [other.as_fd()];
+        let is_sent = send(&self.socket, Action::Spare, &[], [0; 3], &[], &other);
+        let Some(answer) = is_sent.then(|| self.answer()).flatten() else {
+            return false;
+        };
+        self.spare = forked(answer).map(|pid| Spare { pid, socket });
+        true
+    }
+
+    /// Kills the spare, if there is one, and waits for its end.
+    pub(crate) fn end_spare(&mut self) {
+        if let Some(spare) = self.spare.take() {
+            // It is a child that has not been reaped, so neither step can fail.
+            let _ = processes::end(spare.pid);
+        }
+    }
+
+    /// Ends the spare, and forks no other one until a program has been forked.
+    pub(crate) fn stand_by(&mut self) {
+        self.wants_spare = false;
+        self.end_spare();
+    }
+
+    /// Notes that a process has been reaped. It may be the spare.
+    pub(crate) fn reaped(&mut self, pid: i32) {
+        self.spare
+            .take_if(|spare| spare.pid.as_raw_nonzero().get() == pid);
     }
 
     /// Forks a program. Returns `None` if that fails. Processes may be left then.
@@ -231,11 +293,18 @@ impl Template {
         }
         self.programs += 1;
         self.last_used = Instant::now();
-        if !self.send(Action::Run, &numbers, sizes, &text, &launch.descriptors()) {
-            return None;
-        }
-        let pid = i32::try_from(self.answer()?).ok().filter(|pid| *pid > 0);
-        let started = launch.complete(Pid::from_raw(pid?)?).ok()?;
+        self.wants_spare = self.has_spares;
+        let descriptors = launch.descriptors();
+        let request =
+            |socket: &OwnedFd| send(socket, Action::Run, &numbers, sizes, &text, &descriptors);
+        let pid = match self.spare.take_if(|spare| request(&spare.socket)) {
+            Some(spare) => spare.pid,
+            None => {
+                self.end_spare();
+                request(&self.socket).then(|| forked(self.answer()?))??
+            }
+        };
+        let started = launch.complete(pid).ok()?;
         Some(Started {
             inherited_kb: self.memory_kb.saturating_sub(self.initial_kb),
             ..started
@@ -249,32 +318,6 @@ impl Template {
         let strings = step.argv.iter().chain(variables);
         // The image may set variables, too.
         strings.map(|string| string.len() + 1).sum::<usize>() < MAX_TEXT / 2
-    }
-
-    /// Sends a request: `struct request` in `sandbox/image/native/template.c`.
-    fn send(
-        &self,
-        action: Action,
-        numbers: &[u64],
-        sizes: [usize; 3],
-        text: &[u8],
-        descriptors: &[BorrowedFd<'_>],
-    ) -> bool {
-        /// Numbers between the action and the sizes: the user, whether there is a terminal, and
-        /// three for each limit.
-        const NUMBERS: usize = 2 + 3 * 6;
-        let mut header = [0; 1 + NUMBERS + 3];
-        header[0] = action as u64;
-        header[1..=numbers.len()].copy_from_slice(numbers);
-        header[1 + NUMBERS..].copy_from_slice(&sizes.map(|size| size as u64));
-        let header = header.map(u64::to_ne_bytes);
-        let parts = [IoSlice::new(header.as_flattened()), IoSlice::new(text)];
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(4))];
-        let mut ancillary = SendAncillaryBuffer::new(&mut space);
-        if !descriptors.is_empty() {
-            ancillary.push(SendAncillaryMessage::ScmRights(descriptors));
-        }
-        rustix::net::sendmsg(&self.socket, &parts, &mut ancillary, SendFlags::NOSIGNAL).is_ok()
     }
 
     /// Returns the next answer, or `None` if there is none in time.
@@ -293,6 +336,42 @@ impl Template {
         let length = rustix::io::read(&self.socket, &mut answer).ok()?;
         (length == answer.len()).then(|| i64::from_ne_bytes(answer))
     }
+}
+
+/// Sends a request: `struct request` in `sandbox/image/native/template.c`.
+fn send(
+    socket: &OwnedFd,
+    action: Action,
+    numbers: &[u64],
+    sizes: [usize; 3],
+    text: &[u8],
+    descriptors: &[BorrowedFd<'_>],
+) -> bool {
+    /// Numbers between the action and the sizes: the user, whether there is a terminal, and
+    /// three for each limit.
+    const NUMBERS: usize = 2 + 3 * 6;
+    let mut header = [0; 1 + NUMBERS + 3];
+    header[0] = action as u64;
+    header[1..=numbers.len()].copy_from_slice(numbers);
+    header[1 + NUMBERS..].copy_from_slice(&sizes.map(|size| size as u64));
+    let header = header.map(u64::to_ne_bytes);
+    let parts = [IoSlice::new(header.as_flattened()), IoSlice::new(text)];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(4))];
+    let mut ancillary = SendAncillaryBuffer::new(&mut space);
+    if !descriptors.is_empty() {
+        ancillary.push(SendAncillaryMessage::ScmRights(descriptors));
+    }
+    rustix::net::sendmsg(socket, &parts, &mut ancillary, SendFlags::NOSIGNAL).is_ok()
+}
+
+fn socket_pair() -> Result<(OwnedFd, OwnedFd), Errno> {
+    let (kind, flags) = (SocketType::SEQPACKET, SocketFlags::CLOEXEC);
+    rustix::net::socketpair(AddressFamily::UNIX, kind, flags, None)
+}
+
+/// Returns the process that an answer names. A negative answer is an error.
+fn forked(answer: i64) -> Option<Pid> {
+    Pid::from_raw(i32::try_from(answer).ok().filter(|pid| *pid > 0)?)
 }
 
 /// Returns limits that no program exceeds. The template's own limits are the maximum for its

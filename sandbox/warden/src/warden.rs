@@ -322,7 +322,7 @@ impl Warden {
             Some(active) => Some(active.next_check()),
             None => match &self.kept {
                 Some(kept) => Some(kept.next_check),
-                None => template.and_then(Template::expires),
+                None => self.template_to_maintain().and_then(Template::expires),
             },
         };
         let next = next.into_iter().chain(self.out.due_later(now)).min();

@@ -281,6 +281,15 @@ def prepare() -> None:
     sys.modules["__main__"] = main
 
 
+def rehearse() -> None:
+    """Does what every program does at its start, without effect. A forked process copies each page of memory at its first use."""
+    environ._data.clear()
+    dict([os.fsdecode(b"a=b").split("=", 1)])
+    kinds()
+    external.SourceFileLoader("__main__", os.getcwd())
+    exec(compile("print(len('text'), end='', file=file)", "", "exec"), {"file": io.TextIOWrapper(io.BytesIO(), "utf-8")})  # noqa: S102
+
+
 def begin(arguments: bytes, environment: bytes) -> tuple[str, str]:
     """Prepares a program that has just been forked. Returns the paths of the interpreter and the program."""
     variables = dict(variable.split(b"=", 1) for variable in environment.split(b"\0")[:-1])
@@ -343,8 +352,7 @@ def start() -> None:
     preloaded = Preloaded()
     preloaded.hide()
     ready.update((unbuffered, streams(unbuffered)) for unbuffered in (False, True))
-    native.setup(
-        preloaded.hidden, importlib._find_and_load, prepare, preloaded.load, begin, preloaded.adopt, close_files, atexit._run_exitfuncs
-    )
+    callbacks = prepare, preloaded.load, rehearse, begin, preloaded.adopt, close_files, atexit._run_exitfuncs
+    native.setup(preloaded.hidden, importlib._find_and_load, *callbacks)
     importlib._find_and_load = native.import_hidden
     sys.path_hooks.insert(0, native.serve)

@@ -62,8 +62,8 @@ impl Warden {
             // The system call filter prevents these objects. If one exists, the filter does not
             // work.
             for kind in ["shm", "msg", "sem"] {
-                let objects = std::fs::read_to_string(format!("/proc/sysvipc/{kind}"));
-                if objects.is_ok_and(|text| text.lines().count() > 1) {
+                let objects = processes::read_kernel_file(&format!("/proc/sysvipc/{kind}"));
+                if objects.lines().count() > 1 {
                     left.push(format!("System V {kind} objects"));
                 }
             }

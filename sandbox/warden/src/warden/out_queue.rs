@@ -63,9 +63,12 @@ impl OutQueue {
         self.due.filter(|due| *due > now && !self.is_empty())
     }
 
-    /// Waits for the node to read while the queue is too long.
+    /// Waits for the node to read while the queue is too long. A short queue is not written yet,
+    /// because each write wakes the node.
     pub(super) fn wait_for_room(&mut self) -> io::Result<()> {
-        self.flush()?;
+        if self.len() >= MAX_OUTPUT {
+            self.flush()?;
+        }
         while self.len() > OUT_HIGH {
             let stdout = stdio::stdout();
             match poll(&mut [PollFd::new(&stdout, PollFlags::OUT)], None) {

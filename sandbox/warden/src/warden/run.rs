@@ -18,6 +18,7 @@ use crate::spawn::{self, SpawnContext, SpawnError};
 use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::{self, StdinFile};
 use crate::step::{RunningStep, StartCounters};
+use crate::template::Template;
 use crate::user::User;
 use crate::zygote::WaitingZygote;
 use rustix::process::Signal;
@@ -352,8 +353,11 @@ impl Warden {
                 self.disable_zygotes("has ended by itself");
             }
             if self.meters.is_template(reaped.pid) {
+                self.template.iter_mut().for_each(Template::end_spare);
                 self.forget_template();
                 self.disable_templates("has ended by itself")?;
+            } else if let Some(template) = &mut self.template {
+                template.reaped(reaped.pid);
             }
         }
     }
@@ -398,6 +402,8 @@ impl Warden {
         if job.zygote.is_some() || job.kept.is_some() {
             self.end_all()?;
         }
+        // A run that has failed before its program has not used it.
+        self.template.iter_mut().for_each(Template::end_spare);
         let user = job.user;
         drop(job);
         self.close_network()?;

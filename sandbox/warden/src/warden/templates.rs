@@ -6,11 +6,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::{self, Run, Step};
-use rustix::io::Errno;
-use rustix::process::{Signal, WaitOptions};
 
 use super::Warden;
 use crate::files::{self, ActingAs};
+use crate::processes;
 use crate::spawn::Started;
 use crate::stdin_file::StdinFile;
 use crate::template::Template;
@@ -25,6 +24,14 @@ impl Warden {
     pub(super) fn prepare_template(&mut self, run: &Run) -> io::Result<bool> {
         // It imports nothing beside a job.
         self.finish_import()?;
+        let is_forked = self.provide_template(run)?;
+        if !is_forked || run.compile.is_some() {
+            self.template.iter_mut().for_each(Template::stand_by);
+        }
+        Ok(is_forked)
+    }
+
+    fn provide_template(&mut self, run: &Run) -> io::Result<bool> {
         let (Some(description), Some(step)) = (&run.template, &run.run) else {
             return Ok(false);
         };
@@ -83,21 +90,32 @@ impl Warden {
         Ok(started)
     }
 
-    /// Uses a moment in which there is nothing else to do: replaces the template, or lets it import
-    /// a module.
+    /// Returns the template, unless an interpreter waits beside it. Its checks count processes.
+    pub(super) fn template_to_maintain(&self) -> Option<&Template> {
+        self.template.as_ref().filter(|_| self.zygote.is_none())
+    }
+
+    /// Uses a moment in which there is nothing else to do: replaces the template, lets it import a
+    /// module, or has it fork the process of the next program.
     pub(super) fn maintain_template(&mut self) -> io::Result<()> {
         let now = Instant::now();
-        let Some(template) = &self.template else {
+        let Some(template) = self.template_to_maintain() else {
             return Ok(());
         };
         let is_worn = template.expires().is_some_and(|expires| expires <= now);
-        if !(is_worn || template.can_import()) || !self.is_idle()? {
+        if !(is_worn || template.can_import() || template.wants_spare()) || !self.is_idle()? {
             return Ok(());
         }
         if is_worn && let Some((description, limit_kb)) = self.end_template()? {
             return self.start_template(description, limit_kb);
         }
-        let waits = self.template.as_mut().is_none_or(Template::import_next);
+        let waits = self.template.as_mut().is_none_or(|template| {
+            if template.can_import() {
+                template.import_next()
+            } else {
+                template.fork_spare()
+            }
+        });
         if waits {
             Ok(())
         } else {
@@ -142,16 +160,11 @@ impl Warden {
     /// Ends the template, and returns what an equal one needs.
     pub(super) fn end_template(&mut self) -> io::Result<Option<(protocol::Template, u64)>> {
         self.meters.template = None;
-        let Some(template) = self.template.take() else {
+        let Some(mut template) = self.template.take() else {
             return Ok(None);
         };
-        let pid = template.pid();
-        rustix::process::kill_process(pid, Signal::KILL)?;
-        while let Err(error) = rustix::process::waitpid(Some(pid), WaitOptions::empty()) {
-            if error != Errno::INTR {
-                return Err(error.into());
-            }
-        }
+        template.end_spare();
+        processes::end(template.pid())?;
         Ok(Some(template.into_successor()))
     }
 
