@@ -12,7 +12,7 @@ import site
 import subprocess
 import sys
 from contextlib import suppress
-from typing import Any, TextIO
+from typing import Any
 
 import __notebook__ as notebook
 import __saved__ as saved
@@ -42,13 +42,8 @@ GRACE_S = 1
 """Seconds that the processes of a command have to end after it."""
 
 
-empty_stdin: TextIO | None = None
-"""Standard input of the last request, if that had no input."""
-
-
 def read_stdin() -> bool:
     """Makes the input of the request the standard input, for programs that it starts as well. Returns whether there is one."""
-    global empty_stdin
     name = f"{OWN}/stdin"
     is_given = os.access(name, os.F_OK)
     given = os.open(name if is_given else os.devnull, os.O_RDONLY)
@@ -58,15 +53,8 @@ def read_stdin() -> bool:
     else:
         os.dup2(given, 0)
         os.close(given)
-    if is_given or empty_stdin is None or sys.stdin is not empty_stdin or not is_open(empty_stdin):
-        sys.stdin = os.fdopen(0, encoding="utf-8", errors="surrogateescape", closefd=False)
-    empty_stdin = None if is_given else sys.stdin
+    sys.stdin = os.fdopen(0, encoding="utf-8", errors="surrogateescape", closefd=False)
     return is_given
-
-
-def is_open(stream: TextIO) -> bool:
-    """Returns whether a stream has been neither closed nor detached from its buffer."""
-    return stream.buffer is not None and not stream.closed
 
 
 def run_command(command: str) -> int:

@@ -13,9 +13,10 @@ mod common;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use common::engine::{containers, docker, with_labels, with_options};
+use common::engine::{containers, with_labels, with_options};
 use common::seen;
 use quorun_executor::{Executor, Labels, Task};
 use quorun_ledger::job::{JobResult, SourceFile};
@@ -107,9 +108,11 @@ fn forked_programs_are_indistinguishable() {
                     let plain = seen(&run(&executor, &task, false).await);
                     task.spec.fresh_interpreter = false;
                     let forked = seen(&run(&executor, &task, true).await);
-                    let [plain, forked] =
-                        [plain, forked].map(|text| common::without_addresses(&text));
-                    if plain != forked {
+                    // Only a program that follows a forked one can find a spare.
+                    let again = seen(&run(&executor, &task, true).await);
+                    let [plain, forked, again] =
+                        [plain, forked, again].map(|text| common::without_addresses(&text));
+                    if let Some(forked) = [forked, again].iter().find(|text| **text != plain) {
                         different.push(format!("=== {name}\n{plain}\n=== forked\n{forked}"));
                         break;
                     }
@@ -120,17 +123,31 @@ fn forked_programs_are_indistinguishable() {
     );
 }
 
-/// Returns the process ids of the templates and their spares in a node's sandboxes.
-fn templates(labels: &Labels) -> Vec<String> {
-    let processes = containers(labels)
-        .into_iter()
-        .map(|container| docker(&["top", &container, "-o", "pid,uid"]));
-    let processes: Vec<String> = processes.collect();
+/// Returns a field of `/proc/PID/stat`, counted from 0, if the process still exists.
+fn stat(pid: &str, field: usize) -> Option<String> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.split(' ').nth(field).map(str::to_owned)
+}
+
+/// Returns the process ids of the templates in a node's sandboxes, and those of their spares.
+fn templates_and_spares(labels: &Labels) -> (Vec<String>, Vec<String>) {
+    // One that is being created has no processes, and the command fails.
+    let top = |container: String| {
+        let mut command = Command::new("docker");
+        let output = command.args(["top", &container, "-o", "pid,uid"]).output();
+        String::from_utf8(output.unwrap().stdout).unwrap()
+    };
+    let processes: Vec<String> = containers(labels).into_iter().map(top).collect();
     let lines = processes.iter().flat_map(|text| text.lines());
     lines
         .filter_map(|line| line.trim().strip_suffix(" 9999"))
         .map(|pid| pid.trim().to_owned())
-        .collect()
+        // A template leads the session that its spare is in.
+        .partition(|pid| stat(pid, 5).as_ref() == Some(pid))
+}
+
+fn templates(labels: &Labels) -> Vec<String> {
+    templates_and_spares(labels).0
 }
 
 #[test]
@@ -147,7 +164,7 @@ fn idle_template_is_renewed_after_many_programs() {
                 assert!(seeds.len() <= 2, "{seeds:?}");
             }
             let worn = templates(&labels);
-            assert!(worn.len() >= 2, "{worn:?}");
+            assert_eq!(worn.len(), 2);
             let deadline = Instant::now() + common::PATIENCE;
             while templates(&labels).iter().any(|pid| worn.contains(pid)) {
                 assert!(Instant::now() < deadline, "{worn:?} are still there");
@@ -159,24 +176,21 @@ fn idle_template_is_renewed_after_many_programs() {
     );
 }
 
-/// Runs programs until a spare waits in every sandbox that has a template. Returns the spares.
+/// Runs programs until one has begun in a spare, and another spare waits. Returns the spares.
 async fn spares(executor: &Executor, labels: &Labels) -> Vec<String> {
-    let task = common::task(common::python(), "");
-    run(executor, &task, true).await;
+    let started = "print(open('/proc/self/stat').read().split()[21], end='')";
+    let task = common::task(common::python(), started);
     let deadline = Instant::now() + common::PATIENCE;
     loop {
-        let all = templates(labels);
-        // A template leads its own session, and a spare is in that of its template.
-        let is_spare = |pid: &&String| {
-            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"));
-            stat.is_ok_and(|stat| stat.split(' ').nth(5) != Some(pid.as_str()))
-        };
-        let spares: Vec<String> = all.iter().filter(is_spare).cloned().collect();
-        if !all.is_empty() && 2 * spares.len() == all.len() {
-            return spares;
+        let before = templates_and_spares(labels).1;
+        let starts: Vec<_> = before.iter().filter_map(|pid| stat(pid, 21)).collect();
+        let start = run(executor, &task, true).await.output.stdout;
+        let after = templates_and_spares(labels).1;
+        let is_new = |pid| !before.contains(pid);
+        if starts.iter().any(|known| known.as_bytes() == &start[..]) && after.iter().any(is_new) {
+            return after;
         }
-        assert!(Instant::now() < deadline, "no spares among {all:?}");
-        run(executor, &task, true).await;
+        assert!(Instant::now() < deadline, "no program began in a spare");
     }
 }
 
@@ -203,12 +217,10 @@ fn spare_becomes_the_next_program_or_gives_way() {
             spares(&executor, &labels).await;
             run(&executor, &rejected, false).await;
 
+            // Only root succeeds in this.
             let killed = spares(&executor, &labels).await;
-            let kill = std::process::Command::new("kill")
-                .arg("-9")
-                .args(killed)
-                .status();
-            assert!(kill.unwrap().success());
+            let mut kill = Command::new("kill");
+            kill.arg("-9").args(killed).status().unwrap();
             common::assert_prints(&run(&executor, &forked, true).await, b"3\n");
 
             spares(&executor, &labels).await;

@@ -393,11 +393,12 @@ static _Noreturn void run_program(void) {
 
 /* ---- the template ---- */
 
-/* Waits in a spare for the request of its program. */
+/* Waits in a spare for the request of its program, and confirms it. */
 static void wait_as_spare(void) {
     if (dup2(descriptors[0], WARDEN) < 0 || close(descriptors[0])) _exit(1);
     PyObject *done = PyObject_CallNoArgs(rehearse);
-    if (done == NULL || !receive()) _exit(1);
+    int64_t confirmation = 0;
+    if (done == NULL || !receive() || write(WARDEN, &confirmation, sizeof confirmation) < 0) _exit(1);
     Py_DECREF(done);
 }
 

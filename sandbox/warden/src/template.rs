@@ -149,7 +149,7 @@ impl Template {
         };
         // The end of the template closes the socket only if the warden has no copy of that end.
         drop(other);
-        let Some(greeting) = template.answer() else {
+        let Some(greeting) = answer(&template.socket) else {
             return Err(SpawnError::Sandbox("it does not wait".into()));
         };
         template.has_spares = greeting == HAS_SPARES;
@@ -221,7 +221,7 @@ impl Template {
 
     /// Waits until it has answered. Returns `false` if it has ended or takes too long.
     pub(crate) fn wait(&mut self) -> bool {
-        if self.is_busy && self.answer().is_none() {
+        if self.is_busy && answer(&self.socket).is_none() {
             return false;
         }
         self.is_busy = false;
@@ -246,7 +246,7 @@ impl Template {
         };
         let other = [other.as_fd()];
         let is_sent = send(&self.socket, Action::Spare, &[], [0; 3], &[], &other);
-        let Some(answer) = is_sent.then(|| self.answer()).flatten() else {
+        let Some(answer) = is_sent.then(|| answer(&self.socket)).flatten() else {
             return false;
         };
         self.spare = forked(answer).map(|pid| Spare { pid, socket });
@@ -294,17 +294,20 @@ impl Template {
         self.programs += 1;
         self.last_used = Instant::now();
         self.wants_spare = self.has_spares;
+        let spare = self.spare.take();
+        let socket = spare.as_ref().map_or(&self.socket, |spare| &spare.socket);
         let descriptors = launch.descriptors();
-        let request =
-            |socket: &OwnedFd| send(socket, Action::Run, &numbers, sizes, &text, &descriptors);
-        let pid = match self.spare.take_if(|spare| request(&spare.socket)) {
+        let is_sent = send(socket, Action::Run, &numbers, sizes, &text, &descriptors);
+        let pid = match &spare {
             Some(spare) => spare.pid,
-            None => {
-                self.end_spare();
-                request(&self.socket).then(|| forked(self.answer()?))??
-            }
+            None => is_sent.then(|| forked(answer(socket)?))??,
         };
         let started = launch.complete(pid).ok()?;
+        // A spare that is being killed still takes a request, but does not confirm it.
+        if spare.is_some() && !(is_sent && answer(socket).is_some()) {
+            processes::end(pid).ok()?;
+            return self.fork(context, step);
+        }
         Some(Started {
             inherited_kb: self.memory_kb.saturating_sub(self.initial_kb),
             ..started
@@ -318,23 +321,6 @@ impl Template {
         let strings = step.argv.iter().chain(variables);
         // The image may set variables, too.
         strings.map(|string| string.len() + 1).sum::<usize>() < MAX_TEXT / 2
-    }
-
-    /// Returns the next answer, or `None` if there is none in time.
-    fn answer(&self) -> Option<i64> {
-        let patience = Timespec::try_from(PATIENCE).ok();
-        let mut fds = [PollFd::from_borrowed_fd(self.socket.as_fd(), PollFlags::IN)];
-        loop {
-            match rustix::event::poll(&mut fds, patience.as_ref()) {
-                Ok(0) => return None,
-                Ok(_) => break,
-                Err(Errno::INTR) => {}
-                Err(_) => return None,
-            }
-        }
-        let mut answer = [0; 8];
-        let length = rustix::io::read(&self.socket, &mut answer).ok()?;
-        (length == answer.len()).then(|| i64::from_ne_bytes(answer))
     }
 }
 
@@ -362,6 +348,23 @@ fn send(
         ancillary.push(SendAncillaryMessage::ScmRights(descriptors));
     }
     rustix::net::sendmsg(socket, &parts, &mut ancillary, SendFlags::NOSIGNAL).is_ok()
+}
+
+/// Returns the next answer, or `None` if there is none in time.
+fn answer(socket: &OwnedFd) -> Option<i64> {
+    let patience = Timespec::try_from(PATIENCE).ok();
+    let mut fds = [PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)];
+    loop {
+        match rustix::event::poll(&mut fds, patience.as_ref()) {
+            Ok(0) => return None,
+            Ok(_) => break,
+            Err(Errno::INTR) => {}
+            Err(_) => return None,
+        }
+    }
+    let mut answer = [0; 8];
+    let length = rustix::io::read(socket, &mut answer).ok()?;
+    (length == answer.len()).then(|| i64::from_ne_bytes(answer))
 }
 
 fn socket_pair() -> Result<(OwnedFd, OwnedFd), Errno> {

@@ -90,9 +90,11 @@ impl Warden {
         Ok(started)
     }
 
-    /// Returns the template, unless an interpreter waits beside it. Its checks count processes.
+    /// Returns the template if the warden has no other work, and no other process: the template's
+    /// checks count them.
     pub(super) fn template_to_maintain(&self) -> Option<&Template> {
-        self.template.as_ref().filter(|_| self.zygote.is_none())
+        let is_alone = self.job.is_none() && self.zygote.is_none() && self.out.is_empty();
+        self.template.as_ref().filter(|_| is_alone)
     }
 
     /// Uses a moment in which there is nothing else to do: replaces the template, lets it import a
