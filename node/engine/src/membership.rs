@@ -50,7 +50,7 @@ pub enum Refusal {
     },
     /// Most of the peers belong to another cluster.
     #[error(
-        "the peers refuse this node: {reason}; all nodes must be started with the same --peers and --cluster (this one has --peers {peers})"
+        "the peers refuse this node: {reason}; all nodes must be started with the same --peers and --cluster (this one has --peers {peers}); a node of a restored cluster that has lost its data must be replaced"
     )]
     Foreign {
         /// Reason given by the last peer that refused this node.

@@ -78,8 +78,8 @@ error_types! {
     InvalidRequest "invalid-request" UNPROCESSABLE_ENTITY "The request is not valid"
         means "Something in the body, the query or a header has a wrong type, an unknown name, or a value that is not allowed."
         remedy "Change what `field` names, as the detail says. Retrying the same request will fail again."
-        member "field" "what is wrong: the path of a field in the body (`files[0].name`), the name of a parameter or a header, `query` or `body`"
-        member "value" "what it has, cut off where it is long; its length or its count where that is what is wrong. Left out where it is of another kind, a secret, or not there at all"
+        member "field" "the invalid input: the path of a field in the body (`files[0].name`), the name of a parameter or a header, `query` or `body`"
+        member "value" "its value, shortened if it is long, or its length if that is wrong. Omitted if it is missing, secret or of another type"
         member "limit" "the bound that it misses"
         example r#"{"detail": "limits.cpu_ms is 60000; at most 20000 is allowed", "field": "limits.cpu_ms", "limit": 20000, "value": 60000}"#
 
@@ -98,10 +98,10 @@ error_types! {
         example r#"{"detail": "the body cannot be parsed as JSON in UTF-8: expected value at line 1 column 1", "field": "body"}"#
 
     NotUtf8 "not-utf8" BAD_REQUEST "The source is not UTF-8"
-        means "The body of `/lang` is neither UTF-8 nor UTF-16. A legacy code page is named, and never guessed: its bytes are other letters in each."
-        remedy "Save the program as UTF-8. Bytes that are no text go as `files[].content_base64` to `/v1/jobs`."
+        means "The body of `/lang` is neither UTF-8 nor UTF-16. Quorun does not guess a legacy code page."
+        remedy "Save the program as UTF-8. Send binary data as `files[].content_base64` to `/v1/jobs`."
         member "field" "`source`"
-        member "value" "the place of the first byte that is wrong, from 0; left out where there is none"
+        member "value" "the offset of the first invalid byte, if there is one"
         example r#"{"detail": "the source is not UTF-8: byte 7 is wrong, and it looks like windows-1252; save it as UTF-8; bytes that are no text go as files[].content_base64 to /v1/jobs", "field": "source", "value": 7}"#
 
     EmptySource "empty-source" BAD_REQUEST "There is no program"
@@ -112,15 +112,15 @@ error_types! {
 
     TooLarge "too-large" PAYLOAD_TOO_LARGE "The request is too large"
         means "The body, the source, a stdin, the tests together or an atomic batch are over the limit."
-        remedy "Send less, or ask who runs the cluster for more: [the limits](configuration.md) are settings."
+        remedy "Send less, or ask the operator to raise [the limit](configuration.md)."
         member "field" "`body`, `source`, `stdin`, `tests`, `tests[N].stdin` or `batch`"
-        member "value" "how large it is, bytes; left out where that was not announced"
+        member "value" "its size in bytes, if the request announced it"
         member "limit" "how large it may be, bytes"
         example r#"{"detail": "source is larger than 65536 bytes, which is the most that this cluster accepts (--max-source-kb)", "field": "source", "limit": 65536, "value": 70000}"#
 
     EncodedBody "encoded-body" UNSUPPORTED_MEDIA_TYPE "The body is compressed"
         means "The body has a `Content-Encoding`."
-        remedy "Send it as it is."
+        remedy "Send it uncompressed."
         member "field" "`Content-Encoding`"
         member "value" "the encoding"
         example r#"{"detail": "the body has a Content-Encoding; send it as it is", "field": "Content-Encoding", "value": "gzip"}"#
@@ -133,20 +133,20 @@ error_types! {
 
     SlowBody "slow-body" REQUEST_TIMEOUT "The body did not arrive in time"
         means "The body took longer than 30 s. The content of a file may take longer, but not stop for 30 s."
-        remedy "Send it again, through a faster way, or in parts: fewer jobs a batch."
+        remedy "Use a faster connection, or smaller batches."
         member "field" "`body`"
         member "limit" "how long it may take, seconds"
         example r#"{"detail": "the body took longer than 30s", "field": "body", "limit": 30}"#
 
     IncompleteBody "incomplete-body" BAD_REQUEST "The body did not arrive whole"
-        means "The connection broke while the body was sent, or its chunks are no chunks. Nothing was done."
+        means "The connection broke, or the chunked encoding is invalid. Nothing was done."
         remedy "Send it again."
         member "field" "`body`"
         example r#"{"detail": "the body broke off: Invalid chunk size line", "field": "body"}"#
 
     MalformedRequest "malformed-request" BAD_REQUEST "The request cannot be read"
-        means "What was sent is not HTTP, or could be read in two ways, such as two lengths. Nothing behind it on the connection is read either."
-        remedy "Look at what the client sends: the request line, the names of headers, `Content-Length` and `Transfer-Encoding`."
+        means "The request is not HTTP, or is ambiguous, such as with two lengths. The node closes the connection."
+        remedy "Check the request line, the header names, `Content-Length` and `Transfer-Encoding`."
         example r#"{"detail": "what was sent is not a request of HTTP/1.1; the connection is closed"}"#
 
     HeadTooLarge "head-too-large" REQUEST_HEADER_FIELDS_TOO_LARGE "The head of the request is too large"
@@ -156,7 +156,7 @@ error_types! {
 
     AddressTooLong "address-too-long" URI_TOO_LONG "The path and the query are too long"
         means "The path and the query together are longer than 65534 bytes."
-        remedy "Send what is long in the body: `stdin` in a job of `/v1/jobs` in the place of the query of `/lang`."
+        remedy "Send long input as `stdin` of a job to `/v1/jobs`."
         example r#"{"detail": "the path and the query together are longer than 65534 bytes"}"#
 
     UnknownPath "unknown-path" NOT_FOUND "Unknown path"
@@ -165,18 +165,18 @@ error_types! {
         example r#"{"detail": "/v2/jobs is not a path of this API; programs are posted to /lang/{language} or /v1/jobs"}"#
 
     WrongMethod "wrong-method" METHOD_NOT_ALLOWED "The path does not take this method"
-        means "There is such a path, but not with this method."
-        remedy "`Allow` says what it takes."
+        means "The path exists for other methods."
+        remedy "Use a method that `Allow` names."
         example r#"{"detail": "/v1/queue does not take POST; the Allow header says what it takes"}"#
 
     MalformedPath "malformed-path" BAD_REQUEST "The path is malformed"
         means "A part of the path is not UTF-8 once it is decoded."
-        remedy "Encode it as UTF-8, and that with percent signs."
+        remedy "Percent-encode its UTF-8 bytes."
         member "field" "`path`"
         example r#"{"detail": "a part of the path cannot be read: Invalid UTF-8 in `id`", "field": "path"}"#
 
     UnknownLanguage "unknown-language" NOT_FOUND "There is no such language"
-        means "The cluster has no language of this name, nor one with such an alias."
+        means "No language has this name or alias."
         remedy "Take one of `languages`, or have an admin [set it](api.md#languages)."
         member "field" "where it was named: `language`, or `checker.language`"
         member "value" "the name"
@@ -191,16 +191,16 @@ error_types! {
         example r#"{"detail": "the language lua is disabled: it takes no jobs until an admin enables it", "field": "language", "language": "lua"}"#
 
     LanguageNotReady "language-not-ready" SERVICE_UNAVAILABLE "No node can run the language yet"
-        means "No node that lives can run the language as it is defined now, and not all have said that they cannot; most often its image is still being pulled."
-        remedy "Try again. `GET /v1/languages/{name}` says how it stands on each node."
+        means "No live node has the language yet. Usually its image is still being pulled."
+        remedy "Retry. `GET /v1/languages/{name}` shows its state on each node."
         retry true
         member "field" "`language`"
         member "language" "its name"
         example r#"{"detail": "no node that lives can run the language lua as it is defined now; /v1/languages/lua says how it stands on each node", "field": "language", "language": "lua"}"#
 
     LanguageUnavailable "language-unavailable" UNPROCESSABLE_ENTITY "No node has the language"
-        means "Every node that lives has looked for what the language needs, and has said that it is not there; most often its image is missing, and is not pulled, or cannot be."
-        remedy "Do not try again at once: take another language, or ask who runs the cluster. The nodes look again by themselves; `GET /v1/languages/{name}` says how it stands on each."
+        means "Every live node lacks the language. Usually its image is missing and cannot be pulled."
+        remedy "Use another language, or ask the operator. The nodes check again periodically; `GET /v1/languages/{name}` shows their state."
         member "field" "`language`"
         member "language" "its name"
         member "nodes" "each node with its `reason`"
@@ -208,12 +208,12 @@ error_types! {
 
     LanguageChanged "language-changed" PRECONDITION_FAILED "The language is not as the request expects it"
         means "The language does not have the version that `If-Match` or `If-None-Match` expects. Nothing was changed."
-        remedy "Look at it, decide again, and send its new `ETag`."
+        remedy "Read it again, and send its new `ETag`."
         member "version" "what it has; 0 if it is not set, or not there"
         example r#"{"detail": "the language lua has version 7; look at it and decide again", "version": 7}"#
 
     LanguageOfFile "language-of-file" CONFLICT "The language is of the nodes' files"
-        means "Only what was set can be removed, and this language is in the files of the nodes."
+        means "The nodes' files define this language, so the API cannot remove it."
         remedy "Disable it: `PATCH` with `{\"disabled\": true}`."
         member "language" "its name"
         example r#"{"detail": "python is not set in the cluster but in the files of the nodes, which have it anyway; disable it with PATCH {\"disabled\": true}", "language": "python"}"#
@@ -226,19 +226,19 @@ error_types! {
         example r#"{"detail": "\"py\" is a name or an alias of the language python; take another one, or define python without it first", "language": "python", "name": "py"}"#
 
     TooManyLanguages "too-many-languages" CONFLICT "Too many languages are set"
-        means "As many languages are set as may be."
+        means "The number of languages set through the API has reached its limit."
         remedy "Remove one first."
         member "limit" "how many may be set"
         example r#"{"detail": "256 languages are set, which is the most; remove one first", "limit": 256}"#
 
     UnknownJob "unknown-job" NOT_FOUND "There is no such job"
         means "There is no job of this id, it has expired, or it belongs to somebody else."
-        remedy "Look at the id; [lists](api.md#lists) show which there are. `retention_s` says how long a finished job is kept."
+        remedy "Check the id against a [list](api.md#lists). `retention_s` sets how long a finished job is kept."
         member "job" "the id"
         example r#"{"detail": "there is no job 01900000-0000-7000-8000-000000000000; it may have expired", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     AlreadyFinished "already-finished" CONFLICT "The job has already finished"
-        means "A job that has its result cannot be cancelled: a result never changes."
+        means "A finished job cannot be cancelled."
         remedy "Nothing needs to be done."
         member "job" "its id"
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 has already finished, and a result never changes", "job": "01900000-0000-7000-8000-000000000000"}"#
@@ -250,14 +250,14 @@ error_types! {
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 has not finished; cancel it first, or wait for its end", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     Undelivered "undelivered" CONFLICT "The job's callback is still to be delivered"
-        means "A job cannot be removed as long as its callback is still to be delivered, which takes the job."
+        means "A job with a pending callback cannot be removed."
         remedy "Wait until `callback.state` is `delivered` or `failed`."
         member "job" "its id"
         example r#"{"detail": "the callback of job 01900000-0000-7000-8000-000000000000 is still to be delivered; it can be removed once it is delivered, or has failed for good", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     NotDeliverable "not-deliverable" CONFLICT "The callback cannot be sent again"
-        means "The job has no callback, has not finished, or its callback was tried as often as it may be."
-        remedy "`callback` of the job says how it stands. What was tried that often is to be fetched by whoever needs it."
+        means "The job has no callback, has not finished, or its callback has used all attempts."
+        remedy "Check the job's `callback`. After the last attempt, fetch the result yourself."
         member "job" "its id"
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 has no callback", "job": "01900000-0000-7000-8000-000000000000"}"#
 
@@ -269,62 +269,62 @@ error_types! {
         example r#"{"detail": "the Idempotency-Key was used for job 01900000-0000-7000-8000-000000000000 with a different request; use a new key for a new request", "field": "Idempotency-Key", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     OlderNodes "older-nodes" CONFLICT "Some nodes are too old for this"
-        means "Some nodes run a program that does not know this (languages at run time, stored files, or how a finished job is removed), and would stop at it."
+        means "Some nodes run a version that lacks this feature."
         remedy "Upgrade all nodes first."
         member "nodes" "their ids, where they are known"
         example r#"{"detail": "some nodes run an older program that does not know languages at run time; upgrade all nodes first", "nodes": [2]}"#
 
     NotInteractive "not-interactive" CONFLICT "Nobody can talk to the job's program"
-        means "Attaching to a job that was submitted without `interactive`."
+        means "The job was submitted without `interactive`."
         remedy "Submit it with `\"interactive\": true`, or follow its events."
         member "job" "its id"
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 was submitted without \"interactive\": true; follow it at /v1/jobs/01900000-0000-7000-8000-000000000000/events", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     NotAWebSocket "not-a-websocket" BAD_REQUEST "This path takes WebSockets"
-        means "`/attach` was asked for without opening a WebSocket, or without the subprotocol `quorun.attach.v1` among those that were offered."
+        means "The request to `/attach` opens no WebSocket, or does not offer the subprotocol `quorun.attach.v1`."
         remedy "Use a client that speaks WebSocket, such as `quorun run --interactive`; see [interactive jobs](api.md#interactive-jobs-get-v1jobsidattach)."
         example r#"{"detail": "the request does not open a WebSocket with the subprotocol quorun.attach.v1: Connection header did not include 'upgrade'"}"#
 
     WebSocketVersion "websocket-version" UPGRADE_REQUIRED "Another version of WebSocket is needed"
         means "`Sec-WebSocket-Version` is missing, or is not 13. The answer has the right one."
-        remedy "Use a client that speaks WebSocket as RFC 6455 has it."
+        remedy "Use a client that follows RFC 6455."
         example r#"{"detail": "the WebSocket should have the version 13"}"#
 
     NoToken "no-token" UNAUTHORIZED "A token is needed"
-        means "The cluster has tokens, and the request carries none, more than one, or something else in `Authorization`. `WWW-Authenticate` says so as well."
-        remedy "Send `Authorization: Bearer TOKEN`, once. Whoever runs the cluster gives tokens out."
+        means "The cluster has tokens, and the request carries none, more than one, or something else in `Authorization`."
+        remedy "Send `Authorization: Bearer TOKEN`, once. The operator issues tokens."
         example r#"{"detail": "this cluster wants a token: send one header Authorization: Bearer TOKEN (curl -H 'Authorization: Bearer TOKEN', quorun --token-file FILE); whoever runs the cluster gives tokens out"}"#
 
     UnknownToken "unknown-token" UNAUTHORIZED "The token is not known"
-        means "The token does not hold here, or no longer. `WWW-Authenticate` says so as well."
-        remedy "Check that it is whole; ask for a new one."
+        means "The token is invalid or was revoked."
+        remedy "Check that it is complete, or ask for a new one."
         example r#"{"detail": "invalid token; it may have been revoked or truncated"}"#
 
     NotAllowed "not-allowed" FORBIDDEN "The token may not do this"
-        means "The token has a role that may not make this call. `WWW-Authenticate` says so as well."
-        remedy "Use a token with the role that is `needed`; [which may what](api.md#tokens)."
+        means "The token has a role that may not make this call."
+        remedy "Use a token with the [role](api.md#tokens) that `needed` names."
         member "role" "the role that the token has"
         member "needed" "the role that would do"
         example r#"{"detail": "this takes a token with the role admin; this one has submit", "needed": "admin", "role": "submit"}"#
 
     ForeignOrigin "foreign-origin" FORBIDDEN "Web pages from elsewhere may not use this node"
-        means "A web page of another origin asks a node that has no tokens, and so cannot know who is behind it."
+        means "A web page of another origin has called a node without tokens."
         remedy "Give the cluster [tokens](security.md#tokens), or list the origin with `--cors-origin`."
         member "field" "`Origin`"
         member "value" "the origin"
         example r#"{"detail": "the request comes from a web page of another origin, and this node has no tokens by which it could know who sent it; --cors-origin lists the origins that may", "field": "Origin", "value": "https://pages.example"}"#
 
     RateLimited "rate-limited" TOO_MANY_REQUESTS "The token makes too many requests"
-        means "The token makes more requests than it may at this node. `RateLimit-Policy` and `RateLimit` say how it stands."
-        remedy "Wait as long as `Retry-After` says. Many jobs fit into one batch, and one wait."
+        means "The token has exceeded its request rate at this node. `RateLimit-Policy` and `RateLimit` show the quota."
+        remedy "Retry after `Retry-After`. Submit and await jobs in batches."
         retry true
         member "field" "`requests`"
         member "limit" "how many it may make in a second"
         example r#"{"detail": "this token may make 5 requests a second at each node, and 10 at once after a pause; the next one in 1 s", "field": "requests", "limit": 5}"#
 
     OwnerBusy "owner-busy" TOO_MANY_REQUESTS "The owner of this token has too much under way"
-        means "The token's owner has as much in the cluster as it may."
-        remedy "Let some of its jobs end, and come again when `Retry-After` says."
+        means "The owner has reached its limit of unfinished work."
+        remedy "Retry after `Retry-After`, when some of its jobs have finished."
         retry true
         member "field" "`jobs` (without a result), `queue.jobs` or `queue.bytes` (of those that wait)"
         member "value" "how much there is"
@@ -332,8 +332,8 @@ error_types! {
         example r#"{"detail": "team-7 has 4 unfinished jobs of the 4 that its token allows in the whole cluster", "field": "jobs", "limit": 4, "value": 4}"#
 
     QueueFull "queue-full" TOO_MANY_REQUESTS "The queue is full"
-        means "As many jobs wait in the whole cluster as may, or hold as much as they may."
-        remedy "Come again when `Retry-After` says, at any node. A retry of what was accepted is not refused for this."
+        means "The cluster's queue has reached its limit of jobs, bytes or different requirements."
+        remedy "Retry after `Retry-After`, at any node. The limit does not reject the retry of an accepted job."
         retry true
         member "field" "`queue.jobs`, `queue.bytes`, or `requires` for the number of different requirements"
         member "value" "how many wait, or what they hold"
@@ -341,8 +341,8 @@ error_types! {
         example r#"{"detail": "100000 jobs are waiting, which is the most that this cluster accepts", "field": "queue.jobs", "limit": 100000, "value": 100000}"#
 
     ClientBusy "client-busy" TOO_MANY_REQUESTS "This client has too much under way"
-        means "This address has as much under way at this node as one may."
-        remedy "Let some of it end first. Clients behind one address share what it may have; [the bounds](configuration.md) are settings."
+        means "This address has reached its limit of open requests or bytes at this node."
+        remedy "Wait until some requests end. Clients behind one address share [the limits](configuration.md)."
         retry true
         member "field" "`connections`, `waiting` (requests that wait for a job, or follow one) or `body_bytes` (of requests and large answers that are under way)"
         member "value" "how much there would be"
@@ -350,8 +350,8 @@ error_types! {
         example r#"{"detail": "this address would have 513 requests that wait for a job at this node, and may have 512; let some of them end first", "field": "waiting", "limit": 512, "value": 513}"#
 
     NodeBusy "node-busy" SERVICE_UNAVAILABLE "This node has too much under way"
-        means "All clients of this node together have as much under way as it takes."
-        remedy "Try again, or another node, which may have room."
+        means "This node has reached its limit of open requests or bytes."
+        remedy "Retry, here or at another node."
         retry true
         member "field" "`connections`, `waiting` or `body_bytes`"
         member "value" "how much there would be"
@@ -359,53 +359,53 @@ error_types! {
         example r#"{"detail": "this node would have 2049 requests that wait for a job, and may have 2048; try again, or another node", "field": "waiting", "limit": 2048, "value": 2049}"#
 
     DiskFull "disk-full" SERVICE_UNAVAILABLE "This node has too little room on its disk"
-        means "This node takes no jobs, so that its disk has room for what it has confirmed."
-        remedy "Try another node. Whoever runs it makes room, or lowers `--min-free-mb`."
+        means "This node rejects jobs to keep room for those that it has accepted."
+        remedy "Try another node. The operator must free space, or lower `--min-free-mb`."
         retry true
         member "left_mib" "the room that is left, MiB"
         example r#"{"detail": "the disk of this node has 100 MiB left; other nodes may still take jobs", "left_mib": 100}"#
 
     NoQuorum "no-quorum" SERVICE_UNAVAILABLE "The cluster has no leader that this node can reach"
-        means "No leader was reached, because fewer than half of the voters reach each other, a new one is being elected, or this node is cut off or about to end. Nothing was changed."
-        remedy "Try again, at any node: an election takes a moment. If it stays so, look at `GET /readyz` of each node."
+        means "The voters have no majority or are electing a leader, or this node is cut off or shutting down. Nothing was changed."
+        remedy "Retry at any node. If the error persists, check `GET /readyz` of each node."
         retry true
         example r#"{"detail": "no leader was reached within 10s; nothing was changed; try again, at any node"}"#
 
     ClusterUnreachable "cluster-unreachable" SERVICE_UNAVAILABLE "Another cluster does not answer"
-        means "Several clusters share this address. One that is the home of the `Idempotency-Key`, or may have the job, does not answer. It may have taken the request."
-        remedy "Send the request again when `Retry-After` says, with the same key."
+        means "Several clusters share this address. The one responsible for the job or its `Idempotency-Key` does not answer, but may have accepted the request."
+        remedy "Retry after `Retry-After`, with the same key."
         retry true
         member "cluster" "its name"
         example r#"{"detail": "the cluster west does not answer, and this request needs it", "cluster": "west"}"#
 
     Unconfirmed "unconfirmed" SERVICE_UNAVAILABLE "The cluster did not confirm the request in time"
-        means "Whether the request was taken is not known: it may have been, or still be."
+        means "The cluster may have accepted the request, or may still do so."
         remedy "Send a submission again with the same `Idempotency-Key`, or look for `job`. Changes of the cluster or of a language can be sent again."
         retry true
         member "job" "the id that the job has if it was accepted; of a submission only"
         example r#"{"detail": "the cluster did not confirm within 10s; whether the request was taken is not known: look for job 01900000-0000-7000-8000-000000000000, or send the request again with the same Idempotency-Key", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     NodeFailing "node-failing" SERVICE_UNAVAILABLE "This node cannot read its ledger"
-        means "What this node keeps on its disk could not be read. An executor node has no ledger: it reaches no member, or was asked for a backup."
-        remedy "Try another node. The node's log says what is wrong with it."
+        means "This node cannot read its disk. Or it is an executor node, and reaches no member or was asked for a backup."
+        remedy "Try another node. The node's log has the cause."
         retry true
         example r#"{"detail": "the ledger could not be read: input/output error; try another node"}"#
 
     LedgerDiffers "ledger-differs" SERVICE_UNAVAILABLE "The ledger of this node differs from the others'"
-        means "This node has the same entries of the log as others, and other jobs. It serves nobody until most of the voters agree with it."
-        remedy "Send the request to another node. Whoever runs the cluster finds what to do in the detail and in the node's log."
+        means "This node has computed another ledger from the same log. It serves no requests."
+        remedy "Try another node. The detail tells the operator what to do."
         retry true
         example r#"{"detail": "this node does not serve clients: its ledger differs from that of node 1, 3 at entry 117, and these are most of the voters"}"#
 
     NodeEnding "node-ending" SERVICE_UNAVAILABLE "This node is about to end"
-        means "The node was told to end while this request waited. What was accepted, or set, stays and goes on."
-        remedy "Ask another node: for `job`, if there is one."
+        means "The node began to shut down while this request waited. Accepted work continues."
+        remedy "Ask another node, for `job` if the error has one."
         retry true
         member "job" "the job that was waited for"
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 was accepted and goes on; ask another node for it at /v1/jobs/01900000-0000-7000-8000-000000000000", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     NotFinished "not-finished" GATEWAY_TIMEOUT "The job has not finished yet"
-        means "`/lang` waited for ten minutes. The job was accepted and goes on."
+        means "`/lang` waited for ten minutes. The job was accepted and continues."
         remedy "Ask for `job` later."
         member "job" "its id"
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 was accepted but has not finished in 600s; ask for it at /v1/jobs/01900000-0000-7000-8000-000000000000", "job": "01900000-0000-7000-8000-000000000000"}"#
@@ -425,7 +425,7 @@ error_types! {
         example r#"{"detail": "there is no problem summ", "field": "problem", "problem": "summ"}"#
 
     TooManyProblems "too-many-problems" CONFLICT "The owner has too many problems"
-        means "Each owner may have as many problems as `limit` says."
+        means "The owner has reached its limit of problems."
         remedy "Remove problems that you no longer need."
         member "limit" "how many there may be"
         example r#"{"detail": "this owner has 10000 problems, which is the most", "limit": 10000}"#
@@ -437,14 +437,14 @@ error_types! {
         example r#"{"detail": "there is no rejudging 01900000-0000-7000-8000-000000000000", "rejudging": "01900000-0000-7000-8000-000000000000"}"#
 
     UnfinishedRejudging "unfinished-rejudging" CONFLICT "The rejudging is not finished"
-        means "Some of its jobs have no result yet, so there is nothing complete to apply."
+        means "Some of its jobs have no result yet."
         remedy "Wait until its `state` is `ready`."
         member "value" "how many jobs have finished"
         member "limit" "how many there are so far"
         example r#"{"detail": "3 of 12 jobs have finished so far", "value": 3, "limit": 12}"#
 
     TooManyRejudgings "too-many-rejudgings" CONFLICT "There are too many rejudgings"
-        means "The cluster keeps as many as `limit` says."
+        means "The cluster has reached its limit of rejudgings."
         remedy "Discard those that you no longer need. What was applied stays."
         member "limit" "how many there may be"
         example r#"{"detail": "there are 1000 rejudgings, which is the most", "limit": 1000}"#
@@ -458,14 +458,14 @@ error_types! {
 
     FileQuota "file-quota" CONFLICT "The owner's files are too large together"
         means "With this file, all files of the token's owner would be larger than the cluster allows."
-        remedy "Remove files that you no longer need, or ask who runs the cluster for more (`--files-per-owner-mb`)."
+        remedy "Remove files that you no longer need, or ask the operator to raise `--files-per-owner-mb`."
         member "value" "size of all files with this one, bytes"
         member "limit" "how large they may be, bytes"
         example r#"{"detail": "the files of this owner hold 1048000 bytes; with 1000 more it would be more than 1048576", "limit": 1048576, "value": 1049000}"#
 
     FileNotStored "file-not-stored" SERVICE_UNAVAILABLE "The file was not stored"
-        means "A file is accepted when most voters have it on disk, or when the object storage has confirmed it. Nodes are away, their disks are full, or the storage fails."
-        remedy "Send it again. If it stays so, look at `GET /v1/cluster`, or at the object storage."
+        means "Neither a majority of the voters nor the object storage has confirmed the file."
+        remedy "Retry. If the error persists, check `GET /v1/cluster`, the disks and the object storage."
         retry true
         member "value" "how many voters have it, without an object storage"
         member "limit" "how many are needed, without an object storage"
@@ -491,7 +491,7 @@ error_types! {
         example r#"{"detail": "the session has no file \"data.csv\"", "path": "data.csv"}"#
 
     TooManySessions "too-many-sessions" CONFLICT "The owner has too many sessions"
-        means "Each owner may have as many sessions as `limit` says."
+        means "The owner has reached its limit of sessions."
         remedy "Remove sessions that you no longer need, or give them a shorter `ttl_s`."
         member "limit" "how many there may be"
         example r#"{"detail": "this owner has 10000 sessions, which is the most (--sessions-per-owner)", "limit": 10000}"#
@@ -511,7 +511,7 @@ error_types! {
 
     UnknownNode "unknown-node" NOT_FOUND "There is no such node"
         means "No node of the cluster has this id."
-        remedy "`GET /v1/cluster` shows which there are. Ids of removed nodes are not used again."
+        remedy "`GET /v1/cluster` lists the nodes. Ids are not reused."
         member "node" "the id"
         example r#"{"detail": "node 9 does not belong to this cluster; its nodes are 1, 2, 3", "node": 9}"#
 
@@ -522,25 +522,25 @@ error_types! {
         example r#"{"detail": "node 2 has the address 10.0.0.2:7000 and was not declared lost; a new node needs an address of its own, or node 2 has to be removed first", "node": 2}"#
 
     NoMajorityLeft "no-majority-left" CONFLICT "The cluster would lose its majority"
-        means "Without the node, no majority of the voters would be alive, and nothing could be decided any more."
+        means "Without the node, no majority of the voters would be alive."
         remedy "Bring nodes back, or add some, first."
         member "node" "the node"
         example r#"{"detail": "without node 1, 1 of 2 voters would be alive, which is no majority; bring nodes back or add some first", "node": 1}"#
 
     NotAVoter "not-a-voter" CONFLICT "Only a voter can lead"
-        means "The leadership was to go to a learner or an executor node."
+        means "The request names a learner or an executor node."
         remedy "Name a voter: `role` in `GET /v1/cluster`."
         member "node" "the node"
         example r#"{"detail": "node 6 has no vote; only voters lead", "node": 6}"#
 
     LeaderNotMoved "leader-not-moved" CONFLICT "The leadership was not moved"
-        means "The leadership stayed where it was: there is no other voter, or the one that was named has not taken over."
+        means "There is no other voter, or the named one has not taken over."
         remedy "The detail says why; try again, or name another node."
         example r#"{"detail": "there is no other voter"}"#
 
     Internal "internal" INTERNAL_SERVER_ERROR "Quorun has a bug"
-        means "The request met with a mistake in Quorun. The node goes on."
-        remedy "Please report it, with what the node's log says at that time."
+        means "The request has hit a bug. The node continues."
+        remedy "Report it, with the node's log of that time."
         example r#"{"detail": "the request could not be handled; the node's log has the place"}"#
 }
 
