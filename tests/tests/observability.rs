@@ -1,14 +1,16 @@
-//! Traces, the audit log, and the tokens that it names.
+//! Traces, the log, the audit log, and the tokens that it names.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::process::Stdio;
 
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use quorun_tests::{Cluster, Executor, LONG, Plan, Tokens, eventually, program};
+use quorun_tests::{Client, Cluster, Executor, LONG, Plan, Tokens, eventually, program};
 use reqwest::Method;
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
@@ -36,6 +38,33 @@ async fn collector() -> (String, mpsc::UnboundedReceiver<Value>) {
         }
     });
     (url, received)
+}
+
+#[test]
+async fn held_log_lines_reach_a_pipe() {
+    let mut cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
+    let node = cluster.node(1);
+    node.stop().await;
+    let mut command = tokio::process::Command::from(node.settings().command());
+    let command = command.stdin(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
+    let client = node.client();
+    eventually("the node is ready", async || {
+        match Client::try_send(client.request(Method::GET, "/readyz")).await {
+            Ok(answer) if answer.status == 200 => Ok(()),
+            Ok(answer) => Err(answer.text()),
+            Err(error) => Err(error.to_string()),
+        }
+    })
+    .await;
+    let job = client
+        .run(&json!({ "language": "bash", "source": ":" }))
+        .await;
+    // This line closely follows another one, and is the last that the node logs.
+    let is_last = |line: &str| line.contains(job["id"].as_str().unwrap()) && line.contains("ended");
+    let arrives = async { while !is_last(&lines.next_line().await.unwrap().unwrap()) {} };
+    tokio::time::timeout(LONG, arrives).await.unwrap();
 }
 
 #[test]
