@@ -1,4 +1,4 @@
-//! Assignment of a given job to a given node.
+//! The command that names both a job and its node. [`placement`](super::placement) assigns all other jobs.
 
 use crate::command::{Rejection, Reply};
 use crate::job::{JobId, JobState};
