@@ -26,7 +26,11 @@ pub fn free(count: u16, above: &[u16]) -> u16 {
     // Each process starts at a random port, so that two processes do not try the same ones.
     let _ = NEXT.compare_exchange(0, random(span) + 1, Ordering::Relaxed, Ordering::Relaxed);
     for _ in 0..1000 {
-        let offset = NEXT.fetch_add(count, Ordering::Relaxed) % (span - count);
+        // All callers must divide by the same number, or their ports overlap after the first round.
+        let offset = NEXT.fetch_add(count, Ordering::Relaxed) % span;
+        if offset + count > span {
+            continue;
+        }
         let first = FIRST + offset;
         let wanted = (first..first + count)
             .flat_map(|port| std::iter::once(port).chain(above.iter().map(move |up| port + up)));

@@ -38,9 +38,10 @@ const SHAPES: &str = include_str!("accuracy/shapes.c");
 const TOLERANCE: f64 = 10.0;
 
 /// Memory in KiB below which the figures are not compared. Before a process becomes the program, it
-/// has the memory that it inherited from the warden at the fork, about 650 KiB. A smaller program
-/// is reported with that value. No dynamically linked program is that small.
-const SMALL_KB: f64 = 1024.0;
+/// has the memory that it inherited from the warden at the fork, about 650 KiB. Kernels that map a
+/// file's cached pages in large units add up to as much again of the warden's code. A smaller
+/// program is reported with that value.
+const SMALL_KB: f64 = 2048.0;
 
 /// CPU time in microseconds below which the figures are not compared. Only one of them includes the
 /// start and the end of the process.

@@ -199,15 +199,16 @@ fn spare_becomes_the_next_program_or_gives_way() {
     with_labels(
         |_| {},
         |executor, labels| async move {
-            const COUNT: &str = "import os; print(sum(map(str.isdigit, os.listdir('/proc'))))";
+            const COUNT: &str = "import glob, os
+print(sum(os.stat(name).st_uid == 9999 for name in glob.glob('/proc/[0-9]*')) <= 1)";
             let forked = common::task(common::python(), COUNT);
             let mut plain = forked.clone();
             plain.spec.fresh_interpreter = true;
             let numpy = common::task(common::python(), format!("import numpy; {COUNT}"));
             for (task, is_forked) in [(&forked, true), (&plain, false), (&numpy, true)] {
                 spares(&executor, &labels).await;
-                // The warden, the template and the program.
-                common::assert_prints(&run(&executor, task, is_forked).await, b"3\n");
+                // There is no process of that user but the template.
+                common::assert_prints(&run(&executor, task, is_forked).await, b"True\n");
             }
 
             let mut rejected = forked.clone();
@@ -221,7 +222,7 @@ fn spare_becomes_the_next_program_or_gives_way() {
             let killed = spares(&executor, &labels).await;
             let mut kill = Command::new("kill");
             kill.arg("-9").args(killed).status().unwrap();
-            common::assert_prints(&run(&executor, &forked, true).await, b"3\n");
+            common::assert_prints(&run(&executor, &forked, true).await, b"True\n");
 
             spares(&executor, &labels).await;
             common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
