@@ -91,6 +91,9 @@ fn unknown_variables(variables: impl Iterator<Item = (OsString, OsString)>) -> V
     let mistake = |(name, _): (OsString, OsString)| {
         let name = name.into_string().ok()?;
         let setting = name.strip_prefix("QUORUN_")?;
+        if cfg!(feature = "bugs") && setting == "BUG" {
+            return None;
+        }
         let option = format!("--{}=", setting.to_ascii_lowercase().replace('_', "-"));
         let error = parse::<Alone>([option.into()]).err()?;
         if error.kind() != ErrorKind::UnknownArgument || OF_CLIENTS.contains(&setting) {
