@@ -34,7 +34,7 @@ def remove(paths: list[str]) -> None:
 
 
 def remove_own() -> None:
-    """Removes the kernel's folder. Most runs find no parts in it, and `remove` takes three times as long."""
+    """Removes the kernel's folder. Most runs find no parts in it, so this needs fewer system calls than `remove`."""
     try:
         for name in os.listdir(OWN):
             path = f"{OWN}/{name}"

@@ -426,7 +426,7 @@ error_types! {
 
     TooManyProblems "too-many-problems" CONFLICT "The owner has too many problems"
         means "The owner has reached its limit of problems."
-        remedy "Remove problems that you no longer need."
+        remedy "Remove unused problems."
         member "limit" "how many there may be"
         example r#"{"detail": "this owner has 10000 problems, which is the most", "limit": 10000}"#
 
@@ -445,7 +445,7 @@ error_types! {
 
     TooManyRejudgings "too-many-rejudgings" CONFLICT "There are too many rejudgings"
         means "The cluster has reached its limit of rejudgings."
-        remedy "Discard those that you no longer need. What was applied stays."
+        remedy "Discard some of them. What was applied stays."
         member "limit" "how many there may be"
         example r#"{"detail": "there are 1000 rejudgings, which is the most", "limit": 1000}"#
 
@@ -458,7 +458,7 @@ error_types! {
 
     FileQuota "file-quota" CONFLICT "The owner's files are too large together"
         means "With this file, all files of the token's owner would be larger than the cluster allows."
-        remedy "Remove files that you no longer need, or ask the operator to raise `--files-per-owner-mb`."
+        remedy "Remove unused files, or ask the operator to raise `--files-per-owner-mb`."
         member "value" "size of all files with this one, bytes"
         member "limit" "how large they may be, bytes"
         example r#"{"detail": "the files of this owner hold 1048000 bytes; with 1000 more it would be more than 1048576", "limit": 1048576, "value": 1049000}"#
@@ -492,7 +492,7 @@ error_types! {
 
     TooManySessions "too-many-sessions" CONFLICT "The owner has too many sessions"
         means "The owner has reached its limit of sessions."
-        remedy "Remove sessions that you no longer need, or give them a shorter `ttl_s`."
+        remedy "Remove unused sessions, or give them a shorter `ttl_s`."
         member "limit" "how many there may be"
         example r#"{"detail": "this owner has 10000 sessions, which is the most (--sessions-per-owner)", "limit": 10000}"#
 
