@@ -8,6 +8,10 @@ use std::path::Path;
 #[cfg(feature = "simulation")]
 use crate::simulation::file as simulated;
 
+/// Linux caches a file in pieces as large as the writes and the reads ahead that have filled them, up
+/// to 2 MiB. ext4 walks all blocks of a piece for each write and sync, so the pieces are kept this small.
+const PAGE: usize = 4096;
+
 #[derive(Debug)]
 pub(super) enum Storage {
     File(File),
@@ -29,7 +33,9 @@ impl Storage {
             .create(true)
             .truncate(true)
             .open(path)?;
-        file.write_all_at(&vec![0; size], 0)?;
+        for at in (0..size).step_by(PAGE) {
+            file.write_all_at(&[0; PAGE][..PAGE.min(size - at)], at as u64)?;
+        }
         file.sync_all()?;
         Ok(Self::File(file))
     }
@@ -56,6 +62,9 @@ impl Storage {
         if file.metadata()?.len() < size as u64 {
             return Err(damaged("is cut short"));
         }
+        // See `PAGE`. The file works without the advice.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
         Ok(Self::File(file))
     }
 
