@@ -16,6 +16,9 @@ pub const VERSION: u8 = 1;
 /// so it refuses to read the record.
 pub const RULED: u8 = 2;
 
+/// Size in bytes that few records exceed. A buffer that begins empty grows seven times to reach it.
+const USUAL: usize = 1024;
+
 /// Reason why bytes could not be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum DecodeError {
@@ -37,15 +40,18 @@ pub enum DecodeError {
 /// cannot express.
 #[must_use]
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    write(value, &mut bytes);
-    bytes
+    encode_as(VERSION, value)
 }
 
 /// Encodes a value with version [`RULED`], which older programs refuse to read.
 pub(crate) fn encode_ruled<T: Serialize>(value: &T) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    write_as(RULED, value, &mut bytes);
+    encode_as(RULED, value)
+}
+
+fn encode_as<T: Serialize>(version: u8, value: &T) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(USUAL);
+    write_as(version, value, &mut bytes);
+    bytes.shrink_to_fit();
     bytes
 }
 
