@@ -3,6 +3,7 @@
 import importlib
 import io
 import marshal
+import os
 import pickle
 import sys
 from contextlib import suppress
@@ -77,6 +78,23 @@ def fill_class(made: type, attributes: dict[str, Any]) -> None:
         setattr(made, name, value)
 
 
+FILES = (io.TextIOWrapper, io.BufferedReader, io.BufferedWriter, io.BufferedRandom)
+
+
+def is_closed_file(value: Any) -> bool:
+    """Returns whether a value is a file that was opened by its path and closed, as `with open(...) as file` leaves it."""
+    if type(value) not in FILES or not value.closed:
+        return False
+    raw = getattr(getattr(value, "buffer", value), "raw", None)
+    return type(raw) is io.FileIO and not isinstance(raw.name, int)
+
+
+def make_closed_file(name: str, mode: str, encoding: str | None) -> object:
+    """Makes a closed file, without touching the file of this name."""
+    with open(name, mode, encoding=encoding, opener=lambda *_: os.open(os.devnull, os.O_RDWR)) as file:
+        return file
+
+
 class Pickler(pickle.Pickler):
     """Saves functions and classes of the session by their content."""
 
@@ -87,6 +105,8 @@ class Pickler(pickle.Pickler):
         name = getattr(value, "__name__", None)
         if isinstance(value, ModuleType):
             return importlib.import_module, (name,)
+        if is_closed_file(value):
+            return make_closed_file, (value.name, value.mode, getattr(value, "encoding", None))
         if isinstance(value, FunctionType) and value.__globals__ is current.main.__dict__:
             cells = [cell.cell_contents for cell in value.__closure__ or ()]
             attributes = ["__defaults__", "__kwdefaults__", "__qualname__", "__module__", "__doc__", "__annotations__"]

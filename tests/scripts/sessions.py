@@ -51,7 +51,7 @@ def use(cluster: Cluster, number: int, until: float, times: list[float]) -> Coun
             break
         if shown[0]["text/plain"].endswith("True)"):
             results["continued"] += 1
-        elif runs == 1 or (restored and restored["lost"] == ["lock", "log"]):
+        elif runs == 1 or (restored and restored["lost"] == ["lock"]):
             results["started" if runs == 1 else "restored"] += 1
         else:
             results["lost in silence"] += 1

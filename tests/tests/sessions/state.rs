@@ -144,6 +144,13 @@ async fn variables_are_restored_or_named() {
             "1",
             &["f"],
         ),
+        (
+            "python",
+            "with open('a', 'x') as f: f.write('abc')\nwith open('a', 'rb') as g: pass\nh = open('a')",
+            "f.closed, f.name, g.mode, open('a').read()",
+            "(True, 'a', 'rb', 'abc')",
+            &["h"],
+        ),
         ("python", "class A:\n    n = 0\nA.n = 4", "A.n", "4", &[]),
         (
             "python",
