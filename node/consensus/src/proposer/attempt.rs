@@ -12,8 +12,9 @@ use quorun_proto::v1;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
-use super::forwarder::{Forwarder, NoReply};
+use super::forwarder::Forwarder;
 use super::{Dependencies, Proposal, Refusal};
+use crate::network::NoReply;
 use crate::state_machine::Raft;
 use crate::status::Status;
 use crate::types::{EncodedBatch, Replies, TypeConfig};

@@ -1,42 +1,18 @@
 //! Transport of forwarded commands to the leader.
-//!
-//! A call for each batch would cost both nodes several times as much as its two messages. Batches
-//! therefore use streams that stay open, one batch at a time.
 
 use bytes::Bytes;
-use futures::FutureExt as _;
-use parking_lot::Mutex;
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Status, Streaming};
+use tonic::Code;
 
 use super::IN_FLIGHT;
-use crate::network::{ConsensusClient, never_sent};
+use crate::network::{
+    ConsensusClient, Exchange, IdleExchanges, LARGE_REQUEST, NoReply, never_sent,
+};
 
-/// Size in bytes from which a batch gets a call of its own. A stream would keep buffers of that size.
-const LARGE: usize = 64 << 10;
-
-/// Reason why a batch has no reply.
-#[derive(Debug)]
-pub(super) enum NoReply {
-    /// The leader has not received it.
-    NotSent,
-    /// The leader may have received it.
-    Broken(Status),
-}
-
-/// Streams on which no reply is due. At most [`IN_FLIGHT`] are kept.
+/// Sends batches to the leader, over streams that stay open.
 #[derive(Debug, Default)]
-pub(super) struct Forwarder(Mutex<Vec<ProposalStream>>);
-
-#[derive(Debug)]
-struct ProposalStream {
-    leader: NodeId,
-    requests: mpsc::Sender<v1::ProposeRequest>,
-    replies: Streaming<v1::ProposeReply>,
-}
+pub(super) struct Forwarder(IdleExchanges<v1::ProposeRequest, v1::ProposeReply, IN_FLIGHT>);
 
 impl Forwarder {
     /// Sends a batch and waits for its reply. If the caller stops waiting, the stream is dropped
@@ -47,57 +23,28 @@ impl Forwarder {
         mut client: ConsensusClient,
         request: v1::ProposeRequest,
     ) -> Result<v1::ProposeReply, NoReply> {
-        if request.commands.iter().map(Bytes::len).sum::<usize>() >= LARGE {
+        if request.commands.iter().map(Bytes::len).sum::<usize>() >= LARGE_REQUEST {
             return call(client, request).await;
         }
-        let mut stream = match self.take(leader) {
+        let stream = match self.0.take(leader) {
             Some(stream) => stream,
-            None => match ProposalStream::open(leader, &mut client).await {
-                Ok(stream) => stream,
-                // The leader runs the first release.
-                Err(status) if status.code() == Code::Unimplemented => {
-                    return call(client, request).await;
+            None => {
+                match Exchange::open(leader, |requests| client.stream_propose(requests)).await {
+                    Ok(stream) => stream,
+                    // The leader runs the first release.
+                    Err(status) if status.code() == Code::Unimplemented => {
+                        return call(client, request).await;
+                    }
+                    Err(status) => {
+                        tracing::debug!(%status, target_node = leader, "no stream for proposals");
+                        return Err(NoReply::NotSent);
+                    }
                 }
-                Err(status) => {
-                    tracing::debug!(%status, target_node = leader, "no stream for proposals");
-                    return Err(NoReply::NotSent);
-                }
-            },
+            }
         };
-        let reply = stream.propose(request).await?;
-        let mut idle = self.0.lock();
-        if idle.len() < IN_FLIGHT {
-            idle.push(stream);
-        }
+        let (reply, stream) = stream.ask(request).await?;
+        self.0.keep(stream);
         Ok(reply)
-    }
-
-    /// Returns a stream to this leader that is not known to have ended.
-    fn take(&self, leader: NodeId) -> Option<ProposalStream> {
-        let mut idle = self.0.lock();
-        std::iter::from_fn(|| idle.pop()).find_map(|mut stream| {
-            let is_open = stream.replies.message().now_or_never().is_none();
-            (is_open && stream.leader == leader).then_some(stream)
-        })
-    }
-}
-
-impl ProposalStream {
-    async fn open(leader: NodeId, client: &mut ConsensusClient) -> Result<Self, Status> {
-        let (requests, outgoing) = mpsc::channel(1);
-        let replies = client.stream_propose(ReceiverStream::new(outgoing)).await?;
-        Ok(Self {
-            leader,
-            requests,
-            replies: replies.into_inner(),
-        })
-    }
-
-    async fn propose(&mut self, request: v1::ProposeRequest) -> Result<v1::ProposeReply, NoReply> {
-        let sent = self.requests.send(request).await;
-        sent.map_err(|_| NoReply::NotSent)?;
-        let reply = self.replies.message().await.map_err(NoReply::Broken)?;
-        reply.ok_or_else(|| NoReply::Broken(Status::unavailable("the stream has ended")))
     }
 }
 
@@ -160,7 +107,7 @@ mod tests {
     async fn batches_to_one_leader_share_a_stream() {
         let (forwarder, peer) = (Forwarder::default(), Peer::default());
         let (served, client) = serve(&peer);
-        for (leader, size, streams) in [(2, LARGE, 0), (2, 1, 1), (2, 2, 1), (3, 3, 2)] {
+        for (leader, size, streams) in [(2, LARGE_REQUEST, 0), (2, 1, 1), (2, 2, 1), (3, 3, 2)] {
             propose(&forwarder, leader, &client, size).await.unwrap();
             assert_eq!(peer.streams.load(Ordering::Acquire), streams);
         }
@@ -189,10 +136,10 @@ mod tests {
         peer.refuses.store(false, Ordering::Release);
         propose(&forwarder, 2, &client, 1).await.unwrap();
 
+        let mut idle = forwarder.0.take(2).unwrap();
         tokio::task::spawn_blocking(|| drop(served)).await.unwrap();
-        let mut idle = forwarder.0.lock().pop().unwrap();
-        assert!(!matches!(idle.replies.message().await, Ok(Some(_))));
-        forwarder.0.lock().push(idle);
+        idle.ended().await;
+        forwarder.0.keep(idle);
         let dead = propose(&forwarder, 2, &client, 1).await;
         assert!(matches!(dead, Err(NoReply::NotSent)), "{dead:?}");
     }
