@@ -1,6 +1,7 @@
 //! Sessions.
 
 mod bounds;
+mod early;
 mod state;
 mod tools;
 

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use quorun_executor::{
     Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task, Unavailable,
 };
-use quorun_ledger::{FileHash, JobResult, JobSpec};
+use quorun_ledger::{FileHash, JobId, JobResult, JobSpec};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, Problems};
@@ -33,6 +33,14 @@ impl JobExecutor for ExecutorWithFiles {
 
     fn store_outputs<'a>(&'a self, result: &'a mut JobResult) -> BoxFuture<'a, Result<u64, Error>> {
         self.files.store_outputs(result)
+    }
+
+    fn has_interpreter(&self, spec: &JobSpec) -> bool {
+        self.executor.has_interpreter(spec)
+    }
+
+    fn end_interpreter(&self, job: JobId) {
+        self.executor.end_interpreter(job);
     }
 
     fn execute(

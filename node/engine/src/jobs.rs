@@ -6,6 +6,7 @@ mod details;
 mod error;
 pub mod follow;
 mod purge;
+mod runs;
 mod submit;
 mod waiting_for;
 
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use futures::Stream;
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, ProposeError, ReadError};
+use quorun_consensus::{Handle, ReadError};
 use quorun_ledger::{
     Command, Job, JobFilter, JobId, JobPage, JobSpec, JobState, NodeId, Output, QueueBound,
     Rejection, Reply,
@@ -33,6 +34,7 @@ use crate::retry_after::RetryEstimator;
 use crate::stream_cursor::StreamCursor;
 use crate::throughput::Throughput;
 use crate::watchers::{Watch, Watchers};
+use crate::worker::Worker;
 
 use details::failed_to_compile;
 use follow::{FollowUntil, StreamEvent};
@@ -56,6 +58,8 @@ struct Inner {
     node: NodeId,
     consensus: Handle,
     watchers: Watchers,
+    worker: Worker,
+    run_streams: Arc<runs::RunStreams>,
     outputs: OutputLogs,
     inputs: InputChannels,
     queue: QueueBound,
@@ -76,7 +80,7 @@ impl Jobs {
     pub fn new(
         node: NodeId,
         consensus: Handle,
-        watchers: Watchers,
+        (watchers, worker): (Watchers, Worker),
         (outputs, inputs): (OutputLogs, InputChannels),
         queue: QueueBound,
         disk: DiskSpace,
@@ -87,6 +91,8 @@ impl Jobs {
                 node,
                 consensus,
                 watchers,
+                worker,
+                run_streams: Arc::default(),
                 outputs,
                 inputs,
                 queue,
@@ -385,11 +391,7 @@ impl Inner {
         self.consensus
             .propose(command, deadline.into())
             .await
-            .map_err(|error| match error {
-                ProposeError::Unavailable => Error::NoLeader,
-                ProposeError::Unknown => Error::Unknown { job },
-                ProposeError::Stopped => Error::Stopped,
-            })
+            .map_err(|error| Error::of_proposal(error, job))
     }
 
     async fn linearize(&self) -> Result<(), Error> {

@@ -177,6 +177,7 @@ pub struct Inner {
     attempts: [AtomicU64; Verdict::ALL.len()],
     fenced: AtomicU64,
     given_back: AtomicU64,
+    started_early: AtomicU64,
     retries: AtomicU64,
     finishes: AtomicU64,
     requests: Vec<Requests>,
@@ -210,6 +211,7 @@ impl Default for Metrics {
                 attempts: Default::default(),
                 fenced: AtomicU64::new(0),
                 given_back: AtomicU64::new(0),
+                started_early: AtomicU64::new(0),
                 retries: AtomicU64::new(0),
                 finishes: AtomicU64::new(0),
                 requests: ROUTES.iter().map(|_| requests()).collect(),
@@ -272,6 +274,11 @@ impl Inner {
     /// Counts an attempt that this node could not run.
     pub fn given_back(&self) {
         one_more(&self.given_back);
+    }
+
+    /// Counts a run of a session that has begun before its submission.
+    pub fn started_early(&self) {
+        one_more(&self.started_early);
     }
 
     /// Counts a second or later attempt at a job, as shown by the ledger.

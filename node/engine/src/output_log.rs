@@ -23,10 +23,9 @@ pub struct OutputLogs {
 }
 
 impl OutputLogs {
-    /// Opens the output log of an attempt.
+    /// Opens the output log of an attempt to its followers.
     #[must_use]
-    pub fn open(&self, attempt: Attempt) -> OpenLog {
-        let log = OutputLog::default();
+    pub fn open(&self, attempt: Attempt, log: OutputLog) -> OpenLog {
         self.lock().insert(attempt, log.clone());
         OpenLog {
             attempt,
@@ -57,14 +56,6 @@ pub struct OpenLog {
     logs: OutputLogs,
 }
 
-impl OpenLog {
-    /// Returns the log, for the executor.
-    #[must_use]
-    pub fn log(&self) -> OutputLog {
-        self.log.clone()
-    }
-}
-
 impl Drop for OpenLog {
     fn drop(&mut self) {
         self.logs.lock().remove(&self.attempt);
@@ -83,12 +74,12 @@ mod tests {
         let attempt = (JobId::new(uuid::Uuid::now_v7()), 1);
         let start = Position::default();
         assert!(outputs.read(attempt, start).is_none());
-        let open = outputs.open(attempt);
+        // The executor may hold the log longer.
+        let log = OutputLog::default();
+        let open = outputs.open(attempt, log.clone());
         let mut reader = outputs.read(attempt, start).unwrap();
         let mut limited = outputs.read(attempt, start).unwrap().until_now();
         assert!(limited.next().await.is_none() && limited.is_up_to_date());
-        // The executor may still hold the log.
-        let _log = open.log();
         drop(open);
         assert!(reader.next().await.is_none());
         assert!(outputs.read(attempt, start).is_none());

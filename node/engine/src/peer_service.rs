@@ -4,16 +4,18 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::Stream;
+use futures::{Stream, TryStreamExt as _};
 use quorun_consensus::{Error as ConsensusError, Handle};
 use quorun_executor::{LogChunk, Stream as Std};
-use quorun_ledger::{JobId, JobState, codec};
+use quorun_ledger::codec::{self, Record as _};
+use quorun_ledger::{JobId, JobState, Submission};
 use quorun_proto::FROM_KEY;
 use quorun_proto::v1::peer_server::{Peer, PeerServer};
 use quorun_proto::v1::{
     AttachReply, AttachRequest, Blank, HeartbeatReply, HeartbeatRequest, HelloReply, HelloRequest,
     LanguagesReply, MoveLeaderReply, MoveLeaderRequest, OutputChunk, Stream as WireStream,
-    TestEnded, WatchReply, WatchRequest, attach_request, watch_reply::Event,
+    SubmitRunReply, SubmitRunRequest, TestEnded, WatchReply, WatchRequest, attach_request,
+    watch_reply::Event,
 };
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
@@ -27,6 +29,7 @@ use crate::liveness::Liveness;
 use crate::output_log::OutputLogs;
 use crate::stream_cursor::Position;
 use crate::watchers::Watchers;
+use crate::worker::Worker;
 
 /// Time for which a peer's request waits for an attempt that this node does not know yet.
 const WATCH_PATIENCE: Duration = Duration::from_secs(10);
@@ -50,6 +53,8 @@ pub struct PeerService {
     pub consensus: Handle,
     /// Image manager. Not set while the node starts.
     pub images: Arc<OnceLock<ImageManager>>,
+    /// Worker. Not set while the node starts.
+    pub worker: Arc<OnceLock<Worker>>,
     /// Service for copies of files.
     pub files: FilesService,
 }
@@ -182,6 +187,29 @@ impl Peer for PeerService {
             .ok_or_else(|| Status::unavailable("the node is starting"))?;
         let languages = images.report();
         Ok(Response::new(LanguagesReply { languages }))
+    }
+
+    type SubmitRunsStream = Pin<Box<dyn Stream<Item = Result<SubmitRunReply, Status>> + Send>>;
+
+    async fn submit_runs(
+        &self,
+        request: Request<Streaming<SubmitRunRequest>>,
+    ) -> Result<Response<Self::SubmitRunsStream>, Status> {
+        let worker = self.worker.get().cloned();
+        let worker = worker.ok_or_else(|| Status::unavailable("the node is starting"))?;
+        let replies = request.into_inner().and_then(move |request| {
+            let run = Submission::from_record(&request.submission);
+            let submitted = run.map(|run| worker.submit_run(run));
+            async move {
+                let submitted = submitted
+                    .map_err(|error| Status::invalid_argument(format!("submission: {error}")))?;
+                let reply = submitted.await;
+                let reply = reply.map_err(|error| Status::unavailable(error.to_string()))?;
+                let reply = reply.to_record().into();
+                Ok(SubmitRunReply { reply })
+            }
+        });
+        Ok(Response::new(Box::pin(replies)))
     }
 
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchReply, Status>> + Send>>;

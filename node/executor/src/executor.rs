@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use quorun_ledger::{JobId, JobSpec};
 use quorun_metrics::Histogram;
 use tokio::sync::watch;
 
@@ -236,6 +237,19 @@ impl Executor {
             counts.insert("forks".to_owned(), forks.load(Ordering::Relaxed));
         }
         counts
+    }
+
+    /// Returns whether an interpreter waits that continues with this run of its session.
+    #[must_use]
+    pub fn has_interpreter(&self, spec: &JobSpec) -> bool {
+        self.sandboxes.health.check().is_ok() && self.sessions.has(spec)
+    }
+
+    /// Ends the interpreter that a run has left, if it still waits.
+    pub fn end_interpreter(&self, job: JobId) {
+        if let Some(lease) = self.sessions.left_by(job) {
+            self.sandboxes.end(lease);
+        }
     }
 
     /// Returns the distribution of the times that jobs waited for a sandbox.

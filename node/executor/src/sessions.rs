@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use quorun_ledger::job::{Limits, OutputFile};
 use quorun_ledger::session::RUNS_PER_SLOT;
-use quorun_ledger::{Content, SourceFile, StoredContent};
+use quorun_ledger::{Content, JobId, JobSpec, SourceFile, StoredContent};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::kernel;
@@ -38,6 +38,8 @@ pub(crate) struct Sessions {
 struct Waiting {
     session: u128,
     owner: Option<String>,
+    /// Its last run.
+    job: JobId,
     limits: Limits,
     /// State that the program has left. It names all other parts.
     state: SourceFile,
@@ -46,12 +48,17 @@ struct Waiting {
 }
 
 impl Waiting {
-    /// Returns whether a task continues the session where the program has stopped.
-    fn fits(&self, task: &Task) -> bool {
+    fn belongs_to(&self, spec: &JobSpec) -> bool {
+        let session = spec.session.as_ref().map(|session| session.id.as_u128());
+        session == Some(self.session) && self.owner.as_deref() == spec.owner_name()
+    }
+
+    /// Returns whether a run continues the session where the program has stopped.
+    fn fits(&self, spec: &JobSpec) -> bool {
         // The input of an interactive program comes from a pipe of its own.
-        !task.spec.interactive
-            && self.limits == lasting(&task.spec.limits)
-            && task.spec.files.contains(&self.state)
+        !spec.interactive
+            && self.limits == lasting(&spec.limits)
+            && spec.files.contains(&self.state)
     }
 }
 
@@ -104,6 +111,20 @@ impl Sessions {
             && !task.spec.interactive
     }
 
+    /// Returns whether a program waits that continues with this run.
+    pub(crate) fn has(&self, spec: &JobSpec) -> bool {
+        let waiting = self.waiting();
+        let found = waiting.iter().find(|waiting| waiting.belongs_to(spec));
+        found.is_some_and(|waiting| waiting.fits(spec))
+    }
+
+    /// Returns the sandbox of the program that a run has left.
+    pub(crate) fn left_by(&self, job: JobId) -> Option<Lease> {
+        let mut waiting = self.waiting();
+        let index = waiting.iter().position(|waiting| waiting.job == job)?;
+        Some(taken_back(waiting.swap_remove(index)))
+    }
+
     /// Returns the sandbox whose program continues with this task, and the names of the files that it
     /// has already. An interpreter of the same session with another state is added to `ended`.
     pub(crate) fn take(
@@ -111,14 +132,12 @@ impl Sessions {
         task: &Task,
         ended: &mut Option<Lease>,
     ) -> Option<(Lease, Vec<String>)> {
-        let session = task.spec.session.as_ref()?.id.as_u128();
+        task.spec.session.as_ref()?;
         let mut waiting = self.waiting();
-        let owner = task.spec.owner_name();
-        let is_it = |w: &Waiting| w.session == session && w.owner.as_deref() == owner;
-        let index = waiting.iter().position(is_it)?;
+        let index = waiting.iter().position(|w| w.belongs_to(&task.spec))?;
         let mut found = waiting.swap_remove(index);
         found.lease.take_back();
-        if !found.fits(task) {
+        if !found.fits(&task.spec) {
             *ended = Some(found.lease);
             return None;
         }
@@ -153,6 +172,7 @@ impl Sessions {
         waiting.push(Waiting {
             session: session.id.as_u128(),
             owner: task.spec.owner_name().map(ToOwned::to_owned),
+            job: task.job,
             limits: lasting(&task.spec.limits),
             state,
             until: Instant::now() + Duration::from_secs(seconds.min(MAX_KEPT_S).into()),

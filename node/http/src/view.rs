@@ -210,9 +210,11 @@ fn timings(job: &ledger::Job, output: &Output) -> Timings {
         overhead_ms: overhead_us.map(us_to_ms),
         queued_ms: began.map(|began| began.saturating_sub(job.submitted_ms)),
         run_ms: run_us.filter(|_| attempt.is_some()).map(us_to_ms),
-        total_ms: job
-            .finished_ms
-            .map(|end| end.saturating_sub(job.submitted_ms)),
+        // A run of a session may begin before its submission.
+        total_ms: job.finished_ms.map(|end| {
+            end.saturating_sub(job.submitted_ms)
+                .max(attempt.unwrap_or(0))
+        }),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::callback::Delivery;
 use crate::codec::{DecodeError, Record, decode, encode};
-use crate::command::{Batch, Command, Reply};
+use crate::command::{Batch, Command, Reply, Submission};
 use crate::event::Event;
 use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::job::{Job, JobId, JobSpec, Output};
@@ -55,4 +55,5 @@ records! {
     Reply,
     Settings,
     StoredFile,
+    Submission,
 }

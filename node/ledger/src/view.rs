@@ -318,6 +318,14 @@ impl<S: Store> View<S> {
         Ok(needed)
     }
 
+    /// Returns the number of a job's attempt that holds a slot of a node.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn attempt(&self, node: NodeId, job: JobId) -> Result<Option<u32>, StoreError> {
+        self.read(&keys::attempt(node, job))
+    }
+
     /// Returns the attempts that hold a slot of a node, oldest job first.
     ///
     /// # Errors

@@ -174,12 +174,13 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     )
     .context("open the folder of stored files")?;
     let told_images = Arc::new(OnceLock::new());
+    let told_worker = Arc::new(OnceLock::new());
     let files_service = FilesService::default();
     let service = {
         let (id, process, liveness) = (config.id, process.clone(), liveness.clone());
         let (outputs, watchers) = (outputs.clone(), watchers.clone());
         let inputs = inputs.clone();
-        let images = Arc::clone(&told_images);
+        let (images, worker) = (Arc::clone(&told_images), Arc::clone(&told_worker));
         let files = files_service.clone();
         move |consensus: &Handle| {
             PeerService {
@@ -191,6 +192,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
                 watchers,
                 consensus: consensus.clone(),
                 images,
+                worker,
                 files,
             }
             .routes()
@@ -271,6 +273,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         (catalogue.clone(), images.clone()),
         metrics.clone(),
     );
+    let _ = told_worker.set(worker.clone());
     let scheduler = Scheduler {
         consensus: consensus.clone(),
         liveness: liveness.clone(),
@@ -319,7 +322,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let jobs = Jobs::new(
         config.id,
         consensus.clone(),
-        watchers,
+        (watchers, worker.clone()),
         (outputs, inputs),
         config.ceilings.queue,
         disk,

@@ -104,18 +104,17 @@ pub(crate) struct Proposer {
 }
 
 impl Proposer {
-    /// Proposes a command to the current leader.
+    /// Proposes commands to the current leader, which puts them into one batch.
     pub(crate) async fn propose(
         &self,
-        command: Command,
+        commands: Vec<Command>,
         deadline: Instant,
-    ) -> Result<Reply, ProposeError> {
+    ) -> Result<Vec<Reply>, ProposeError> {
         let exposed = Arc::new(AtomicBool::new(false));
-        let commands = vec![command.to_record().into()];
-        drop(command);
+        let commands = commands.into_iter().map(|c| c.to_record().into()).collect();
         let outcome = self.submit(commands, deadline, false, &exposed).await;
         match outcome {
-            Some(Ok(replies)) => replies.into_iter().next().ok_or(ProposeError::Unknown),
+            Some(Ok(replies)) => Ok(replies),
             Some(Err(Refusal::Stopped)) => Err(ProposeError::Stopped),
             _ if exposed.load(Ordering::Acquire) => Err(ProposeError::Unknown),
             _ => Err(ProposeError::Unavailable),

@@ -158,6 +158,15 @@ impl Peer for Hello {
         Err(tonic::Status::unimplemented("languages"))
     }
 
+    type SubmitRunsStream = tokio_stream::Empty<Result<v1::SubmitRunReply, tonic::Status>>;
+
+    async fn submit_runs(
+        &self,
+        _: Request<tonic::Streaming<v1::SubmitRunRequest>>,
+    ) -> Result<Response<Self::SubmitRunsStream>, tonic::Status> {
+        Err(tonic::Status::unimplemented("submit_runs"))
+    }
+
     type WatchStream = tokio_stream::Empty<Result<v1::WatchReply, tonic::Status>>;
 
     async fn hello(

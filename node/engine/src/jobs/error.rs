@@ -1,5 +1,6 @@
 //! Errors of requests about jobs.
 
+use quorun_consensus::ProposeError;
 use quorun_ledger::{JobId, Owner, Rejection};
 
 use super::DEADLINE;
@@ -100,6 +101,15 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns the error for a proposal about a job that has no reply.
+    pub(super) const fn of_proposal(error: ProposeError, job: JobId) -> Self {
+        match error {
+            ProposeError::Unavailable => Self::NoLeader,
+            ProposeError::Unknown => Self::Unknown { job },
+            ProposeError::Stopped => Self::Stopped,
+        }
+    }
+
     /// Converts a rejection by a limit of the queue or of the owner. Returns `None` for other
     /// rejections.
     pub(crate) fn of_queue(

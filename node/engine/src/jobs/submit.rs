@@ -17,6 +17,7 @@ use crate::language_registry::Refused;
 use crate::ledger;
 use crate::traces::{self, Context};
 use crate::watchers::Watch;
+use crate::worker::early_node;
 
 /// A submission that was accepted.
 #[derive(Debug)]
@@ -214,7 +215,10 @@ impl Inner {
         let language = spec.language.clone();
         let owner = spec.owner.clone();
         let watch = self.watchers.watch(id);
-        let reply = self.propose(submission(id, spec, key), id).await?;
+        let reply = match early_node(&spec) {
+            Some(node) => self.submit_run(node, Submission { id, spec, key }).await?,
+            None => self.propose(submission(id, spec, key), id).await?,
+        };
         let reply = match reply {
             Reply::SubmittedAll { jobs } => match jobs[..] {
                 [SubmissionResult { job, joined }] => Reply::Submitted { job, joined },

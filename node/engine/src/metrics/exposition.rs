@@ -242,6 +242,11 @@ impl Shown {
             "Attempts that this node could not run and gave back",
             now(&metrics.given_back),
         )?;
+        page.counter(
+            "quorun_runs_started_early",
+            "Runs of sessions that began on this node before they were committed",
+            now(&metrics.started_early),
+        )?;
         let admission = &self.admission;
         page.gauge(
             "quorun_waiting_clients",

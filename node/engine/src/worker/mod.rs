@@ -1,25 +1,26 @@
 //! The worker: executes the attempts that the ledger assigns to this node, and repeats each report
-//! until it is committed.
+//! until it is committed. A run of a session may have started before it was assigned, see `early`.
+
+mod early;
+mod execution;
 
 use std::collections::HashMap;
-use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
-use quorun_executor::{JobFiles, JobStreams, OutputLog, Task, Unavailable};
+use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
 use quorun_ledger::{
     Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, Reply, Verdict,
-    language::needed,
 };
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{Instrument, debug, info, info_span, warn};
 
+use self::early::{Early, EarlyRuns};
 use crate::files::{self, Files};
 use crate::image_manager::ImageManager;
 use crate::input_channel::InputChannels;
@@ -28,8 +29,10 @@ use crate::language_registry::LanguageRegistry;
 use crate::ledger;
 use crate::membership::Membership;
 use crate::metrics::Metrics;
-use crate::output_log::OutputLogs;
+use crate::output_log::{Attempt, OutputLogs};
 use crate::traces::{Context, Span};
+
+pub(crate) use self::early::early_node;
 
 /// Time limit of one proposal of a report. After it the report is proposed again.
 const REPORT_DEADLINE: Duration = Duration::from_secs(5);
@@ -56,6 +59,14 @@ pub trait JobExecutor: Send + Sync {
     ) -> BoxFuture<'a, Result<u64, files::Error>> {
         Box::pin(async { Ok(0) })
     }
+
+    /// Returns whether an interpreter waits that continues with this run of its session.
+    fn has_interpreter(&self, _spec: &JobSpec) -> bool {
+        false
+    }
+
+    /// Ends the interpreter that a run has left.
+    fn end_interpreter(&self, _job: JobId) {}
 }
 
 /// Executes the attempts that are assigned to this node.
@@ -77,20 +88,53 @@ struct Inner {
     metrics: Metrics,
     /// Running attempts: the attempt's number and the token that cancels it, by job.
     running: Mutex<HashMap<JobId, (u32, CancellationToken)>>,
+    early: EarlyRuns,
+    runtime: tokio::runtime::Handle,
     tasks: TaskTracker,
     /// Set while the node shuts down. Cancelled attempts are then released instead of reported.
     handing_back: AtomicBool,
 }
 
 /// Outcome of an attempt, as it is reported to the ledger.
+#[derive(Clone)]
 enum Report {
     Result(Box<JobResult>),
     /// This node cannot execute the job now. The text is the reason.
     Release(String),
 }
 
+/// What others hold of an execution while it runs.
+#[derive(Clone, Default)]
+struct Controls {
+    cancel: CancellationToken,
+    output: OutputLog,
+}
+
+/// What metrics and the log say of a result.
+struct Ended {
+    verdict: Verdict,
+    ran: Duration,
+    executed: Duration,
+    at: Instant,
+}
+
+impl Ended {
+    fn of(result: &JobResult) -> Self {
+        Self {
+            verdict: result.outcome.verdict,
+            ran: Duration::from_micros(result.outcome.wall_us),
+            executed: Duration::from_micros(result.output.attempt_us.unwrap_or(0)),
+            at: Instant::now(),
+        }
+    }
+}
+
+fn has_stored_files(result: &JobResult) -> bool {
+    result.output.files.iter().any(|file| file.stored.is_some())
+}
+
 impl Worker {
-    /// Creates a worker without attempts.
+    /// Creates a worker without attempts, on the current runtime.
     #[must_use]
     pub fn new(
         (node, incarnation): (NodeId, u64),
@@ -114,6 +158,8 @@ impl Worker {
                 images,
                 metrics,
                 running: Mutex::default(),
+                early: EarlyRuns::new(),
+                runtime: tokio::runtime::Handle::current(),
                 tasks: TaskTracker::new(),
                 handing_back: AtomicBool::new(false),
             }),
@@ -218,30 +264,33 @@ impl Worker {
     }
 
     fn start(&self, job: JobId, attempt: u32, assigned: Instant) {
-        let cancel = CancellationToken::new();
+        let mut running = self.inner.running();
+        if running
+            .get(&job)
+            .is_some_and(|(known, _)| *known >= attempt)
         {
-            let mut running = self.inner.running();
-            if running
-                .get(&job)
-                .is_some_and(|(known, _)| *known >= attempt)
-            {
-                return;
-            }
-            // An older attempt of the same job on this node is void.
-            if let Some((_, old)) = running.insert(job, (attempt, cancel.clone())) {
-                old.cancel();
-            }
+            return;
         }
+        let (controls, early) = self.inner.early.take_over(job, attempt);
+        // An older attempt of the same job on this node is void.
+        if let Some((_, old)) = running.insert(job, (attempt, controls.cancel.clone())) {
+            old.cancel();
+        }
+        drop(running);
         // Open the output log now, so that a follower that learns of the assignment finds the
         // attempt. The log lives until the report is settled, so that a follower finds either the
         // log or the result.
-        let log = self.inner.outputs.open((job, attempt));
+        let log = self
+            .inner
+            .outputs
+            .open((job, attempt), controls.output.clone());
         let inner = Arc::clone(&self.inner);
         let span = info_span!("attempt", %job, attempt);
         self.inner.tasks.spawn(
             async move {
-                let output = log.log();
-                inner.attempt(job, attempt, assigned, cancel, output).await;
+                inner
+                    .attempt((job, attempt), assigned, controls, early)
+                    .await;
                 drop(log);
                 let mut running = inner.running();
                 if running
@@ -263,23 +312,37 @@ impl Inner {
 
     async fn attempt(
         &self,
-        job: JobId,
-        attempt: u32,
+        (job, attempt): Attempt,
         assigned: Instant,
-        cancel: CancellationToken,
-        output: OutputLog,
+        controls: Controls,
+        early: Early,
     ) {
-        let began = Instant::now();
         debug!("attempt started");
+        let (node, is_member) = (self.node, !self.consensus.is_executor());
+        let found = ledger::look(&self.consensus, move |view| {
+            let spec = view.spec(job)?;
+            // The entry that assigns an early run may contain its result.
+            let is_run = spec.as_ref().is_none_or(|spec| spec.session.is_some());
+            let is_over = is_member && is_run && view.attempt(node, job)? != Some(attempt);
+            Ok((is_over, spec))
+        });
         let mut span = None;
-        let execution = self.execute((job, attempt), assigned, cancel, output, &mut span);
-        let report = match AssertUnwindSafe(execution).catch_unwind().await {
-            Ok(report) => report,
-            // Without a report, the job would stay assigned and occupy the slot for as long as this
-            // node lives.
-            Err(_) => Report::Result(Box::new(JobResult::internal_error(
-                "the node that ran the job has a bug; its log has the place",
-            ))),
+        let report = match found.await {
+            Ok((true, _)) => return controls.cancel.cancel(),
+            Ok((_, Some(spec))) => match early.report().await {
+                Some(report) => report,
+                None => {
+                    span = self.trace(job, &spec).await;
+                    let trace = span.as_ref().map(|span| span.context);
+                    self.run((job, attempt), spec, assigned, controls, trace)
+                        .await
+                }
+            },
+            Ok((_, None)) => Report::Release("its submission is not in the ledger".to_owned()),
+            Err(error) => {
+                controls.cancel.cancel();
+                Report::Release(error.to_string())
+            }
         };
         let report = match report {
             Report::Result(result)
@@ -290,14 +353,10 @@ impl Inner {
             }
             report => report,
         };
-        let executed = began.elapsed();
         let completion = match report {
-            Report::Result(mut result) => {
-                result.output.attempt_us = u64::try_from(executed.as_micros()).ok();
-                let verdict = result.outcome.verdict;
-                let ran = Duration::from_micros(result.outcome.wall_us);
-                self.metrics.program.took(ran);
-                let ended = Instant::now();
+            Report::Result(result) => {
+                let ended = Ended::of(&result);
+                let verdict = ended.verdict;
                 let _commit = span.as_mut().map(|span| {
                     span.set("quorun.verdict", verdict.as_str());
                     span.set("quorun.wall_us", result.outcome.wall_us);
@@ -305,16 +364,7 @@ impl Inner {
                     span.context.span("commit result")
                 });
                 let completion = self.report_result(job, attempt, result).await;
-                if completion.is_some() {
-                    self.metrics.result.since(ended);
-                    self.metrics.ended(verdict, completion);
-                }
-                info!(
-                    verdict = verdict.as_str(),
-                    ?completion,
-                    ?executed,
-                    "attempt ended"
-                );
+                self.ended(&ended, completion);
                 completion
             }
             Report::Release(reason) => {
@@ -341,6 +391,21 @@ impl Inner {
         }
     }
 
+    /// Counts and logs a result after it was reported.
+    fn ended(&self, ended: &Ended, completion: Option<Completion>) {
+        self.metrics.program.took(ended.ran);
+        if completion.is_some() {
+            self.metrics.result.since(ended.at);
+            self.metrics.ended(ended.verdict, completion);
+        }
+        info!(
+            verdict = ended.verdict.as_str(),
+            ?completion,
+            executed = ?ended.executed,
+            "attempt ended"
+        );
+    }
+
     /// Records how long a traced job has waited, and begins the span of its attempt.
     async fn trace(&self, job: JobId, spec: &JobSpec) -> Option<Span> {
         let request = Context::parse(spec.trace.as_ref()?)?;
@@ -356,113 +421,6 @@ impl Inner {
         Some(span)
     }
 
-    async fn execute(
-        &self,
-        (job, attempt): (JobId, u32),
-        assigned: Instant,
-        cancel: CancellationToken,
-        output: OutputLog,
-        span: &mut Option<Span>,
-    ) -> Report {
-        let mut spec = match ledger::look(&self.consensus, move |view| view.spec(job)).await {
-            Ok(Some(spec)) => spec,
-            Ok(None) => return Report::Release("its submission is not in the ledger".to_owned()),
-            Err(error) => return Report::Release(error.to_string()),
-        };
-        *span = self.trace(job, &spec).await;
-        match self.executor.complete(&mut spec).await {
-            Ok(()) => {}
-            Err(error @ files::Error::NotFound(_)) => {
-                let reason = format!("the problem cannot be read: {error}");
-                return Report::Result(Box::new(JobResult::internal_error(reason)));
-            }
-            Err(error) => return Report::Release(format!("the problem cannot be read: {error}")),
-        }
-        let Some(language) = self.registry.of_job(&spec) else {
-            return Report::Result(Box::new(JobResult::internal_error(format!(
-                "node {} does not know the language {}",
-                self.node, spec.language
-            ))));
-        };
-        let checker = match spec.checker.program() {
-            Some(program) => {
-                let known = self.registry.current();
-                let Some(known) = known.find(&program.language) else {
-                    // The node was chosen for the language of the judged program. Another node may
-                    // know both languages.
-                    return Report::Release(format!(
-                        "node {} does not know the checker's language {}",
-                        self.node, program.language
-                    ));
-                };
-                if !self.images.has(&known.needs())
-                    && let Some(reason) = self.images.is_missing(&known.language).await
-                {
-                    return Report::Release(format!(
-                        "the checker's language {} cannot run on node {}: {reason}",
-                        program.language, self.node
-                    ));
-                }
-                Some(known.language.clone())
-            }
-            None => None,
-        };
-        if let Some(definition) = &spec.definition {
-            // The language may have been changed or removed since, and its image with it.
-            let needs = needed(&spec.language, Some(definition.version));
-            if !self.images.has(&needs)
-                && let Some(reason) = self.images.is_missing(&language).await
-            {
-                return Report::Release(format!(
-                    "what the language {} was when the job was accepted cannot run on node {}: {reason}",
-                    spec.language, self.node
-                ));
-            }
-        }
-        // A run of a session can be interrupted.
-        let is_interactive = spec.interactive;
-        let (input, interaction) = (is_interactive || spec.session.is_some())
-            .then(|| self.inputs.open((job, attempt), spec.terminal))
-            .unzip();
-        let task = Task {
-            job,
-            attempt,
-            language: self.images.as_here(language),
-            spec,
-            checker: checker.map(|language| self.images.as_here(language)),
-            files: JobFiles::default(),
-            network: None,
-        };
-        if let Some(input) = input.as_ref().filter(|_| is_interactive) {
-            tokio::select! {
-                () = input.wait_for_client() => {}
-                () = cancel.cancelled() => {}
-            }
-        } else {
-            self.metrics.start.since(assigned);
-        }
-        let streams = JobStreams {
-            output,
-            interaction,
-        };
-        let abandoned = async {
-            match &input {
-                Some(input) => input.close_abandoned_stdin().await,
-                None => std::future::pending().await,
-            }
-        };
-        let _execution = span.as_ref().map(|span| span.context.span("execute"));
-        let result = tokio::select! {
-            result = self.executor.execute(task, streams, cancel) => result,
-            never = abandoned => match never {},
-        };
-        drop(input);
-        match result {
-            Ok(result) => Report::Result(Box::new(result)),
-            Err(unavailable) => Report::Release(unavailable.reason),
-        }
-    }
-
     /// Reports a result as [`Self::report`] does, once its output files are stored.
     async fn report_result(
         &self,
@@ -471,7 +429,7 @@ impl Inner {
         mut result: Box<JobResult>,
     ) -> Option<Completion> {
         let node = self.node;
-        while result.output.files.iter().any(|file| file.stored.is_some()) {
+        while has_stored_files(&result) {
             let max_bytes = match self.executor.store_outputs(&mut result).await {
                 Ok(max_bytes) => max_bytes,
                 Err(files::Error::Cluster(jobs::Error::Stopped)) => return None,

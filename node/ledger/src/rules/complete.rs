@@ -2,7 +2,6 @@
 
 use crate::command::{Completion, Reply};
 use crate::job::{Job, JobId, JobResult, JobState};
-use crate::keys;
 use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
@@ -86,8 +85,7 @@ fn settle_slot<S: Store>(
     attempt: u32,
     node: NodeId,
 ) -> Result<(), StoreError> {
-    let held: Option<u32> = tx.view().read(&keys::attempt(node, id))?;
-    if held == Some(attempt) {
+    if tx.view().attempt(node, id)? == Some(attempt) {
         jobs::free_slot(tx, node, id)?;
     }
     Ok(())

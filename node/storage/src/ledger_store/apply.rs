@@ -61,6 +61,7 @@ impl LedgerStore {
                 Command::Submit { .. }
                     | Command::SubmitAll { .. }
                     | Command::SubmitCompiled { .. }
+                    | Command::Assign { .. }
                     | Command::Complete { .. }
             )
         };

@@ -1,0 +1,224 @@
+//! Early start: a run of a session begins on the node of its interpreter before it is submitted.
+//!
+//! The node proposes the submission together with the assignment to itself and, if the run is short,
+//! its result. The run then costs one commit instead of two.
+//!
+//! The ledger still decides. Nothing of an early run is visible until the ledger has assigned the job
+//! to this node. The attempt then takes the run over. Otherwise the run is discarded with its
+//! interpreter, so only runs start early that reach no network and whose variables are all saved.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use quorun_consensus::ProposeError;
+use quorun_ledger::{Command, Completion, JobId, JobSpec, NodeId, Reply, Submission};
+use tokio::time::timeout;
+use tokio_util::sync::{CancellationToken, DropGuard};
+use tracing::{Instrument, debug, info_span};
+use uuid::Uuid;
+
+use super::{Controls, Ended, Inner, Report, Worker, has_stored_files};
+use crate::jobs::DEADLINE;
+use crate::keyed_semaphore::KeyedSemaphore;
+use crate::ledger;
+
+/// Time for which the submission waits for the result.
+const SHORT: Duration = Duration::from_millis(10);
+/// Time after the reply to its submission within which an early run must be assigned to this node.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Returns the node on which a job may start early.
+pub fn early_node(spec: &JobSpec) -> Option<NodeId> {
+    let interpreter = spec.session.as_ref()?.interpreter?;
+    let is_seen = !spec.network.is_empty() || spec.interactive || spec.trace.is_some();
+    (!is_seen && !interpreter.unsaved).then_some(interpreter.node)
+}
+
+type SharedReport = Shared<BoxFuture<'static, Report>>;
+
+/// A run that has started early.
+struct EarlyRun {
+    /// They are cancelled while the run is being discarded.
+    controls: Controls,
+    report: SharedReport,
+    /// Signals the removal of the run.
+    _removed: DropGuard,
+}
+
+/// What an attempt finds of an early run.
+pub(super) enum Early {
+    None,
+    Running(SharedReport),
+    /// The run is being discarded.
+    Ending(SharedReport),
+}
+
+impl Early {
+    /// Waits for the end of the run, and returns its report if that counts.
+    pub(super) async fn report(self) -> Option<Report> {
+        match self {
+            Self::None => None,
+            Self::Running(report) => Some(report.await),
+            Self::Ending(report) => report.map(|_| None).await,
+        }
+    }
+}
+
+/// The early runs of a node that no attempt has taken over yet.
+pub(super) struct EarlyRuns {
+    runs: Mutex<HashMap<JobId, EarlyRun>>,
+    /// Submits the runs of a session one by one. Otherwise one that is submitted at once would take the
+    /// place of one that has started early.
+    turns: KeyedSemaphore<Uuid>,
+}
+
+impl EarlyRuns {
+    pub(super) fn new() -> Self {
+        Self {
+            runs: Mutex::default(),
+            turns: KeyedSemaphore::new(1),
+        }
+    }
+
+    fn runs(&self) -> MutexGuard<'_, HashMap<JobId, EarlyRun>> {
+        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the controls of an attempt that begins, and its early run. From then on that is not
+    /// discarded.
+    pub(super) fn take_over(&self, job: JobId, attempt: u32) -> (Controls, Early) {
+        match (attempt == 1).then(|| self.runs().remove(&job)).flatten() {
+            None => (Controls::default(), Early::None),
+            Some(run) if run.controls.cancel.is_cancelled() => {
+                (Controls::default(), Early::Ending(run.report))
+            }
+            Some(run) => (run.controls, Early::Running(run.report)),
+        }
+    }
+}
+
+impl Worker {
+    /// Proposes a run of a session, and starts it early if this node can. Returns the reply to the
+    /// submission. It continues if the caller is dropped.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster did not reply in time.
+    pub fn submit_run(&self, run: Submission) -> BoxFuture<'static, Result<Reply, ProposeError>> {
+        let inner = Arc::clone(&self.inner);
+        // The caller may be on a thread of the consensus.
+        let task = self.inner.runtime.spawn(inner.submit_run(run));
+        Box::pin(async { task.await.unwrap_or(Err(ProposeError::Unknown)) })
+    }
+}
+
+impl Inner {
+    async fn submit_run(self: Arc<Self>, run: Submission) -> Result<Reply, ProposeError> {
+        let deadline = tokio::time::Instant::now() + DEADLINE;
+        let (job, node) = (run.id, self.node);
+        let session = run.spec.session.as_ref().map(|session| session.id);
+        let turn = self.early.turns.acquire(session.unwrap_or_default(), 1);
+        let _turn = turn.await;
+        let started = self.start_early(job, &run.spec).await;
+        let submit = Command::submit_all(vec![run]);
+        let Some((report, removed)) = started else {
+            return self.consensus.propose(submit, deadline).await;
+        };
+        let mut commands = vec![submit, Command::Assign { job, node }];
+        let result = match timeout(SHORT, report).await {
+            // Stored files need their copies first.
+            Ok(Report::Result(result)) if !has_stored_files(&result) => Some(result),
+            _ => None,
+        };
+        let ended = result.as_deref().map(Ended::of);
+        commands.extend(result.map(|result| Command::Complete {
+            job,
+            attempt: 1,
+            node,
+            result: *result,
+        }));
+        let replies = self.consensus.propose_all(commands, deadline).await;
+        let is_committed = matches!(
+            replies.as_deref(),
+            Ok([.., Reply::Completed(Completion::Committed)])
+        );
+        if let Some(ended) = ended.filter(|_| is_committed) {
+            let _span = info_span!("attempt", %job, attempt = 1).entered();
+            self.ended(&ended, Some(Completion::Committed));
+        }
+        if let Ok([Reply::Rejected(_), ..]) = replies.as_deref() {
+            self.discard(job).await;
+        } else if !removed.is_cancelled() {
+            let inner = Arc::clone(&self);
+            tokio::spawn(async move {
+                match timeout(PATIENCE, removed.cancelled()).await {
+                    Ok(()) => {}
+                    Err(_) if is_committed => drop(inner.early.runs().remove(&job)),
+                    Err(_) => inner.discard(job).await,
+                }
+            });
+        }
+        replies?.into_iter().next().ok_or(ProposeError::Unknown)
+    }
+
+    /// Starts a run if its interpreter waits here and it passes no queued job. Returns its report, and a
+    /// token that is cancelled when an attempt takes it over.
+    async fn start_early(
+        self: &Arc<Self>,
+        job: JobId,
+        spec: &JobSpec,
+    ) -> Option<(SharedReport, CancellationToken)> {
+        let (node, began) = (self.node, Instant::now());
+        let is_able = early_node(spec) == Some(node)
+            && !self.consensus.is_executor()
+            && self.consensus.metrics().figures.queued() == 0
+            && !self.membership.draining()
+            && self.membership.diverged().is_none()
+            && self.executor.has_interpreter(spec);
+        if !is_able {
+            return None;
+        }
+        let record = ledger::look(&self.consensus, move |view| view.node(node));
+        let mut record = record.await.ok()??;
+        // The node that has sent the run may have proposed it meanwhile. Its attempt has then begun, or
+        // will find this run.
+        let running = self.running();
+        let mut runs = self.early.runs();
+        let under_way = runs.values().filter(|run| run.report.peek().is_none());
+        record.busy += u32::try_from(under_way.count()).ok()?;
+        if !record.has_room() || running.contains_key(&job) {
+            return None;
+        }
+        let controls = Controls::default();
+        let (inner, spec, held) = (Arc::clone(self), spec.clone(), controls.clone());
+        let execution = async move { inner.run((job, 1), spec, began, held, None).await };
+        let task = tokio::spawn(execution.instrument(info_span!("attempt", %job, attempt = 1)));
+        let report = task.map(|ended| ended.unwrap_or_else(|e| Report::Release(e.to_string())));
+        let (report, removed) = (report.boxed().shared(), CancellationToken::new());
+        let run = EarlyRun {
+            controls,
+            report: report.clone(),
+            _removed: removed.clone().drop_guard(),
+        };
+        runs.insert(job, run);
+        self.metrics.started_early();
+        Some((report, removed))
+    }
+
+    /// Ends an early run and its interpreter, unless an attempt has taken it over.
+    async fn discard(&self, job: JobId) {
+        // The run stays in its place until it has ended, so that an attempt can wait for that.
+        let report = self.early.runs().get(&job).map(|run| {
+            run.controls.cancel.cancel();
+            run.report.clone()
+        });
+        if let Some(report) = report {
+            debug!(%job, "early run discarded");
+            report.await;
+            self.executor.end_interpreter(job);
+            self.early.runs().remove(&job);
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Runs that begin on the node of their interpreter before they are committed.
+
+use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
+use serde_json::{Value, json};
+
+use super::{create, run};
+
+async fn figure(client: &Client, name: &str, labels: &[(&str, &str)]) -> f64 {
+    client.figures().await.sum(name, labels)
+}
+
+async fn started_early(client: &Client) -> f64 {
+    figure(client, "quorun_runs_started_early_total", &[]).await
+}
+
+/// Waits until a node has this many interpreters.
+async fn interpreters(client: &Client, count: f64) {
+    eventually("the node has its interpreters", async || {
+        let now = figure(client, "quorun_sandboxes", &[("state", "sessions")]).await;
+        (now == count).then_some(()).ok_or(now)
+    })
+    .await;
+}
+
+/// Creates a session with `n = 0`. Returns it with the node of its interpreter, which does not lead.
+async fn counter(cluster: &Cluster) -> (String, u64) {
+    let session = create(cluster.any(), &json!({})).await;
+    let home = run(cluster.any(), &session, "n = 0").await["node"].as_u64();
+    let home = home.expect("a node");
+    let request = json!({ "node": home % 3 + 1 });
+    eventually("another node leads", async || {
+        let moved = cluster.any().post_json("/v1/cluster/leader", &request);
+        let moved = moved.await;
+        let is_moved = moved.status == 200 && moved.json()["leader"] == request["node"];
+        is_moved.then_some(()).ok_or(moved.text())
+    })
+    .await;
+    cluster.agree().await;
+    (session, home)
+}
+
+/// Adds one to `n` in the session's interpreter, and checks the result.
+async fn count(client: &Client, session: &str, before: &str, expected: u32) -> Value {
+    let answer = run(client, session, &format!("{before}\nn += 1\nprint(n)")).await;
+    assert_eq!(answer["stdout"], format!("{expected}\n"), "{answer}");
+    assert_eq!(answer["restored"], Value::Null, "{answer}");
+    answer
+}
+
+#[test]
+async fn runs_start_early_through_every_node_and_count_once() {
+    let cluster = Cluster::of_processes().await;
+    let (session, home) = counter(&cluster).await;
+    let mut n = 0;
+    for client in cluster.clients() {
+        eventually("one entry has a run and its result", async || {
+            n += 1;
+            let answer = count(client, &session, "", n).await;
+            let timings = &answer["timings"];
+            assert!(timings["total_ms"].as_u64() >= timings["attempt_ms"].as_u64());
+            let is_one = answer["submitted_at"] == answer["finished_at"];
+            is_one.then_some(()).ok_or(answer)
+        })
+        .await;
+        // The result follows in an entry of its own.
+        for slow in [
+            "import time; time.sleep(0.1)",
+            "import os; open('large', 'wb').write(os.urandom(300_000))",
+        ] {
+            n += 1;
+            count(client, &session, slow, n).await;
+        }
+    }
+    assert!(started_early(cluster.client(home)).await >= 3.0);
+    eventually("each run is counted once", async || {
+        let mut counted = 0.0;
+        for client in cluster.clients() {
+            counted += figure(client, "quorun_attempts_finished_total", &[]).await;
+        }
+        (counted == f64::from(2 + n)).then_some(()).ok_or(counted)
+    })
+    .await;
+    cluster.agree().await;
+}
+
+#[test]
+async fn competing_runs_keep_their_interpreter() {
+    let cluster = Cluster::of_processes().await;
+    let (session, _) = counter(&cluster).await;
+    let runs = (0..12).map(|n| run(cluster.client(n % 3 + 1), &session, "n += 1"));
+    for answer in futures::future::join_all(runs).await {
+        assert_eq!(answer["restored"], Value::Null, "{answer}");
+    }
+    count(cluster.any(), &session, "", 13).await;
+}
+
+#[test]
+async fn runs_with_something_to_lose_wait_for_their_commit() {
+    let plan = Plan::new(Executor::Process).arg("--network-allow=example.org");
+    let cluster = Cluster::start(plan).await;
+    for (settings, code) in [
+        (json!({}), "n, lock = 0, __import__('threading').Lock()"),
+        (json!({ "network": ["example.org"] }), "n = 0"),
+    ] {
+        let session = create(cluster.any(), &settings).await;
+        run(cluster.any(), &session, code).await;
+        for (client, n) in cluster.clients().into_iter().zip(1..) {
+            count(client, &session, "", n).await;
+        }
+    }
+    for client in cluster.clients() {
+        assert_eq!(started_early(client).await, 0.0);
+    }
+}
+
+#[test]
+async fn early_run_without_majority_leaves_nothing() {
+    let mut cluster = Cluster::of_processes().await;
+    let (session, home) = counter(&cluster).await;
+    let client = cluster.client(home).clone();
+    interpreters(&client, 1.0).await;
+    let others = [home % 3 + 1, (home + 1) % 3 + 1];
+    for other in others {
+        cluster.node(other).kill();
+    }
+    let code = json!({ "code": "n = 100\nopen('f', 'w').close()" });
+    let refused = client.post_json(&format!("{session}/runs"), &code).await;
+    assert_eq!(refused.status, 503, "{}", refused.text());
+    assert_eq!(started_early(&client).await, 1.0);
+    interpreters(&client, 0.0).await;
+    for other in others {
+        cluster.node(other).start();
+    }
+    cluster.ready().await;
+    let after = run(&client, &session, "import os\nprint(n, os.listdir())").await;
+    assert_eq!(after["stdout"], "0 []\n", "{after}");
+    assert_eq!(after["restored"]["from_run"], 1);
+}
+
+#[test]
+async fn run_passes_an_interpreter_whose_node_hangs() {
+    let mut cluster = Cluster::of_processes().await;
+    let (session, home) = counter(&cluster).await;
+    let client = cluster.client(home % 3 + 1).clone();
+    count(&client, &session, "", 1).await;
+    cluster.node(home).pause();
+    let moved = run(&client, &session, "n += 1\nprint(n)").await;
+    assert_eq!(moved["stdout"], "2\n", "{moved}");
+    assert_eq!(moved["restored"]["from_run"], 2);
+    // The node finds the run that was sent to it.
+    cluster.node(home).resume();
+    cluster.all_work().await;
+    count(cluster.client(home), &session, "", 3).await;
+    cluster.agree().await;
+}
