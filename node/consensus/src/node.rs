@@ -30,8 +30,9 @@ use crate::state_machine::{Notice, Raft, StateMachine};
 use crate::status::{Progress, Status};
 use crate::{executor_start, proposer, raft_runtime, read, snapshot_policy, status};
 
-/// Worker threads for Raft and the peer port. A single thread is no faster, and any
-/// task that blocked it would also block Raft.
+/// Maximum number of worker threads for Raft and the peer port. With a second one, a task that
+/// takes long does not hold up Raft. Without a core for it, its wake-ups cost a twentieth of the
+/// throughput.
 const WORKERS: usize = 2;
 /// Maximum time to wait for running tasks at shutdown.
 const LAST_WAIT: Duration = Duration::from_secs(2);
@@ -91,7 +92,7 @@ fn run(
 ) {
     let heartbeat = options.heartbeat;
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(WORKERS)
+        .worker_threads(options.cores.clamp(1, WORKERS))
         .on_thread_start(move || raft_runtime::tick_rarely(heartbeat))
         .thread_name(format!("raft-{}", options.id))
         .enable_all()

@@ -23,6 +23,8 @@ pub struct Options {
     pub upstreams: Option<BTreeMap<NodeId, Member>>,
     /// Data folder. Holds `log/`, `log.watermark`, `ledger/` and `snapshots/`.
     pub data_dir: PathBuf,
+    /// This node's share of the cores of its machine.
+    pub cores: usize,
     /// Interval between the leader's heartbeats.
     pub heartbeat: Duration,
     /// Minimum time without a leader after which a node stands for election. See
@@ -74,6 +76,7 @@ impl Options {
             members,
             upstreams: None,
             data_dir,
+            cores: 2,
             heartbeat: Duration::from_millis(75),
             election_min: Duration::from_millis(150),
             election_max: Duration::from_millis(300),

@@ -157,6 +157,8 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         members: known_members(&config),
         upstreams,
         data_dir: config.settings.data.clone(),
+        cores: std::thread::available_parallelism().map_or(2, usize::from)
+            / config.settings.machine_nodes as usize,
         heartbeat: config.heartbeat,
         election_min: election,
         election_max: election * 2,
