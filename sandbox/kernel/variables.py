@@ -78,20 +78,21 @@ def fill_class(made: type, attributes: dict[str, Any]) -> None:
         setattr(made, name, value)
 
 
-FILES = (io.TextIOWrapper, io.BufferedReader, io.BufferedWriter, io.BufferedRandom)
+FILES = (io.TextIOWrapper, io.BufferedReader, io.BufferedWriter, io.BufferedRandom, io.FileIO)
 
 
 def is_closed_file(value: Any) -> bool:
     """Returns whether a value is a file that was opened by its path and closed, as `with open(...) as file` leaves it."""
     if type(value) not in FILES or not value.closed:
         return False
-    raw = getattr(getattr(value, "buffer", value), "raw", None)
+    binary = getattr(value, "buffer", value)
+    raw = getattr(binary, "raw", binary)
     return type(raw) is io.FileIO and not isinstance(raw.name, int)
 
 
-def make_closed_file(name: str, mode: str, encoding: str | None) -> object:
+def make_closed_file(name: str, mode: str, buffering: int, encoding: str | None) -> object:
     """Makes a closed file, without touching the file of this name."""
-    with open(name, mode, encoding=encoding, opener=lambda *_: os.open(os.devnull, os.O_RDWR)) as file:
+    with open(name, mode, buffering, encoding, opener=lambda *_: os.open(os.devnull, os.O_RDWR)) as file:
         return file
 
 
@@ -106,7 +107,7 @@ class Pickler(pickle.Pickler):
         if isinstance(value, ModuleType):
             return importlib.import_module, (name,)
         if is_closed_file(value):
-            return make_closed_file, (value.name, value.mode, getattr(value, "encoding", None))
+            return make_closed_file, (value.name, value.mode, 0 if type(value) is io.FileIO else -1, getattr(value, "encoding", None))
         if isinstance(value, FunctionType) and value.__globals__ is current.main.__dict__:
             cells = [cell.cell_contents for cell in value.__closure__ or ()]
             attributes = ["__defaults__", "__kwdefaults__", "__qualname__", "__module__", "__doc__", "__annotations__"]

@@ -180,7 +180,9 @@ async fn sample(
         match ledger::look(&consensus, move |view| view.job(id)).await {
             Ok(Some(job)) => {
                 let ended_ms = job.finished_ms.unwrap_or(job.submitted_ms);
-                let latency_ms = ended_ms.saturating_sub(job.submitted_ms);
+                // A run of a session may begin before its submission.
+                let ran_ms = job.outcome.map_or(0, |outcome| outcome.wall_us / 1000);
+                let latency_ms = ended_ms.saturating_sub(job.submitted_ms).max(ran_ms);
                 let mut observed = observed.lock().unwrap_or_else(PoisonError::into_inner);
                 observed.minute(now_ms()).latencies[bucket(latency_ms)] += 1;
             }

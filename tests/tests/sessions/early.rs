@@ -3,6 +3,7 @@
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use serde_json::{Value, json};
 
+use super::state::begin;
 use super::{create, run};
 
 async fn figure(client: &Client, name: &str, labels: &[(&str, &str)]) -> f64 {
@@ -22,7 +23,7 @@ async fn interpreters(client: &Client, count: f64) {
     .await;
 }
 
-/// Creates a session with `n = 0`. Returns it with the node of its interpreter, which does not lead.
+/// Creates a session with `n = 0`. Returns it with its node, which does not lead.
 async fn counter(cluster: &Cluster) -> (String, u64) {
     let session = create(cluster.any(), &json!({})).await;
     let home = run(cluster.any(), &session, "n = 0").await["node"].as_u64();
@@ -57,7 +58,8 @@ async fn runs_start_early_through_every_node_and_count_once() {
             n += 1;
             let answer = count(client, &session, "", n).await;
             let timings = &answer["timings"];
-            assert!(timings["total_ms"].as_u64() >= timings["attempt_ms"].as_u64());
+            let ms = |name: &str| timings[name].as_u64().expect(name);
+            assert!(ms("total_ms") >= ms("attempt_ms"), "{answer}");
             let is_one = answer["submitted_at"] == answer["finished_at"];
             is_one.then_some(()).ok_or(answer)
         })
@@ -81,6 +83,42 @@ async fn runs_start_early_through_every_node_and_count_once() {
     })
     .await;
     cluster.agree().await;
+}
+
+#[test]
+async fn early_run_is_followed_interrupted_and_cancelled() {
+    let cluster = Cluster::of_processes().await;
+    let (session, home) = counter(&cluster).await;
+    let client = cluster.client(home % 3 + 1);
+    let endless = json!({ "code": "import time\nn += 1\nprint('begun')\ntime.sleep(55)", "limits": { "wall_ms": 60_000 } });
+    begin(client, &session, &endless).await;
+    assert_eq!(started_early(cluster.client(home)).await, 1.0);
+    let ended = client.post(&format!("{session}/interrupt"), "").await;
+    assert_eq!(ended.expect(200)["error"]["name"], "KeyboardInterrupt");
+    cluster.agree().await;
+    let job = begin(client, &session, &endless).await;
+    assert_eq!(started_early(cluster.client(home)).await, 2.0);
+    let job = format!("/v1/jobs/{}", job["id"].as_str().expect("an id"));
+    assert_eq!(client.delete(&job).await.json()["verdict"], "cancelled");
+    assert_eq!(run(client, &session, "print(n)").await["stdout"], "1\n");
+}
+
+#[test]
+async fn refused_run_changes_nothing() {
+    let plan = Plan::new(Executor::Process).arg("--max-queue-mb=1");
+    let cluster = Cluster::start(plan.arg("--max-source-kb=1024")).await;
+    let (session, home) = counter(&cluster).await;
+    let client = cluster.client(home % 3 + 1);
+    // Only together with the state is the run too large for the queue.
+    run(client, &session, "pad = 'x' * 30_000").await;
+    let files = (0..65).map(|n| json!({ "name": n.to_string(), "content": "x".repeat(16_000) }));
+    let heavy = json!({ "code": "n = 100", "files": Vec::from_iter(files) });
+    let refused = client.post_json(&format!("{session}/runs"), &heavy).await;
+    refused.problem(429, "queue-full");
+    interpreters(cluster.client(home), 0.0).await;
+    let after = run(client, &session, "import os\nprint(n, os.listdir())").await;
+    assert_eq!(after["stdout"], "0 []\n", "{after}");
+    assert_eq!(after["restored"]["from_run"], 2);
 }
 
 #[test]
@@ -114,7 +152,7 @@ async fn runs_with_something_to_lose_wait_for_their_commit() {
 }
 
 #[test]
-async fn early_run_without_majority_leaves_nothing() {
+async fn early_run_without_majority_changes_nothing() {
     let mut cluster = Cluster::of_processes().await;
     let (session, home) = counter(&cluster).await;
     let client = cluster.client(home).clone();

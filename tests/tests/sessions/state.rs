@@ -12,7 +12,7 @@ fn limits() -> Value {
 }
 
 /// Begins a run, and returns its job once it has printed `begun`.
-async fn begin(client: &Client, session: &str, request: &Value) -> Value {
+pub async fn begin(client: &Client, session: &str, request: &Value) -> Value {
     let begun = client
         .post_json(&format!("{session}/runs?wait=0"), request)
         .await
@@ -146,7 +146,7 @@ async fn variables_are_restored_or_named() {
         ),
         (
             "python",
-            "with open('a', 'x') as f: f.write('abc')\nwith open('a', 'rb') as g: pass\nh = open('a')",
+            "with open('a', 'x') as f: f.write('abc')\nwith open('a', 'rb', 0) as g: pass\nh = open('a')",
             "f.closed, f.name, g.mode, open('a').read()",
             "(True, 'a', 'rb', 'abc')",
             &["h"],

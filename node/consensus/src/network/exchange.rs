@@ -53,8 +53,8 @@ impl<Q, A> Exchange<Q, A> {
         })
     }
 
-    /// Sends a request and waits for its reply. Returns the stream with it, because that can only be used
-    /// again if no reply is due.
+    /// Sends a request and waits for its reply. Returns the stream with it, because that can only
+    /// be used again if no reply is due.
     ///
     /// # Errors
     /// Returns an error if the stream ends.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorun_consensus::{Exchange, IdleExchanges, LARGE_REQUEST};
+use quorun_consensus::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply};
 use quorun_ledger::codec::Record as _;
 use quorun_ledger::{Command, JobId, NodeId, Rejection, Reply, Submission};
 use quorun_proto::v1::{SubmitRunReply, SubmitRunRequest};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use super::{Error, Inner};
 use crate::ledger;
@@ -20,53 +20,76 @@ const PATIENCE: Duration = Duration::from_millis(250);
 /// Streams for runs to other nodes.
 pub(super) type RunStreams = IdleExchanges<SubmitRunRequest, SubmitRunReply, 16>;
 
+/// Result of sending a run to another node.
+enum Forwarded {
+    Answered(Reply),
+    NotSent,
+    /// The other node may still get the run accepted.
+    Unknown,
+}
+
 impl Inner {
     /// Submits a run through `node`, and returns the ledger's reply.
     pub(super) async fn submit_run(&self, node: NodeId, run: Submission) -> Result<Reply, Error> {
         let job = run.id;
-        if node == self.node {
+        let status = self.consensus.status();
+        let forwarded = if status.borrow().executors.contains_key(&node) {
+            Forwarded::NotSent
+        } else if node == self.node {
             let reply = self.worker.submit_run(run).await;
             return reply.map_err(|error| Error::of_proposal(error, job));
-        }
-        if let Some(reply) = self.forward(node, &run).await {
-            return Ok(reply);
-        }
-        let command = Command::submit_all(vec![run]);
-        match self.propose(command, job).await {
-            Ok(reply @ Reply::Rejected(Rejection::KeyConflict { .. })) => Ok(reply),
-            // The other node may still get it accepted.
-            Ok(Reply::Rejected(_)) | Err(Error::NoLeader) => Err(Error::Unknown { job }),
-            reply => reply,
+        } else {
+            self.forward(node, &run).await
+        };
+        let propose = || self.propose(Command::submit_all(vec![run]), job);
+        match forwarded {
+            Forwarded::Answered(reply) => Ok(reply),
+            Forwarded::NotSent => propose().await,
+            Forwarded::Unknown => match propose().await {
+                Ok(reply @ Reply::Rejected(Rejection::KeyConflict { .. })) => Ok(reply),
+                Ok(Reply::Rejected(_)) | Err(Error::NoLeader) => Err(Error::Unknown { job }),
+                reply => reply,
+            },
         }
     }
 
-    /// Sends a run to another node. Returns `None` if that has failed.
-    async fn forward(&self, node: NodeId, run: &Submission) -> Option<Reply> {
-        let submission = run.to_record();
-        let is_small = submission.len() < LARGE_REQUEST;
-        let (consensus, streams) = (self.consensus.clone(), Arc::clone(&self.run_streams));
-        let asked = async move {
-            let stream = match streams.take(node) {
-                Some(stream) => stream,
-                None => {
-                    let mut peer = consensus.peer(node)?;
-                    let opened = Exchange::open(node, |requests| peer.submit_runs(requests));
-                    opened.await.ok()?
-                }
-            };
-            let submission = submission.into();
-            let (reply, stream) = stream.ask(SubmitRunRequest { submission }).await.ok()?;
-            if is_small {
-                streams.keep(stream);
-            }
-            Reply::from_record(&reply.reply).ok()
+    async fn forward(&self, node: NodeId, run: &Submission) -> Forwarded {
+        let deadline = Instant::now() + PATIENCE;
+        let open = async {
+            let mut peer = self.consensus.peer(node)?;
+            let opened = Exchange::open(node, |requests| peer.submit_runs(requests));
+            timeout_at(deadline, opened).await.ok()?.ok()
         };
+        let stream = match self.run_streams.take(node) {
+            Some(stream) => Some(stream),
+            None => open.await,
+        };
+        let Some(stream) = stream else {
+            return Forwarded::NotSent;
+        };
+        let request = SubmitRunRequest {
+            submission: run.to_record().into(),
+        };
+        let is_small = request.submission.len() < LARGE_REQUEST;
+        let streams = Arc::clone(&self.run_streams);
         let mut watch = self.watchers.watch(run.id);
+        // In a task, so that the stream gets its reply in any case.
+        let asked = tokio::spawn(async move {
+            match timeout_at(deadline, stream.ask(request)).await {
+                Ok(Ok((reply, stream))) => {
+                    if is_small {
+                        streams.keep(stream);
+                    }
+                    Reply::from_record(&reply.reply).map_or(Forwarded::Unknown, Forwarded::Answered)
+                }
+                Ok(Err(NoReply::NotSent)) => Forwarded::NotSent,
+                _ => Forwarded::Unknown,
+            }
+        });
         tokio::select! {
-            // In a task, so that the stream gets its reply in any case.
-            reply = tokio::spawn(timeout(PATIENCE, asked)) => reply.ok()?.ok()?,
+            forwarded = asked => forwarded.unwrap_or(Forwarded::Unknown),
             // This node often applies the entry before the reply arrives.
-            Some(reply) = self.shown(run.id, &mut watch) => Some(reply),
+            Some(reply) = self.shown(run.id, &mut watch) => Forwarded::Answered(reply),
         }
     }
 

@@ -1,10 +1,10 @@
 //! Early start: a run of a session begins on the node of its interpreter before it is submitted.
 //!
-//! The node proposes the submission together with the assignment to itself and, if the run is short,
-//! its result. The run then costs one commit instead of two.
+//! The node proposes the submission together with the assignment to itself and, if the run is
+//! short, its result. The run then costs one commit instead of two.
 //!
-//! The ledger still decides. Nothing of an early run is visible until the ledger has assigned the job
-//! to this node. The attempt then takes the run over. Otherwise the run is discarded with its
+//! The ledger still decides. Clients see nothing of an early run until the ledger has assigned the
+//! job to this node. The attempt then takes the run over. Otherwise the run is discarded with its
 //! interpreter, so only runs start early that reach no network and whose variables are all saved.
 
 use std::collections::HashMap;
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use quorun_consensus::ProposeError;
-use quorun_ledger::{Command, Completion, JobId, JobSpec, NodeId, Reply, Submission};
+use quorun_ledger::{Command, Completion, JobId, JobSpec, NodeId, Rejection, Reply, Submission};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{Instrument, debug, info_span};
@@ -30,25 +30,25 @@ const SHORT: Duration = Duration::from_millis(10);
 /// Time after the reply to its submission within which an early run must be assigned to this node.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Returns the node on which a job may start early.
+/// Returns the node that submits a job, if it is a run of a session that may start early.
 pub fn early_node(spec: &JobSpec) -> Option<NodeId> {
     let interpreter = spec.session.as_ref()?.interpreter?;
-    let is_seen = !spec.network.is_empty() || spec.interactive || spec.trace.is_some();
-    (!is_seen && !interpreter.unsaved).then_some(interpreter.node)
+    (spec.network.is_empty() && !interpreter.unsaved).then_some(interpreter.node)
 }
 
-type SharedReport = Shared<BoxFuture<'static, Report>>;
+/// Report of an early run, with the time of the run's end.
+type SharedReport = Shared<BoxFuture<'static, (Report, Instant)>>;
 
 /// A run that has started early.
 struct EarlyRun {
-    /// They are cancelled while the run is being discarded.
+    /// Cancelled while the run is being discarded.
     controls: Controls,
     report: SharedReport,
     /// Signals the removal of the run.
     _removed: DropGuard,
 }
 
-/// What an attempt finds of an early run.
+/// Early run of a job, as its attempt finds it.
 pub(super) enum Early {
     None,
     Running(SharedReport),
@@ -61,8 +61,19 @@ impl Early {
     pub(super) async fn report(self) -> Option<Report> {
         match self {
             Self::None => None,
-            Self::Running(report) => Some(report.await),
+            Self::Running(report) => Some(report.await.0),
             Self::Ending(report) => report.map(|_| None).await,
+        }
+    }
+
+    /// Returns the figures of the run's result, if it has one by now.
+    pub(super) fn ended(&self) -> Option<Ended> {
+        let Self::Running(report) = self else {
+            return None;
+        };
+        match report.peek()? {
+            (Report::Result(result), at) => Some(Ended::of(result, *at)),
+            (Report::Release(_), _) => None,
         }
     }
 }
@@ -70,8 +81,8 @@ impl Early {
 /// The early runs of a node that no attempt has taken over yet.
 pub(super) struct EarlyRuns {
     runs: Mutex<HashMap<JobId, EarlyRun>>,
-    /// Submits the runs of a session one by one. Otherwise one that is submitted at once would take the
-    /// place of one that has started early.
+    /// Submits the runs of a session one by one. Otherwise one that the ledger refuses could use up
+    /// the interpreter.
     turns: KeyedSemaphore<Uuid>,
 }
 
@@ -87,16 +98,17 @@ impl EarlyRuns {
         self.runs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the controls of an attempt that begins, and its early run. From then on that is not
-    /// discarded.
+    /// Returns the controls of an attempt that begins, and the early run of its job. From then on
+    /// that is not discarded.
     pub(super) fn take_over(&self, job: JobId, attempt: u32) -> (Controls, Early) {
-        match (attempt == 1).then(|| self.runs().remove(&job)).flatten() {
-            None => (Controls::default(), Early::None),
-            Some(run) if run.controls.cancel.is_cancelled() => {
-                (Controls::default(), Early::Ending(run.report))
-            }
-            Some(run) => (run.controls, Early::Running(run.report)),
+        let Some(run) = self.runs().remove(&job) else {
+            return (Controls::default(), Early::None);
+        };
+        if attempt == 1 && !run.controls.cancel.is_cancelled() {
+            return (run.controls, Early::Running(run.report));
         }
+        run.controls.cancel.cancel();
+        (Controls::default(), Early::Ending(run.report))
     }
 }
 
@@ -107,51 +119,62 @@ impl Worker {
     /// # Errors
     /// Returns an error if the cluster did not reply in time.
     pub fn submit_run(&self, run: Submission) -> BoxFuture<'static, Result<Reply, ProposeError>> {
-        let inner = Arc::clone(&self.inner);
+        let (inner, job) = (Arc::clone(&self.inner), run.id);
+        let deadline = tokio::time::Instant::now() + DEADLINE;
+        let (reply, replied) = tokio::sync::oneshot::channel();
         // The caller may be on a thread of the consensus.
-        let task = self.inner.runtime.spawn(inner.submit_run(run));
-        Box::pin(async { task.await.unwrap_or(Err(ProposeError::Unknown)) })
+        self.inner.runtime.spawn(async move {
+            let session = run.spec.session.as_ref().map(|session| session.id);
+            let turn = inner.early.turns.acquire(session.unwrap_or_default(), 1);
+            let _turn = turn.await;
+            let submitted = inner.submit_run(run, deadline).await;
+            let is_accepted = matches!(submitted, Ok(Reply::SubmittedAll { .. }));
+            // The receiver may be gone.
+            let _ = reply.send(submitted);
+            if is_accepted {
+                let _ = timeout(PATIENCE, inner.shown(job)).await;
+            }
+        });
+        Box::pin(async { replied.await.unwrap_or(Err(ProposeError::Unknown)) })
     }
 }
 
 impl Inner {
-    async fn submit_run(self: Arc<Self>, run: Submission) -> Result<Reply, ProposeError> {
-        let deadline = tokio::time::Instant::now() + DEADLINE;
+    async fn submit_run(
+        self: &Arc<Self>,
+        run: Submission,
+        deadline: tokio::time::Instant,
+    ) -> Result<Reply, ProposeError> {
         let (job, node) = (run.id, self.node);
-        let session = run.spec.session.as_ref().map(|session| session.id);
-        let turn = self.early.turns.acquire(session.unwrap_or_default(), 1);
-        let _turn = turn.await;
+        if let Some(rejection) = self.overtaken(&run).await {
+            return Ok(Reply::Rejected(rejection));
+        }
         let started = self.start_early(job, &run.spec).await;
         let submit = Command::submit_all(vec![run]);
         let Some((report, removed)) = started else {
             return self.consensus.propose(submit, deadline).await;
         };
         let mut commands = vec![submit, Command::Assign { job, node }];
-        let result = match timeout(SHORT, report).await {
-            // Stored files need their copies first.
-            Ok(Report::Result(result)) if !has_stored_files(&result) => Some(result),
-            _ => None,
-        };
-        let ended = result.as_deref().map(Ended::of);
-        commands.extend(result.map(|result| Command::Complete {
-            job,
-            attempt: 1,
-            node,
-            result: *result,
-        }));
+        // Stored files need their copies before they are reported.
+        if let Ok((Report::Result(result), _)) = timeout(SHORT, report).await
+            && !has_stored_files(&result)
+        {
+            commands.push(Command::Complete {
+                job,
+                attempt: 1,
+                node,
+                result: *result,
+            });
+        }
         let replies = self.consensus.propose_all(commands, deadline).await;
         let is_committed = matches!(
             replies.as_deref(),
             Ok([.., Reply::Completed(Completion::Committed)])
         );
-        if let Some(ended) = ended.filter(|_| is_committed) {
-            let _span = info_span!("attempt", %job, attempt = 1).entered();
-            self.ended(&ended, Some(Completion::Committed));
-        }
         if let Ok([Reply::Rejected(_), ..]) = replies.as_deref() {
             self.discard(job).await;
         } else if !removed.is_cancelled() {
-            let inner = Arc::clone(&self);
+            let inner = Arc::clone(self);
             tokio::spawn(async move {
                 match timeout(PATIENCE, removed.cancelled()).await {
                     Ok(()) => {}
@@ -163,8 +186,26 @@ impl Inner {
         replies?.into_iter().next().ok_or(ProposeError::Unknown)
     }
 
-    /// Starts a run if its interpreter waits here and it passes no queued job. Returns its report, and a
-    /// token that is cancelled when an attempt takes it over.
+    /// Returns the ledger's rejection of a run whose place another one has taken.
+    async fn overtaken(&self, run: &Submission) -> Option<Rejection> {
+        let (job, after) = (run.id, run.spec.session.as_ref()?.after?);
+        let is_taken = ledger::look(&self.consensus, move |view| {
+            let is_followed = view.job(after)?.is_some_and(|job| !job.is_last_run());
+            Ok(is_followed && view.job(job)?.is_none())
+        });
+        let rejection = Rejection::KeyConflict { job: after };
+        is_taken.await.ok()?.then_some(rejection)
+    }
+
+    /// Waits until this node's ledger has a job.
+    async fn shown(&self, job: JobId) {
+        let mut applied = self.consensus.applied();
+        let look = || ledger::look(&self.consensus, move |view| view.job(job));
+        while matches!(look().await, Ok(None)) && applied.changed().await.is_ok() {}
+    }
+
+    /// Starts a run if its interpreter waits here and it passes no queued job. Returns its report,
+    /// and a token that is cancelled when an attempt takes it over.
     async fn start_early(
         self: &Arc<Self>,
         job: JobId,
@@ -172,9 +213,12 @@ impl Inner {
     ) -> Option<(SharedReport, CancellationToken)> {
         let (node, began) = (self.node, Instant::now());
         let is_able = early_node(spec) == Some(node)
+            // The spans of an attempt need the job's record.
+            && spec.trace.is_none()
             && !self.consensus.is_executor()
             && self.consensus.metrics().figures.queued() == 0
             && !self.membership.draining()
+            && !self.membership.disk_low()
             && self.membership.diverged().is_none()
             && self.executor.has_interpreter(spec);
         if !is_able {
@@ -182,8 +226,8 @@ impl Inner {
         }
         let record = ledger::look(&self.consensus, move |view| view.node(node));
         let mut record = record.await.ok()??;
-        // The node that has sent the run may have proposed it meanwhile. Its attempt has then begun, or
-        // will find this run.
+        // The node that has sent the run may have proposed it meanwhile. Its attempt has then
+        // begun, or will find this run.
         let running = self.running();
         let mut runs = self.early.runs();
         let under_way = runs.values().filter(|run| run.report.peek().is_none());
@@ -195,7 +239,10 @@ impl Inner {
         let (inner, spec, held) = (Arc::clone(self), spec.clone(), controls.clone());
         let execution = async move { inner.run((job, 1), spec, began, held, None).await };
         let task = tokio::spawn(execution.instrument(info_span!("attempt", %job, attempt = 1)));
-        let report = task.map(|ended| ended.unwrap_or_else(|e| Report::Release(e.to_string())));
+        let report = task.map(|ended| {
+            let report = ended.unwrap_or_else(|error| Report::Release(error.to_string()));
+            (report, Instant::now())
+        });
         let (report, removed) = (report.boxed().shared(), CancellationToken::new());
         let run = EarlyRun {
             controls,

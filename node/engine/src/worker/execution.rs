@@ -25,8 +25,8 @@ impl Inner {
         let began = Instant::now();
         let execution = self.execute(attempt, spec, assigned, controls, trace);
         let report = AssertUnwindSafe(execution).catch_unwind().await;
-        // Without a report, the job would stay assigned and occupy the slot for as long as this node
-        // lives.
+        // Without a report, the job would stay assigned and occupy the slot for as long as this
+        // node lives.
         let mut report = report.unwrap_or_else(|_| {
             Report::Result(Box::new(JobResult::internal_error(
                 "the node that ran the job has a bug; its log has the place",

@@ -1,5 +1,5 @@
 //! The worker: executes the attempts that the ledger assigns to this node, and repeats each report
-//! until it is committed. A run of a session may have started before it was assigned, see `early`.
+//! until it is committed. A run of a session may have started before, see `early`.
 
 mod early;
 mod execution;
@@ -103,14 +103,14 @@ enum Report {
     Release(String),
 }
 
-/// What others hold of an execution while it runs.
+/// Cancellation and output log of an execution.
 #[derive(Clone, Default)]
 struct Controls {
     cancel: CancellationToken,
     output: OutputLog,
 }
 
-/// What metrics and the log say of a result.
+/// Figures of a result, for the metrics and the log.
 struct Ended {
     verdict: Verdict,
     ran: Duration,
@@ -119,12 +119,12 @@ struct Ended {
 }
 
 impl Ended {
-    fn of(result: &JobResult) -> Self {
+    fn of(result: &JobResult, at: Instant) -> Self {
         Self {
             verdict: result.outcome.verdict,
             ran: Duration::from_micros(result.outcome.wall_us),
             executed: Duration::from_micros(result.output.attempt_us.unwrap_or(0)),
-            at: Instant::now(),
+            at,
         }
     }
 }
@@ -324,11 +324,20 @@ impl Inner {
             // The entry that assigns an early run may contain its result.
             let is_run = spec.as_ref().is_none_or(|spec| spec.session.is_some());
             let is_over = is_member && is_run && view.attempt(node, job)? != Some(attempt);
-            Ok((is_over, spec))
+            let record = if is_over { Some(view.job(job)?) } else { None };
+            Ok((record, spec))
         });
         let mut span = None;
         let report = match found.await {
-            Ok((true, _)) => return controls.cancel.cancel(),
+            Ok((Some(over), _)) => {
+                let verdict = over
+                    .filter(|over| (over.node, over.attempt) == (Some(node), attempt))
+                    .and_then(|over| Some(over.outcome?.verdict));
+                if let Some(ended) = early.ended().filter(|e| Some(e.verdict) == verdict) {
+                    self.ended(&ended, Some(Completion::Committed));
+                }
+                return controls.cancel.cancel();
+            }
             Ok((_, Some(spec))) => match early.report().await {
                 Some(report) => report,
                 None => {
@@ -355,7 +364,7 @@ impl Inner {
         };
         let completion = match report {
             Report::Result(result) => {
-                let ended = Ended::of(&result);
+                let ended = Ended::of(&result, Instant::now());
                 let verdict = ended.verdict;
                 let _commit = span.as_mut().map(|span| {
                     span.set("quorun.verdict", verdict.as_str());

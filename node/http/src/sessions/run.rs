@@ -59,7 +59,7 @@ pub struct Step {
     pub from: Option<Vec<SourceFile>>,
     /// Key by which the client repeats the request.
     pub key: Option<IdempotencyKey>,
-    /// No other node repeats the run if its node dies.
+    /// No other node repeats the run if its node dies after it was accepted.
     pub once: bool,
 }
 

@@ -8,8 +8,8 @@ use std::path::Path;
 #[cfg(feature = "simulation")]
 use crate::simulation::file as simulated;
 
-/// Linux caches a file in pieces as large as the writes and the reads ahead that have filled them, up
-/// to 2 MiB. ext4 walks all blocks of a piece for each write and sync, so the pieces are kept this small.
+/// Linux caches a file in pieces as large as the writes and the reads ahead that have filled them,
+/// up to 2 MiB. ext4 walks all blocks of a piece for each write and sync, so they are kept small.
 const PAGE: usize = 4096;
 
 #[derive(Debug)]
