@@ -54,7 +54,7 @@ pub(super) fn place<S: Store>(
         let job = tx.view().job(id)?.ok_or_else(|| {
             StoreError::Inconsistent(format!("the queue names job {id}, which is not there"))
         })?;
-        let home = sessions::home(tx, &job).filter(|home| heads[head].runners.contains(home));
+        let home = sessions::home(tx, &job)?.filter(|home| heads[head].runners.contains(home));
         jobs::serve(tx, job, home.unwrap_or(node), first)?;
         served = Some(head);
     }

@@ -2,13 +2,16 @@
 
 use crate::job::{Job, JobState};
 use crate::keys;
-use crate::node::NodeId;
+use crate::node::{Node, NodeId};
 use crate::session::{InSession, RUNS_PER_SLOT, Run};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view::KeyRecord;
 
 use super::{expire, files};
+
+/// Age from which an attempt holds up the runs behind it, in milliseconds.
+const HELD_UP_MS: u64 = 500;
 
 /// Makes a new job the last run of its session.
 pub(super) fn accepted<S: Store>(
@@ -66,11 +69,39 @@ fn count<S: Store>(
     }
 }
 
-/// Returns the node of the interpreter that waits for a job, if the job should go there. A run that
-/// would lose variables elsewhere does so however busy the node is, and waits on it.
-pub(super) fn home<S>(tx: &Transaction<S>, job: &Job) -> Option<NodeId> {
-    let interpreter = job.run.as_ref()?.interpreter?;
-    let node = tx.nodes.get(&interpreter.node)?;
-    let fits = interpreter.unsaved || node.busy < node.slots.saturating_mul(RUNS_PER_SLOT);
-    (job.attempt == 0 && fits && !node.lost && !node.draining).then_some(node.id)
+/// Returns the node of the interpreter that waits for a job, if the job should go there.
+///
+/// Elsewhere a run needs a new sandbox and its saved state, which takes as long as dozens of runs. If
+/// runs left every busy node, each move would cause more of them. A run therefore waits on its node,
+/// unless that is held up, the run loses no variables, and no other job needs the free slot.
+pub(super) fn home<S: Store>(tx: &Transaction<S>, job: &Job) -> Result<Option<NodeId>, StoreError> {
+    let Some(interpreter) = job.run.as_ref().and_then(|run| run.interpreter) else {
+        return Ok(None);
+    };
+    let node = tx.nodes.get(&interpreter.node);
+    let Some(node) = node.filter(|node| job.attempt == 0 && !node.lost && !node.draining) else {
+        return Ok(None);
+    };
+    let leaves = !interpreter.unsaved && tx.counters.queued == 1 && is_held_up(tx, node)?;
+    Ok((!leaves).then_some(node.id))
+}
+
+/// Returns whether a node has had all its places for runs taken by the same attempts for some time.
+fn is_held_up<S: Store>(tx: &Transaction<S>, node: &Node) -> Result<bool, StoreError> {
+    let places = node.slots.saturating_mul(RUNS_PER_SLOT);
+    if node.busy < places {
+        return Ok(false);
+    }
+    let since = tx.counters.time_ms.saturating_sub(HELD_UP_MS);
+    for (job, _) in tx
+        .view()
+        .attempts(node.id)?
+        .into_iter()
+        .take(places as usize)
+    {
+        if tx.view().job(job)?.and_then(|job| job.started_ms) > Some(since) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

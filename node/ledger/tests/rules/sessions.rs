@@ -2,7 +2,7 @@
 
 use crate::common::{Ledger, complete, file, id, invariants::check_hash, node_up, result, spec};
 use quorun_ledger::session::{InSession, Interpreter};
-use quorun_ledger::{Command, IdempotencyKey, JobSpec, OutputFile, Reply};
+use quorun_ledger::{Command, Completion, IdempotencyKey, JobSpec, OutputFile, Reply};
 
 fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
     let key = Some(IdempotencyKey {
@@ -53,22 +53,56 @@ fn last_run_expires_only_by_age() {
 }
 
 #[test]
-fn run_leaves_busy_node_only_if_nothing_is_lost() {
+fn run_leaves_only_a_node_that_is_held_up() {
     let mut ledger = Ledger::default();
     ledger.batch(vec![node_up(1, 1, 1), node_up(2, 1, 4)]);
     let placed = |ledger: &mut Ledger, n, unsaved| {
         ledger.run(run(n, None, Some(Interpreter { node: 1, unsaved })));
         ledger.view().job(id(n)).unwrap().unwrap().node.unwrap()
     };
-    assert_eq!(
-        [1, 2, 3, 4].map(|n| placed(&mut ledger, n, n == 4)),
-        [1, 1, 2, 1]
-    );
+    assert_eq!([1, 2, 3].map(|n| placed(&mut ledger, n, false)), [1; 3]);
+    ledger.time_ms += 500;
+    assert_eq!(placed(&mut ledger, 4, false), 2);
+    assert_eq!(placed(&mut ledger, 5, true), 1, "it would lose variables");
+    let saved = Interpreter {
+        node: 1,
+        unsaved: false,
+    };
+    ledger.batch(vec![run(6, None, Some(saved)), run(7, None, None)]);
+    let before_another = ledger.view().job(id(6)).unwrap().unwrap();
+    assert_eq!(before_another.node, Some(1));
+    for n in [1, 2] {
+        ledger.run(complete(n, 1, 1, "x"));
+    }
+    assert_eq!(placed(&mut ledger, 8, false), 1, "one old attempt is left");
     ledger.run(Command::Drain {
         node: 1,
         draining: true,
     });
-    assert_eq!(placed(&mut ledger, 5, true), 2);
+    assert_eq!(placed(&mut ledger, 9, true), 2);
+}
+
+#[test]
+fn run_is_submitted_and_completed_in_one_batch_on_a_busy_node() {
+    let mut ledger = Ledger::default();
+    ledger.batch(vec![node_up(1, 1, 1), run(1, None, None)]);
+    let saved = Interpreter {
+        node: 1,
+        unsaved: false,
+    };
+    let assign = Command::Assign {
+        job: id(2),
+        node: 1,
+    };
+    let commands = vec![run(2, None, Some(saved)), assign, complete(2, 1, 1, "x")];
+    // The second time is a repeated proposal.
+    for _ in 0..2 {
+        let replies = ledger.batch(commands.clone()).replies;
+        assert_eq!(replies[2], Reply::Completed(Completion::Committed));
+        let counters = ledger.view().counters().unwrap();
+        assert_eq!((counters.running, counters.finished), (1, 1));
+    }
+    check_hash(&ledger.store);
 }
 
 #[test]
