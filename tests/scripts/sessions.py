@@ -4,8 +4,9 @@
     tests/scripts/sessions.py --url http://127.0.0.1:8080 --url http://127.0.0.1:8081 --url http://127.0.0.1:8082 \\
         --sessions 100 --minutes 5 --kill main_node1_1 --kill main_node2_1 --kill main_node3_1
 
-Each run counts in a variable and in a file, and takes a lock, which cannot be saved. Fails if an answered run does not count, or
-if a lock is lost without being named. Prints how long the runs took, from request to answer.
+Each run counts in a variable and in a file. In every second session it takes a lock, which cannot be saved; the runs of the others
+start early. Fails if an answered run does not count once, or if an interpreter or a lock is lost in silence. Prints how long the
+runs took, from request to answer.
 """
 
 import argparse
@@ -20,12 +21,11 @@ from typing import Any
 from contest import Cluster, kill
 
 CODE = """
-import threading
+import sys
 count = globals().get("count", 0) + 1
 with open("log", "a") as log:
     log.write(f"{count}\\n")
-had = "lock" in globals()
-lock = threading.Lock()
+had, sys.marked = hasattr(sys, "marked"), True
 count, open("log").read() == "".join(f"{n}\\n" for n in range(1, count + 1)), had
 """
 
@@ -34,11 +34,12 @@ def use(cluster: Cluster, number: int, until: float, times: list[float]) -> Coun
     """Uses a session once in a second. Returns how many of its runs had which result."""
     session = cluster.send("POST", "/v1/sessions", b"{}")["id"]
     results = Counter[str]()
-    runs = 0
+    runs, locks = 0, ["lock"] * (number % 2)
+    code = "".join(f"{name} = __import__('threading').Lock()" for name in locks) + CODE
     while time.monotonic() < until:
         began = time.monotonic()
         runs += 1
-        body = json.dumps({"code": CODE}).encode()
+        body = json.dumps({"code": code}).encode()
         answer: dict[str, Any] = {}
         # A node that stops answers with the state that the run has then.
         while answer.get("state") != "finished":
@@ -51,7 +52,7 @@ def use(cluster: Cluster, number: int, until: float, times: list[float]) -> Coun
             break
         if shown[0]["text/plain"].endswith("True)"):
             results["continued"] += 1
-        elif runs == 1 or (restored and restored["lost"] == ["lock"]):
+        elif runs == 1 or (restored and restored["lost"] == locks):
             results["started" if runs == 1 else "restored"] += 1
         else:
             results["lost in silence"] += 1
