@@ -108,14 +108,15 @@ async fn refused_run_changes_nothing() {
     let plan = Plan::new(Executor::Process).arg("--max-queue-mb=1");
     let cluster = Cluster::start(plan.arg("--max-source-kb=1024")).await;
     let (session, home) = counter(&cluster).await;
-    let client = cluster.client(home % 3 + 1);
+    // Another node would answer "unconfirmed" if this one were slow.
+    let client = cluster.client(home);
     // Only together with the state is the run too large for the queue.
     run(client, &session, "pad = 'x' * 30_000").await;
     let files = (0..65).map(|n| json!({ "name": n.to_string(), "content": "x".repeat(16_000) }));
     let heavy = json!({ "code": "n = 100", "files": Vec::from_iter(files) });
     let refused = client.post_json(&format!("{session}/runs"), &heavy).await;
     refused.problem(429, "queue-full");
-    interpreters(cluster.client(home), 0.0).await;
+    interpreters(client, 0.0).await;
     let after = run(client, &session, "import os\nprint(n, os.listdir())").await;
     assert_eq!(after["stdout"], "0 []\n", "{after}");
     assert_eq!(after["restored"]["from_run"], 2);
