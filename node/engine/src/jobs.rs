@@ -34,7 +34,6 @@ use crate::retry_after::RetryEstimator;
 use crate::stream_cursor::StreamCursor;
 use crate::throughput::Throughput;
 use crate::watchers::{Watch, Watchers};
-use crate::worker::Worker;
 
 use details::failed_to_compile;
 use follow::{FollowUntil, StreamEvent};
@@ -42,6 +41,8 @@ use follow::{FollowUntil, StreamEvent};
 pub use bulk::{WaitUntil, key_of_item, wait_estimate};
 pub use details::{Details, QueueWait, Submitted, stream_of};
 pub use error::{Error, OwnerBusy};
+pub use runs::RunSubmitter;
+pub(crate) use runs::early_node;
 pub use submit::{Accepted, SubmissionPermit};
 
 /// Time limit of a proposal or of a linearizable read. After it the client is told to retry.
@@ -58,7 +59,7 @@ struct Inner {
     node: NodeId,
     consensus: Handle,
     watchers: Watchers,
-    worker: Worker,
+    worker: Box<dyn RunSubmitter>,
     run_streams: Arc<runs::RunStreams>,
     outputs: OutputLogs,
     inputs: InputChannels,
@@ -80,7 +81,7 @@ impl Jobs {
     pub fn new(
         node: NodeId,
         consensus: Handle,
-        (watchers, worker): (Watchers, Worker),
+        (watchers, worker): (Watchers, Box<dyn RunSubmitter>),
         (outputs, inputs): (OutputLogs, InputChannels),
         queue: QueueBound,
         disk: DiskSpace,

@@ -24,6 +24,7 @@ use crate::files::FilesService;
 use crate::image_manager::ImageManager;
 use crate::input_channel::InputChannels;
 use crate::input_connection;
+use crate::jobs::RunSubmitter as _;
 use crate::ledger;
 use crate::liveness::Liveness;
 use crate::output_log::OutputLogs;

@@ -324,7 +324,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let jobs = Jobs::new(
         config.id,
         consensus.clone(),
-        (watchers, worker.clone()),
+        (watchers, Box::new(worker.clone())),
         (outputs, inputs),
         config.ceilings.queue,
         disk,

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorun_consensus::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply};
+use futures::future::BoxFuture;
+use quorun_consensus::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply, ProposeError};
 use quorun_ledger::codec::Record as _;
-use quorun_ledger::{Command, JobId, NodeId, Rejection, Reply, Submission};
+use quorun_ledger::{Command, JobId, JobSpec, NodeId, Rejection, Reply, Submission};
 use quorun_proto::v1::{SubmitRunReply, SubmitRunRequest};
 use tokio::time::{Instant, timeout_at};
 
@@ -16,6 +17,19 @@ use crate::watchers::Watch;
 /// Time after which this node proposes the run itself, because the other one may have failed. The
 /// ledger accepts a job once, whoever proposes it.
 const PATIENCE: Duration = Duration::from_millis(250);
+
+/// Proposes the runs of sessions whose interpreter is on this node. The worker does that.
+pub trait RunSubmitter: Send + Sync {
+    /// Proposes a run, and starts it early if this node can. Returns the reply to the submission,
+    /// or an error if there was none in time. It continues if the caller is dropped.
+    fn submit_run(&self, run: Submission) -> BoxFuture<'static, Result<Reply, ProposeError>>;
+}
+
+/// Returns the node that submits a job, if it is a run of a session that may start early.
+pub fn early_node(spec: &JobSpec) -> Option<NodeId> {
+    let interpreter = spec.session.as_ref()?.interpreter?;
+    (spec.network.is_empty() && !interpreter.unsaved).then_some(interpreter.node)
+}
 
 /// Streams for runs to other nodes.
 pub(super) type RunStreams = IdleExchanges<SubmitRunRequest, SubmitRunReply, 16>;

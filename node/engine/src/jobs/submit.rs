@@ -11,13 +11,12 @@ use quorun_ledger::{
 };
 use tracing::info;
 
-use super::{Error, Inner, Jobs, key_of_item};
+use super::{Error, Inner, Jobs, early_node, key_of_item};
 use crate::admission::Permit;
 use crate::language_registry::Refused;
 use crate::ledger;
 use crate::traces::{self, Context};
 use crate::watchers::Watch;
-use crate::worker::early_node;
 
 /// A submission that was accepted.
 #[derive(Debug)]

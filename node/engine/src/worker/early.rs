@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use quorun_consensus::ProposeError;
-use quorun_ledger::{Command, Completion, JobId, JobSpec, NodeId, Rejection, Reply, Submission};
+use quorun_ledger::{Command, Completion, JobId, JobSpec, Rejection, Reply, Submission};
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{Instrument, debug, info_span};
 use uuid::Uuid;
 
 use super::{Controls, Ended, Inner, Report, Worker, has_stored_files};
-use crate::jobs::DEADLINE;
+use crate::jobs::{DEADLINE, RunSubmitter, early_node};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
 
@@ -29,12 +29,6 @@ use crate::ledger;
 const SHORT: Duration = Duration::from_millis(10);
 /// Time after the reply to its submission within which an early run must be assigned to this node.
 const PATIENCE: Duration = Duration::from_secs(2);
-
-/// Returns the node that submits a job, if it is a run of a session that may start early.
-pub fn early_node(spec: &JobSpec) -> Option<NodeId> {
-    let interpreter = spec.session.as_ref()?.interpreter?;
-    (spec.network.is_empty() && !interpreter.unsaved).then_some(interpreter.node)
-}
 
 /// Report of an early run, with the time of the run's end.
 type SharedReport = Shared<BoxFuture<'static, (Report, Instant)>>;
@@ -112,13 +106,8 @@ impl EarlyRuns {
     }
 }
 
-impl Worker {
-    /// Proposes a run of a session, and starts it early if this node can. Returns the reply to the
-    /// submission. It continues if the caller is dropped.
-    ///
-    /// # Errors
-    /// Returns an error if the cluster did not reply in time.
-    pub fn submit_run(&self, run: Submission) -> BoxFuture<'static, Result<Reply, ProposeError>> {
+impl RunSubmitter for Worker {
+    fn submit_run(&self, run: Submission) -> BoxFuture<'static, Result<Reply, ProposeError>> {
         let (inner, job) = (Arc::clone(&self.inner), run.id);
         let deadline = tokio::time::Instant::now() + DEADLINE;
         let (reply, replied) = tokio::sync::oneshot::channel();

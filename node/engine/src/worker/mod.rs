@@ -32,8 +32,6 @@ use crate::metrics::Metrics;
 use crate::output_log::{Attempt, OutputLogs};
 use crate::traces::{Context, Span};
 
-pub(crate) use self::early::early_node;
-
 /// Time limit of one proposal of a report. After it the report is proposed again.
 const REPORT_DEADLINE: Duration = Duration::from_secs(5);
 
