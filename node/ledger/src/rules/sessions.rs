@@ -71,7 +71,7 @@ fn count<S: Store>(
 
 /// Returns the node of the interpreter that waits for a job, if the job should go there.
 ///
-/// Elsewhere a run needs a new sandbox and its saved state, which takes as long as dozens of runs. If
+/// Elsewhere a run needs a new sandbox and its saved state, which takes as long as ten runs. If
 /// runs left every busy node, each move would cause more of them. A run therefore waits on its node,
 /// unless that is held up, the run loses no variables, and no other job needs the free slot.
 pub(super) fn home<S: Store>(tx: &Transaction<S>, job: &Job) -> Result<Option<NodeId>, StoreError> {
