@@ -146,6 +146,11 @@ fn every_error_type_has_a_test() {
         &Path::new(env!("CARGO_MANIFEST_DIR")).join("tests"),
         &mut text,
     );
+    // A comment that names a type does not provoke it.
+    let text: String = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("//"))
+        .collect();
     let kinds: Vec<_> = page
         .lines()
         .filter_map(|line| line.strip_prefix("## "))
