@@ -282,7 +282,11 @@ pub(super) fn clean(data_dir: &Path) -> io::Result<()> {
     fs::create_dir_all(folder(data_dir))?;
     files::sync_dir(data_dir)?;
     for entry in fs::read_dir(folder(data_dir))? {
-        fs::remove_file(entry?.path())?;
+        match fs::remove_file(entry?.path()) {
+            // A `Received` of the ledger that was open before may just have removed it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            removed => removed?,
+        }
     }
     Ok(())
 }
