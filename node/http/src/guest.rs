@@ -139,7 +139,9 @@ impl Guest {
         let most = &self.app.options.ceilings;
         // What is larger goes to the file store, and the log has its hash.
         let mut room = most.source_bytes / 2;
-        let mut files = Vec::with_capacity(program.files.len() + program.stored.len());
+        // The client's files come first, so that errors have their numbers.
+        let mut files = program.added.map(|added| added.0).unwrap_or_default();
+        let added = files.len();
         for (name, content) in program.files {
             let fits = content.len() <= room;
             room -= if fits { content.len() } else { 0 };
@@ -157,12 +159,12 @@ impl Guest {
             content_base64: None,
             sha256: Some(hash.to_string()),
         }));
-        files.extend(program.added.into_iter().flat_map(|added| added.0));
         let is_judged = program.expected.is_some() || program.runs > 1;
         let fits = program.stdin.len() <= most.stdin_bytes / program.runs.max(1);
         let (stdin, stdin_base64, stdin_sha256) = self.content(program.stdin, fits).await?;
         let mut request = JobRequest {
             language: program.language,
+            entrypoint: files.get(added).map(|file| file.name.clone()),
             files: Some(BoundedVec(files)),
             args: BoundedVec(program.args),
             compile_args: BoundedVec(program.compile_args),
