@@ -54,6 +54,12 @@ async fn retry_joins_at_any_cluster_or_waits_for_its_home() {
         assert_eq!(keyed(&west, key).await.expect(200), first);
         ids.push(first["id"].as_str().unwrap().to_owned());
     }
+    let session = async |client: &Client| {
+        let request = client.request(Method::POST, "/v1/sessions");
+        let request = request.header("Idempotency-Key", "session");
+        client.send(request).await.expect(201)
+    };
+    assert_eq!(session(&east).await, session(&west).await);
     let listed = east.get("/v1/jobs").await.text();
     let [near, far] = [true, false].map(|here| {
         ids.iter()

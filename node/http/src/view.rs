@@ -147,12 +147,18 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
     let (stderr, stderr_base64) = show.encoding.output(&output.stderr);
     let (stdout, stdout_base64) = show.encoding.output(&output.stdout);
     let compile = output.compile.as_ref();
+    // A run of a session has no other outputs than the session's state.
+    let files = if job.run.is_some() {
+        &[][..]
+    } else {
+        &output.files
+    };
     let mut shown = Job {
         callback: callback.as_ref().map(delivery::show),
         compile: Some(compile.map(|compile| compile_step(compile, show.encoding))),
         compile_args: submitted.compile_args.clone(),
         connections: output.network.iter().map(results::connections).collect(),
-        files: Some(results::files(&output.files, show)),
+        files: Some(results::files(files, show)),
         groups: results::groups(&output.groups),
         queue_position: waits.as_ref().map(|waits| waits.position),
         stderr,

@@ -8,7 +8,7 @@ use clap::Subcommand;
 use http::Method;
 use quorun_api::session::{SessionFiles, SessionRun};
 use quorun_client::target::Target;
-use quorun_client::{Client, IDEMPOTENCY_KEY, parse, success_body};
+use quorun_client::{Client, parse};
 use serde_json::{Value, json};
 
 use super::path;
@@ -146,10 +146,7 @@ async fn put(session: &str, files: &[PathBuf], target: &Target) -> anyhow::Resul
     let path = format!("{}/runs", path(session)?);
     let client = target.client()?;
     let request = json!({ "files": stored(&client, files).await? });
-    let key = uuid::Uuid::now_v7().to_string();
-    let headers = [(IDEMPOTENCY_KEY, key.as_str())];
-    let answer = client.send_with(Method::POST, &path, Some(&request), &headers);
-    let body: Value = success_body(answer.await?).await?;
+    let body = super::post_once(&client, &path, &request).await?;
     let SessionRun { job, not_saved, .. } = parse(&body)?;
     if let Some(why) = not_saved {
         let said = job.stderr.unwrap_or_default();

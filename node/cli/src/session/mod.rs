@@ -159,7 +159,7 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let path = format!("{}/rewind", path(&session)?);
                 let request = json!({ "to": run });
                 let client = target.client()?;
-                let body: Value = client.ask(Method::POST, &path, Some(&request)).await?;
+                let body = post_once(&client, &path, &request).await?;
                 if target.json {
                     println!("{body:#}");
                 } else {
@@ -184,6 +184,14 @@ fn path(id: &str) -> anyhow::Result<String> {
     Ok(format!("{SESSIONS}/{id}"))
 }
 
+/// Posts a request with a new idempotency key, so that it can be retried on another node.
+async fn post_once(client: &Client, path: &str, request: &Value) -> anyhow::Result<Value> {
+    let key = uuid::Uuid::now_v7().to_string();
+    let headers = [(IDEMPOTENCY_KEY, key.as_str())];
+    let answer = client.send_with(Method::POST, path, Some(request), &headers);
+    success_body(answer.await?).await
+}
+
 /// Creates a session, and prints its id.
 async fn created(
     client: &Client,
@@ -191,7 +199,7 @@ async fn created(
     request: &Value,
     target: &Target,
 ) -> anyhow::Result<ExitCode> {
-    let body: Value = client.ask(Method::POST, path, Some(request)).await?;
+    let body = post_once(client, path, request).await?;
     if target.json {
         println!("{body:#}");
     } else {

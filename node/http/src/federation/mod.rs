@@ -60,6 +60,7 @@ pub(crate) async fn route(
                 &Method::POST,
                 "/v1/jobs"
                 | "/v1/jobs/batch"
+                | "/v1/sessions"
                 | "/lang/{language}"
                 | "/submissions"
                 | "/judge0/submissions"

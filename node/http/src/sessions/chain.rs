@@ -17,6 +17,9 @@ use crate::guest::Guest;
 const RUNS: &str = "\u{1}session:";
 const REQUESTS: &str = "\u{1}request:";
 
+/// Stands for the session in the keys of requests that create one.
+pub const NO_SESSION: Uuid = Uuid::nil();
+
 /// A run that exists.
 #[derive(Clone, Copy, Debug)]
 pub struct Head {
@@ -136,13 +139,13 @@ pub async fn newest(
     Ok(heads)
 }
 
-/// Returns the job of a run.
-pub async fn job_of(guest: &Guest, head: Head, run: u32) -> Result<JobId, Problem> {
+/// Returns the job of the run that a field of the request names.
+pub async fn job_of(guest: &Guest, head: Head, field: &str, run: u32) -> Result<JobId, Problem> {
     let key = run_key(head.session, run);
     let record = look(guest, move |view, owner| view.key(owner, &key)).await?;
     record.map(|record| record.job).ok_or_else(|| {
-        let text = format!("run: the session has no run {run}, or it has expired");
-        Problem::invalid("run", text).with("value", run)
+        let text = format!("{field}: the session has no run {run}, or it has expired");
+        Problem::invalid(field, text).with("value", run)
     })
 }
 
@@ -150,8 +153,9 @@ pub async fn job_of(guest: &Guest, head: Head, run: u32) -> Result<JobId, Proble
 pub async fn repeated(
     guest: &Guest,
     session: Uuid,
-    key: &IdempotencyKey,
+    key: Option<&IdempotencyKey>,
 ) -> Result<Option<Head>, Problem> {
+    let Some(key) = key else { return Ok(None) };
     let name = request_key(session, key).key;
     let Some(first) = look(guest, move |view, owner| view.key(owner, &name)).await? else {
         return Ok(None);

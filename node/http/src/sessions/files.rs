@@ -22,7 +22,7 @@ use crate::guest::Guest;
 pub async fn all(guest: &Guest, id: &str) -> Result<(Archive, Vec<Entry>), Problem> {
     guest.app.jobs.linearize().await?;
     let head = chain::find(guest, id).await?;
-    let state = state_of(guest, head, None).await?;
+    let state = state_of(guest, head.job).await?;
     let is_empty = state.is_empty();
     let archive = Archive::new(guest.app.clone(), state);
     let files = if is_empty {

@@ -20,7 +20,8 @@ use quorun_api::session::{
 };
 use quorun_engine::input_channel::InputEvent;
 use quorun_engine::jobs::{Details, Error};
-use quorun_ledger::{IdempotencyKey, JobState, SourceFile, Verdict};
+use quorun_ledger::{IdempotencyKey, JobId, JobState, SourceFile, Verdict};
+use serde_json::json;
 use uuid::uuid;
 
 use super::json::Json;
@@ -30,7 +31,7 @@ use super::query::{MAX_WAIT_S, Parameters, RawQuery, wait_time};
 use super::rules::JSON_SETTINGS;
 use super::{admission, body, idempotency, values, view};
 use crate::guest::Guest;
-use chain::Head;
+use chain::{Head, NO_SESSION};
 use run::{Settings, Step};
 use state::Report;
 
@@ -123,12 +124,17 @@ fn example_of_run() -> SessionRun {
 #[utoipa::path(
     post, path = "/v1/sessions", operation_id = "create_session", tag = "sessions",
     description = "A session keeps files and variables between runs. They survive whatever single node dies.",
+    params(
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Makes a retry safe; printable ASCII"),
+    ),
     request_body(content = Option<SessionRequest>, example = json!({ "language": "python", "files": [{ "name": "data.csv", "content": "a,b\n1,2\n" }] })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-file", "too-many-sessions", "older-nodes", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-file", "too-many-sessions", "older-nodes", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Response, Problem> {
     let request: SessionRequest = read(&guest, &headers, body).await?;
+    let key = idempotency::idempotency(&headers, || json!(request))?;
     let idle_s = request.idle_s.unwrap_or(IDLE_S);
     if idle_s > MAX_IDLE_S {
         return Err(Problem::over_limit(
@@ -157,6 +163,7 @@ pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Resp
     };
     let step = Step {
         files: request.files,
+        key,
         ..Step::default()
     };
     created(&guest, run::create(&guest, settings, step).await?).await
@@ -331,7 +338,7 @@ pub async fn run_code(
     let _waits = admission::waiting_slot(app, guest.client)?;
     let id = path(id)?;
     let request: RunRequest = read(&guest, &headers, body).await?;
-    let key = idempotency::idempotency(&headers, || serde_json::json!(request))?;
+    let key = idempotency::idempotency(&headers, || json!(request))?;
     let programs = [&request.code, &request.command];
     let count = programs.into_iter().flatten().count();
     if count == 2 || count == 0 && request.files.is_none() {
@@ -413,7 +420,11 @@ pub async fn change(
     id: &str,
     step: impl Fn(&mut Settings) -> Step + Send + Sync,
 ) -> Result<Head, Problem> {
-    let head = run::advance(guest, id, step, patience()).await?;
+    changed(guest, run::advance(guest, id, step, patience()).await?).await
+}
+
+/// Waits until a run has changed its session.
+async fn changed(guest: &Guest, head: Head) -> Result<Head, Problem> {
     match failure(guest, head).await? {
         Some(why) => Err(Problem::invalid(
             "path",
@@ -456,7 +467,7 @@ pub async fn get_run(guest: Guest, of: Parts) -> Result<Json<SessionRun>, Proble
     let head = chain::find(&guest, &id).await?;
     let number = run.parse::<u32>();
     let run = number.map_err(|_| Problem::no_such("run", &run, "the number of a run"))?;
-    let job = chain::job_of(&guest, head, run).await?;
+    let job = chain::job_of(&guest, head, "run", run).await?;
     let details = jobs.get(job, true).await?;
     let mut shown = run::shown(&guest, Head { run, job, ..head }, &details).await?;
     let request = run::request(&guest, &jobs.submitted(job).await?).await?;
@@ -467,15 +478,7 @@ pub async fn get_run(guest: Guest, of: Parts) -> Result<Json<SessionRun>, Proble
 }
 
 /// Returns the state after a run of a session.
-pub async fn state_of(
-    guest: &Guest,
-    head: Head,
-    run: Option<u32>,
-) -> Result<Vec<SourceFile>, Problem> {
-    let job = match run {
-        Some(run) => chain::job_of(guest, head, run).await?,
-        None => head.job,
-    };
+pub async fn state_of(guest: &Guest, job: JobId) -> Result<Vec<SourceFile>, Problem> {
     let details = run::finished(guest, job, patience()).await?;
     let spec = chain::submitted(guest, job).await?;
     Ok(state::after(guest, &details, spec).await?.0)
@@ -485,10 +488,14 @@ pub async fn state_of(
 #[utoipa::path(
     post, path = "/v1/sessions/{id}/fork", operation_id = "fork_session", tag = "sessions",
     description = "Creates a session that begins with the files and variables of this one, as they were after its last run or an earlier one.",
-    params(("id" = String, Path, format = Uuid, description = "The session")),
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Makes a retry safe; printable ASCII"),
+    ),
     request_body(content = Option<PointRequest>, example = json!({ "run": 1 })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-session", "too-many-sessions", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "too-many-sessions", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn fork(
     guest: Guest,
@@ -498,10 +505,21 @@ pub async fn fork(
 ) -> Result<Response, Problem> {
     let app = &guest.app;
     let point: PointRequest = read(&guest, &headers, body).await?;
+    let id = path(id)?;
+    let key = idempotency::idempotency(&headers, || json!({ "fork": id, "run": point.run }))?;
     app.jobs.linearize().await?;
-    let head = chain::find(&guest, &path(id)?).await?;
+    // The original may be busy or gone by now.
+    if let Some(first) = chain::repeated(&guest, NO_SESSION, key.as_ref()).await? {
+        return created(&guest, first).await;
+    }
+    let head = chain::find(&guest, &id).await?;
+    let job = match point.run {
+        Some(run) => chain::job_of(&guest, head, "run", run).await?,
+        None => head.job,
+    };
     let step = Step {
-        from: Some(state_of(&guest, head, point.run).await?),
+        from: Some(state_of(&guest, job).await?),
+        key,
         ..Step::default()
     };
     let settings = run::settings(&guest, &app.jobs.submitted(head.job).await?).await?;
@@ -512,10 +530,14 @@ pub async fn fork(
 #[utoipa::path(
     post, path = "/v1/sessions/{id}/rewind", operation_id = "rewind_session", tag = "sessions",
     description = "The files and variables become those after that run. This is a run too, so it can be undone in the same way.",
-    params(("id" = String, Path, format = Uuid, description = "The session")),
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Makes a retry safe; printable ASCII"),
+    ),
     request_body(content = RewindRequest, example = json!({ "to": 0 })),
     responses((status = 200, description = "The session", body = Session, example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn rewind(
     guest: Guest,
@@ -523,13 +545,19 @@ pub async fn rewind(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Session>, Problem> {
-    let RewindRequest { to: run } = read(&guest, &headers, body).await?;
+    let RewindRequest { to } = read(&guest, &headers, body).await?;
+    let key = idempotency::idempotency(&headers, || json!({ "to": to }))?;
     guest.app.jobs.linearize().await?;
     let id = path(id)?;
     let head = chain::find(&guest, &id).await?;
-    let from = state_of(&guest, head, Some(run)).await?;
+    // The run to go back to may have expired since the first request.
+    if let Some(first) = chain::repeated(&guest, head.session, key.as_ref()).await? {
+        return Ok(Json(session(&guest, changed(&guest, first).await?).await?));
+    }
+    let from = state_of(&guest, chain::job_of(&guest, head, "to", to).await?).await?;
     let step = |_: &mut Settings| Step {
         from: Some(from.clone()),
+        key: key.clone(),
         ..Step::default()
     };
     let head = change(&guest, &id, step).await?;

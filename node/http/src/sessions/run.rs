@@ -22,7 +22,7 @@ use uuid::Uuid;
 use super::super::admission::{self, Admission};
 use super::super::problem::{ErrorType, Problem};
 use super::super::{languages, submission, view};
-use super::chain::{self, Head};
+use super::chain::{self, Head, NO_SESSION};
 use super::state::{self, Report};
 use crate::guest::{Guest, Program, read_content};
 
@@ -120,10 +120,21 @@ pub async fn request(guest: &Guest, spec: &JobSpec) -> Result<Request, Problem> 
     Ok(request)
 }
 
-/// Creates a session. Its run 0 packs the files that it begins with.
+/// Creates a session. Its run 0 packs the files that it begins with. A request that is repeated with
+/// its key gets the first session.
 pub async fn create(guest: &Guest, settings: Settings, step: Step) -> Result<Head, Problem> {
+    let key = step.key.clone();
+    if key.is_some() {
+        // This node may still have a session that was removed.
+        guest.app.jobs.linearize().await?;
+    }
+    // Counted before the key is looked up, so that a request is not refused for its own session.
+    let sessions = chain::look(guest, |view, owner| view.sessions(owner)).await?;
+    if let Some(first) = chain::repeated(guest, NO_SESSION, key.as_ref()).await? {
+        return Ok(first);
+    }
     let limit = guest.app.options.sessions_per_owner;
-    if chain::look(guest, |view, owner| view.sessions(owner)).await? >= limit {
+    if sessions >= limit {
         let text =
             format!("this owner has {limit} sessions, which is the most (--sessions-per-owner)");
         return Err(Problem::new(ErrorType::TooManySessions, text).with("limit", limit));
@@ -137,6 +148,12 @@ pub async fn create(guest: &Guest, settings: Settings, step: Step) -> Result<Hea
             run: 0,
             job,
         }),
+        // The first request was accepted meanwhile.
+        Err(error @ Error::KeyConflict { .. }) => {
+            guest.app.jobs.linearize().await?;
+            let first = chain::repeated(guest, NO_SESSION, key.as_ref()).await?;
+            first.ok_or_else(|| error.into())
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -155,9 +172,7 @@ pub async fn advance(
         let mut settings = settings(guest, &spec).await?;
         let step = step(&mut settings);
         // A run with this key that the ledger here lacks has the next number, which is then taken.
-        if let Some(key) = &step.key
-            && let Some(first) = chain::repeated(guest, head.session, key).await?
-        {
+        if let Some(first) = chain::repeated(guest, head.session, step.key.as_ref()).await? {
             return Ok(first);
         }
         let before = finished(guest, head.job, deadline).await?;
@@ -244,7 +259,8 @@ async fn submit(
         ..Program::default()
     };
     let mut spec = guest.job(program).await?;
-    let key = step.key.map(|key| chain::request_key(session, &key));
+    let scope = if run == 0 { NO_SESSION } else { session };
+    let key = step.key.map(|key| chain::request_key(scope, &key));
     spec.session = Some(Box::new(InSession {
         id: session,
         after,
@@ -313,12 +329,9 @@ fn combined(own: &LimitsRequest, asked: &LimitsRequest) -> LimitsRequest {
 /// Returns a run as clients see it.
 pub async fn shown(guest: &Guest, head: Head, details: &Details) -> Result<SessionRun, Problem> {
     let mut report = Report::read(guest, details).await?;
-    let mut job = view::details(details);
-    // A run has no other outputs than the state.
-    job.files = Some(Vec::new());
     Ok(SessionRun {
         error: report.as_mut().and_then(Report::take_error),
-        job,
+        job: view::details(details),
         not_saved: match &details.job.outcome {
             Some(_) => state::not_saved(guest, details, report.as_ref()).await?,
             None => None,

@@ -182,6 +182,15 @@ fn find_existing<S: Store>(
     {
         return Ok(Err(Rejection::KeyConflict { job: after }));
     }
+    // The client has repeated its request, and the first one has made a run.
+    if let Some(key) = spec
+        .session
+        .as_ref()
+        .and_then(|session| session.key.as_ref())
+        && let Some(first) = tx.view().key(spec.owner_name(), &key.key)?
+    {
+        return Ok(Err(Rejection::KeyConflict { job: first.job }));
+    }
     let Some(key) = key else {
         return Ok(Ok(None));
     };

@@ -2,7 +2,7 @@
 
 use crate::common::{Ledger, complete, file, id, invariants::check_hash, node_up, result, spec};
 use quorun_ledger::session::{InSession, Interpreter};
-use quorun_ledger::{Command, Completion, IdempotencyKey, JobSpec, OutputFile, Reply};
+use quorun_ledger::{Command, Completion, IdempotencyKey, JobSpec, OutputFile, Rejection, Reply};
 
 fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
     let key = Some(IdempotencyKey {
@@ -50,6 +50,25 @@ fn last_run_expires_only_by_age() {
     let (late, _) = ledger.run(run(3, Some(2), None));
     assert!(matches!(late, Reply::Rejected(_)), "{late:?}");
     check_hash(&ledger.store);
+}
+
+#[test]
+fn client_key_creates_one_session() {
+    let mut ledger = Ledger::default();
+    ledger.run(run(1, None, None));
+    let Command::Submit { spec, key, .. } = run(1, None, None) else {
+        unreachable!()
+    };
+    let (repeated, _) = ledger.run(Command::Submit {
+        id: id(2),
+        spec,
+        key,
+    });
+    assert_eq!(
+        repeated,
+        Reply::Rejected(Rejection::KeyConflict { job: id(1) })
+    );
+    assert_eq!(ledger.view().sessions(None).unwrap(), 1);
 }
 
 #[test]

@@ -118,7 +118,9 @@ fn ended() -> Failure {
 /// Returns the job of the process that a request names.
 async fn job(guest: &Guest, head: Head, request: &Request) -> Result<JobId, Failure> {
     let pid = request.process.pid.ok_or_else(ended)?;
-    chain::job_of(guest, head, pid).await.map_err(|_| ended())
+    chain::job_of(guest, head, "pid", pid)
+        .await
+        .map_err(|_| ended())
 }
 
 /// Returns the command line for bash.

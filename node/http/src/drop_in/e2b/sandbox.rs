@@ -336,7 +336,7 @@ pub async fn fork(guest: Guest, Path(id): Path<String>, headers: HeaderMap, body
         return Err(Problem::over_limit("count", count as u64, MAX_COPIES as u64).into());
     }
     let found = known(&guest, &id).await?;
-    let from = sessions::state_of(&guest, found.head, None).await?;
+    let from = sessions::state_of(&guest, found.head.job).await?;
     let mut copies = Vec::new();
     for _ in 0..count {
         let Found { mut settings, .. } = load(&guest, found.head)
