@@ -37,6 +37,8 @@ pub enum Invariant {
     I11,
     /// A node whose disk has lost data does not take part.
     I12,
+    /// Each run of a session counts once, and begins with what the run before it has saved.
+    I13,
     /// Clients receive only expected answers.
     Answers,
     /// No process exits by itself without a reason.

@@ -7,7 +7,7 @@
 //!
 //! - `plan` draws the faults from the seed.
 //! - `faults` injects them into the `cluster`.
-//! - `workload` contains the clients, and `history` records what they see.
+//! - `workload` and `sessions` contain the clients, and `history` records what they see.
 //! - `invariants` checks the record, and `report` prints the result.
 //! - `validate` shows that the harness finds bugs.
 
@@ -17,6 +17,7 @@ pub mod history;
 pub mod invariants;
 pub mod plan;
 pub mod report;
+pub mod sessions;
 pub mod validate;
 pub mod workload;
 
@@ -33,6 +34,7 @@ use self::history::{History, Invariant};
 use self::invariants::{FinalState, PeakUsage};
 use self::plan::{FaultPlan, Kind, Reach};
 use self::report::Report;
+use self::sessions::SessionStats;
 use self::workload::Workload;
 use crate::say;
 
@@ -104,7 +106,7 @@ impl FaultSlots {
 /// Runs a chaos test.
 ///
 /// # Panics
-/// Panics if the cluster does not start.
+/// Panics if the cluster does not start, or if a client panics.
 pub async fn run(settings: &Settings) -> Report {
     let plan = FaultPlan::new(
         settings.seed,
@@ -154,7 +156,10 @@ pub async fn run(settings: &Settings) -> Report {
     ));
     let clients = {
         let (workload, cluster, stop) = (workload.clone(), Arc::clone(&cluster), Arc::clone(&stop));
-        tokio::spawn(async move { workload.run(&cluster, &stop).await })
+        tokio::spawn(async move {
+            let sessions = sessions::run(&cluster, workload.seed, &stop);
+            tokio::join!(workload.run(&cluster, &stop), sessions)
+        })
     };
 
     let began = Instant::now();
@@ -168,12 +173,12 @@ pub async fn run(settings: &Settings) -> Report {
         "{:8.2}s the faults are over",
         history.now().as_secs_f64()
     ));
-    let (mut jobs, mut settled) = (0, FinalState::default());
+    let (mut jobs, mut sessions, mut settled) = (0, SessionStats::default(), FinalState::default());
     if found {
         clients.abort();
     } else {
         cluster.heal(HEAL_TIMEOUT).await;
-        jobs = clients.await.unwrap_or_default();
+        (jobs, sessions) = clients.await.expect("the clients");
         settled = invariants::check_final_state(&cluster, &workload).await;
     }
     watching.shutdown().await;
@@ -213,6 +218,7 @@ pub async fn run(settings: &Settings) -> Report {
         faults,
         settled,
         executed,
+        sessions,
         rss_kb: usage.rss_kb.load(Ordering::Relaxed),
         disk_kb: usage.disk_kb.load(Ordering::Relaxed),
         loud,

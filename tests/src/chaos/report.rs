@@ -11,6 +11,7 @@ use super::faults::FaultRecord;
 use super::history::{Tally, Violation};
 use super::invariants::{ExecutionStats, FinalState};
 use super::plan::Kind;
+use super::sessions::SessionStats;
 
 /// The result of a run.
 #[derive(Clone, Debug)]
@@ -35,6 +36,8 @@ pub struct Report {
     pub settled: FinalState,
     /// Statistics of the executions.
     pub executed: ExecutionStats,
+    /// Statistics of the sessions.
+    pub sessions: SessionStats,
     /// Peak memory of any node, in KiB.
     pub rss_kb: u64,
     /// Peak disk usage of any node, in KiB.
@@ -193,6 +196,9 @@ impl Report {
             "  overlapping executions",
             self.executed.overlaps.to_string(),
         );
+        line("runs of sessions", self.sessions.runs.to_string());
+        line("  in one entry", self.sessions.in_one_entry.to_string());
+        line("  restored", self.sessions.restored.to_string());
         line("leader kill to next accepted job", three(&self.gaps));
         line(
             "node's death to next execution",
@@ -289,6 +295,11 @@ impl Report {
                 "all": self.executed.executions,
                 "jobs_again": self.executed.again,
                 "overlaps": self.executed.overlaps,
+            },
+            "runs": {
+                "all": self.sessions.runs,
+                "in_one_entry": self.sessions.in_one_entry,
+                "restored": self.sessions.restored,
             },
             "leader_kill_to_accepted": figures(&self.gaps),
             "death_to_next_execution": figures(&self.executed.reassigned),

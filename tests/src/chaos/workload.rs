@@ -17,9 +17,9 @@ use super::history::{Invariant, Program};
 use crate::client::{Answer, Client};
 
 /// Request timeout. A node that hangs is treated like one that is down.
-const PATIENCE: Duration = Duration::from_secs(4);
+pub(super) const PATIENCE: Duration = Duration::from_secs(4);
 /// Pause before the next node is tried.
-const PAUSE: Duration = Duration::from_millis(100);
+pub(super) const PAUSE: Duration = Duration::from_millis(100);
 /// Number of requests for a submission until its outcome stays unknown.
 const TRIES: usize = 6;
 /// Maximum number of concurrent clients.
@@ -206,16 +206,8 @@ pub fn check(
     }
     match verdict {
         "cancelled" => return Ok(None),
-        "internal_error" => {
-            let used_up = shown["message"]
-                .as_str()
-                .is_some_and(|message| message.starts_with("gave up after "));
-            return if used_up {
-                Ok(None)
-            } else {
-                wrong("an internal error")
-            };
-        }
+        "internal_error" if has_given_up(shown) => return Ok(None),
+        "internal_error" => return wrong("an internal error"),
         _ => {}
     }
     let (expected, exit_code) = match program {
@@ -248,6 +240,12 @@ pub fn check(
     }
 }
 
+/// Returns whether a job has ended because all its attempts were lost.
+pub(super) fn has_given_up(shown: &Value) -> bool {
+    let message = shown["message"].as_str().unwrap_or_default();
+    shown["verdict"] == "internal_error" && message.starts_with("gave up after ")
+}
+
 /// Returns the first 600 bytes of a job as shown.
 #[must_use]
 pub fn short(shown: &Value) -> String {
@@ -259,11 +257,11 @@ pub fn short(shown: &Value) -> String {
 }
 
 /// Returns whether an answer tells the client to retry later.
-fn is_overloaded(answer: &Answer) -> bool {
+pub(super) fn is_overloaded(answer: &Answer) -> bool {
     matches!(answer.status.as_u16(), 429 | 503)
 }
 
-fn unexpected(cluster: &ChaosCluster, what: &str, answer: &Answer) {
+pub(super) fn unexpected(cluster: &ChaosCluster, what: &str, answer: &Answer) {
     let what = format!(
         "{what} was answered with {}: {}",
         answer.status,

@@ -265,7 +265,7 @@ async fn compare_job_lists(cluster: &Arc<ChaosCluster>, settled: &mut FinalState
             for job in page["jobs"].as_array().into_iter().flatten() {
                 let job_id = job["id"].as_str().unwrap_or_default().to_owned();
                 let label = job["labels"][0].as_str().unwrap_or_default();
-                if label != "probe"
+                if !matches!(label, "probe" | "session")
                     && let Some(other) = names.insert(label.to_owned(), job_id.clone())
                 {
                     settled.twice += 1;

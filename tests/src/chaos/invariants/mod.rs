@@ -13,6 +13,7 @@
 //! | I10 | the cluster converges; the logs have no unexpected errors | [`check_final_state`], [`check_logs`] |
 //! | I11 | memory and disk usage are bounded | [`monitor`] |
 //! | I12 | a node whose disk has lost data does not take part | the file faults |
+//! | I13 | each run of a session counts once and continues the one before | the clients of sessions |
 
 mod executions;
 mod final_state;

@@ -1,0 +1,237 @@
+//! Sessions in a chaos run. Two clients compete for each session, and repeat every request with
+//! its key until they have an answer.
+//!
+//! A run prints the name that the run before it has left in a variable and in a file, and leaves
+//! its own. The names must form one chain.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::cluster::ChaosCluster;
+use super::history::Invariant;
+use super::workload::{PATIENCE, PAUSE, has_given_up, is_overloaded, short, unexpected};
+use crate::client::Client;
+
+/// Code that ends each run, one for each session. Runs of the first can start early, the second has
+/// a variable that cannot be saved, and the state of the third is often a stored file.
+const ENDINGS: [&str; 3] = [
+    "",
+    "lock = threading.Lock()",
+    "pad = os.urandom(random.choice([0, 40_000]))",
+];
+/// Name that the first run finds.
+const NO_NAME: &str = "-";
+/// Time limit for a request once the faults are over.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(150);
+
+/// Numbers of answered runs.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SessionStats {
+    /// All runs.
+    pub runs: usize,
+    /// Runs that were committed together with their result.
+    pub in_one_entry: usize,
+    /// Runs that began with a saved state instead of a waiting interpreter.
+    pub restored: usize,
+}
+
+/// The name of a run, and its answer.
+type Run = (String, Value);
+
+struct Clients<'a> {
+    cluster: &'a ChaosCluster,
+    stop: &'a AtomicBool,
+}
+
+/// Uses the sessions until `stop` is set, and checks them.
+pub async fn run(cluster: &ChaosCluster, seed: u64, stop: &AtomicBool) -> SessionStats {
+    let clients = Clients { cluster, stop };
+    let mut random = fastrand::Rng::with_seed(seed);
+    let sessions = ENDINGS.iter().enumerate();
+    let sessions = sessions.map(|(n, ending)| clients.session(n, ending, random.fork()));
+    let runs: Vec<Run> = join_all(sessions)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect();
+    if let Some(listed) = clients.ask(&mut random, "/v1/sessions", None).await
+        && listed["sessions"].as_array().map(Vec::len) != Some(ENDINGS.len())
+    {
+        let what = format!("{} sessions were created: {listed}", ENDINGS.len());
+        cluster.history.violated(Invariant::I2, what);
+    }
+    let count = |is: fn(&Value) -> bool| runs.iter().filter(|(_, shown)| is(shown)).count();
+    SessionStats {
+        runs: runs.len(),
+        in_one_entry: count(|shown| shown["submitted_at"] == shown["finished_at"]),
+        restored: count(|shown| !shown["restored"].is_null()),
+    }
+}
+
+impl Clients<'_> {
+    /// Creates a session, uses it, and checks its runs. Returns `None` if a request has failed.
+    async fn session(&self, n: usize, ending: &str, mut random: fastrand::Rng) -> Option<Vec<Run>> {
+        let name = format!("session-{n}");
+        let body = json!({
+            "files": [{ "name": "last", "content": NO_NAME }],
+            // The machine may be busy.
+            "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },
+        });
+        let created = self.ask(&mut random, "/v1/sessions", Some((&name, &body)));
+        let path = format!("/v1/sessions/{}", created.await?["id"].as_str()?);
+        let clients = ["a", "b"]
+            .map(|client| self.client(&path, format!("{name}{client}"), ending, random.fork()));
+        let runs: Option<Vec<_>> = join_all(clients).await.into_iter().collect();
+        let mut runs = runs?.concat();
+        runs.sort_by_key(|(_, shown)| shown["run"].as_u64());
+
+        let violated = |what| self.cluster.history.violated(Invariant::I13, what);
+        if let Err(what) = check(&runs) {
+            violated(what);
+        }
+        if runs.iter().all(|(_, shown)| !shown["not_saved"].is_null()) {
+            violated(format!("{name} has never been saved"));
+        }
+        let last = self.ask(&mut random, &path, None).await?;
+        if last["run"] != runs.len() {
+            violated(format!("{name} has answered {} runs: {last}", runs.len()));
+        }
+        for (name, first) in &runs {
+            let path = format!("{path}/runs/{}", first["run"]);
+            let now = self.ask(&mut random, &path, None).await?;
+            if ["id", "verdict", "stdout"]
+                .iter()
+                .any(|f| now[f] != first[f])
+            {
+                violated(format!("{name} was {} and is {now}", short(first)));
+            }
+        }
+        Some(runs)
+    }
+
+    /// Sends runs one after another. The last one begins after the faults.
+    async fn client(
+        &self,
+        session: &str,
+        client: String,
+        ending: &str,
+        mut random: fastrand::Rng,
+    ) -> Option<Vec<Run>> {
+        let (path, mut runs) = (format!("{session}/runs?wait=3"), Vec::new());
+        loop {
+            let is_last = self.stop.load(Ordering::Relaxed);
+            let name = format!("{client}-{}", runs.len());
+            // A fault then finds some runs with changes that are not saved yet.
+            let seconds = if random.u8(..10) == 0 { 0.3 } else { 0.0 };
+            let code = format!(
+                "import os, pathlib, random, threading, time\n\
+                 print(globals().get('last', '{NO_NAME}'), pathlib.Path('last').read_text())\n\
+                 last = '{name}'\n\
+                 pathlib.Path('last').write_text(last)\n\
+                 time.sleep({seconds})\n\
+                 {ending}"
+            );
+            let body = json!({ "code": code });
+            let shown = self.ask(&mut random, &path, Some((&name, &body))).await?;
+            runs.push((name, shown));
+            if is_last {
+                return Some(runs);
+            }
+            tokio::time::sleep(Duration::from_millis(random.u64(..1000))).await;
+        }
+    }
+
+    /// Sends a GET, or a POST with a key and a body, to random nodes until one has the final answer.
+    async fn ask(
+        &self,
+        random: &mut fastrand::Rng,
+        path: &str,
+        post: Option<(&str, &Value)>,
+    ) -> Option<Value> {
+        let what = format!("{path} {}", post.map_or("", |(key, _)| key));
+        let mut faults_until = Instant::now();
+        while faults_until.elapsed() < SETTLE_TIMEOUT {
+            let node = random.choice(self.cluster.ids())?;
+            let client = self.cluster.client(node, PATIENCE);
+            let request = match post {
+                Some((key, body)) => client
+                    .request(Method::POST, path)
+                    .header("Idempotency-Key", key)
+                    .json(body),
+                None => client.request(Method::GET, path),
+            };
+            if let Ok(answer) = Client::try_send(request).await {
+                match answer.status.as_u16() {
+                    200 | 201 => return Some(answer.json()),
+                    202 => {}
+                    409 if answer.json()["type"] == "urn:quorun:error:session-busy" => {}
+                    _ if is_overloaded(&answer) => {}
+                    _ => {
+                        unexpected(self.cluster, &format!("{what} at node {node}"), &answer);
+                        return None;
+                    }
+                }
+            }
+            if !self.stop.load(Ordering::Relaxed) {
+                faults_until = Instant::now();
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        let what = format!("{what} has no answer after the faults");
+        self.cluster.history.violated(Invariant::I10, what);
+        None
+    }
+}
+
+/// Checks that the runs of a session, ordered by their numbers, continue one another.
+fn check(runs: &[Run]) -> Result<(), String> {
+    let mut last = NO_NAME;
+    for ((name, shown), number) in runs.iter().zip(1..) {
+        if shown["run"] != number {
+            return Err(format!("{name} should be run {number}: {shown}"));
+        }
+        if has_given_up(shown) {
+            continue;
+        }
+        if shown["verdict"] != "accepted" || shown["stdout"] != format!("{last} {last}\n") {
+            return Err(format!("{name} does not continue {last}: {shown}"));
+        }
+        if shown["not_saved"].is_null() {
+            last = name;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run(name: &str, number: u32, stdout: &str) -> Run {
+        let shown = json!({ "run": number, "verdict": "accepted", "stdout": stdout });
+        (name.to_owned(), shown)
+    }
+
+    #[test]
+    fn runs_must_form_a_chain() {
+        let after_a = |second| check(&[run("a", 1, "- -\n"), second]);
+        assert_eq!(after_a(run("b", 2, "a a\n")), Ok(()));
+        for (fault, number, stdout) in [
+            ("the variable is lost", 2, "- a\n"),
+            ("the file is lost", 2, "a -\n"),
+            ("a discarded attempt has left a trace", 2, "b b\n"),
+            ("two runs have one number", 1, "a a\n"),
+            ("a request has made two runs", 3, "a a\n"),
+        ] {
+            assert!(after_a(run("b", number, stdout)).is_err(), "{fault}");
+        }
+        let mut unsaved = run("a", 1, "- -\n");
+        unsaved.1["not_saved"] = json!("no copies");
+        assert_eq!(check(&[unsaved, run("b", 2, "- -\n")]), Ok(()));
+    }
+}
