@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use quorun_harness::ignore;
 use quorun_tests::{Client, Cluster, ExecutionRecorder, Plan, Tokens, eventually, say};
 use reqwest::Method;
 use serde_json::{Value, json};
+use tokio::sync::RwLock;
 
 pub fn ids(status: &Value, role: &str) -> BTreeSet<u64> {
     let nodes = status["nodes"].as_array().expect("nodes");
@@ -475,27 +476,58 @@ async fn settings_hold_for_the_whole_cluster() {
     assert_eq!(back["effective"]["retention_s"], 86_400, "{back}");
 }
 
-/// Submits small jobs one after another, each to the next node, until it is stopped. A node that
-/// refuses connections is skipped. Any other error is a failed request.
-async fn load(clients: Vec<Client>, stop: Arc<AtomicBool>, done: Arc<AtomicUsize>) -> Vec<String> {
-    let mut failed = Vec::new();
-    for n in 0_usize.. {
-        if stop.load(Ordering::Relaxed) {
-            break;
-        }
-        let text = format!("echo {n}");
-        let client = &clients[n % clients.len()];
-        let request = client.request(Method::POST, "/lang/bash").body(text);
-        match Client::try_send(request).await {
-            Ok(answer) if answer.status == 200 && answer.text() == format!("{n}\n") => {
-                done.fetch_add(1, Ordering::Relaxed);
+/// State that the clients of a rolling restart share.
+#[derive(Default)]
+struct Load {
+    stop: AtomicBool,
+    /// Pauses the clients while it is locked for writing.
+    pause: RwLock<()>,
+    done: AtomicUsize,
+    /// Node of an older version that is being stopped, or 0. It closes its idle connections at
+    /// once, even if a request is on its way.
+    old_and_ending: AtomicU64,
+    /// Requests that have met such a connection.
+    broken: AtomicUsize,
+}
+
+impl Load {
+    /// Submits small jobs one after another, each to the next node, until it is stopped. A node
+    /// that refuses connections is skipped. Returns the failed requests.
+    async fn submit(self: Arc<Self>, clients: Vec<Client>) -> Vec<String> {
+        let mut failed = Vec::new();
+        for (n, (node, client)) in (1..4).zip(&clients).cycle().enumerate() {
+            let _not_paused = self.pause.read().await;
+            if self.stop.load(Ordering::Relaxed) {
+                break;
             }
-            Ok(answer) => failed.push(format!("{} {}", answer.status, answer.text())),
-            Err(error) if error.is_connect() => {}
-            Err(error) => failed.push(format!("{error:?}")),
+            let request = client.request(Method::POST, "/lang/bash");
+            match Client::try_send(request.body(format!("echo {n}"))).await {
+                Ok(answer) if answer.status == 200 && answer.text() == format!("{n}\n") => {
+                    self.done.fetch_add(1, Ordering::Relaxed);
+                }
+                Ok(answer) => failed.push(format!("{} {}", answer.status, answer.text())),
+                Err(error) if error.is_connect() => {}
+                Err(error)
+                    if !error.is_timeout()
+                        && self.old_and_ending.load(Ordering::Relaxed) == node =>
+                {
+                    self.broken.fetch_add(1, Ordering::Relaxed);
+                }
+                Err(error) => failed.push(format!("node {node}: {error:?}")),
+            }
         }
+        failed
     }
-    failed
+
+    /// Waits until some more jobs are done.
+    async fn goes_on(&self) {
+        let before = self.done.load(Ordering::Relaxed);
+        eventually("the load goes on", async || {
+            let now = self.done.load(Ordering::Relaxed);
+            if now > before + 20 { Ok(()) } else { Err(now) }
+        })
+        .await;
+    }
 }
 
 /// Restarts the nodes one by one with the program under test, while clients of two owners submit
@@ -509,39 +541,38 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
     let plan = plan(tokens.plan().bearing(&admin));
     let mut cluster = Cluster::start(plan.slots(4)).await;
     cluster.all_work().await;
-    let (stop, done) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicUsize::new(0)),
-    );
-    let loads: Vec<_> = (0..4)
+    let load = Arc::new(Load::default());
+    let clients: Vec<_> = (0..4)
         .map(|n| {
             let of_owner = |client: &Client| client.bearing(&owners[n % 2]);
             let clients = cluster.clients().into_iter().map(of_owner).collect();
-            tokio::spawn(load(clients, stop.clone(), done.clone()))
+            tokio::spawn(load.clone().submit(clients))
         })
         .collect();
     for id in cluster.ids() {
-        let before = done.load(Ordering::Relaxed);
-        eventually("the load goes on", async || {
-            let now = done.load(Ordering::Relaxed);
-            if now > before + 20 { Ok(()) } else { Err(now) }
-        })
-        .await;
+        load.goes_on().await;
+        // Nodes of both versions have the same state.
+        let paused = load.pause.write().await;
+        cluster.agree().await;
+        drop(paused);
+        load.goes_on().await;
+        if cluster.node(id).settings().program.take().is_some() {
+            load.old_and_ending.store(id, Ordering::Relaxed);
+        }
         cluster.node(id).stop().await;
-        cluster.node(id).settings().program = None;
+        if load.old_and_ending.load(Ordering::Relaxed) == id {
+            // Every request to the old program has ended before the new one starts.
+            let _paused = load.pause.write().await;
+            load.old_and_ending.store(0, Ordering::Relaxed);
+        }
         cluster.node(id).restart().await;
     }
     // Also covers the switch to the newest rules.
     cluster.last_rules().await;
-    let before = done.load(Ordering::Relaxed);
-    eventually("the load goes on", async || {
-        let now = done.load(Ordering::Relaxed);
-        if now > before + 20 { Ok(()) } else { Err(now) }
-    })
-    .await;
-    stop.store(true, Ordering::Relaxed);
-    for load in loads {
-        let failed = load.await.expect("a client");
+    load.goes_on().await;
+    load.stop.store(true, Ordering::Relaxed);
+    for client in clients {
+        let failed = client.await.expect("a client");
         assert!(failed.is_empty(), "{failed:#?}");
     }
     // Once all nodes support the newest rules, these apply to existing jobs too: a small job takes
@@ -558,8 +589,9 @@ async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
     .await;
     cluster.agree().await;
     say(&format!(
-        "{} requests while all nodes were restarted",
-        done.load(Ordering::Relaxed)
+        "{} requests while all nodes were restarted, {} broken by an older node",
+        load.done.load(Ordering::Relaxed),
+        load.broken.load(Ordering::Relaxed)
     ));
 }
 
