@@ -106,6 +106,31 @@ fn power_loss_while_space_is_reused_loses_nothing() {
     assert!(undone > 0);
 }
 
+/// At a start, sled replaces its page table and erases segments that the old one needs.
+#[test]
+fn new_page_table_survives_power_loss() {
+    let mut place = StoreFixture::new();
+    let log = place.data().join("log");
+    let page_tables = || {
+        let files = std::fs::read_dir(&log).unwrap();
+        let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+        Vec::from_iter(names.filter(|name| name.starts_with("snap.")))
+    };
+    place.shim.track(true);
+    assert!(place.work(20).finished);
+    let old = page_tables();
+    let mut running = place.start(1_000_000);
+    running.read(|said| !said.accepted.is_empty());
+    let new = page_tables();
+    assert_ne!(new, old);
+    place.shim.power_loss_now(0);
+    let said = running.end();
+    place.remember(&said);
+    place.shim.clear();
+    assert_eq!(page_tables(), new);
+    place.whole("a power failure after a restart");
+}
+
 /// Shows that the previous tests can fail: if syncs do nothing, a power loss drops accepted jobs,
 /// and the test detects it.
 #[test]

@@ -149,7 +149,7 @@ impl Disk {
             files::sync_parent(&unfinished)?;
             fs::create_dir(path)?;
         }
-        remove_page_tables(path)?;
+        settle_page_tables(path)?;
         let deadline = Instant::now() + LOCK_PATIENCE;
         let db = loop {
             match open_sled(path) {
@@ -165,6 +165,9 @@ impl Disk {
                 other => break other?,
             }
         };
+        // sled has renamed a new page table into place, and erased segments that only the old one
+        // needs. If a power failure brought that back, sled would discard the database.
+        files::sync_dir(path)?;
         let file = File::open(path.join("db"))?;
         let disk = Self(Arc::new(Sled { db, file }));
         if fresh {
@@ -251,17 +254,34 @@ fn open_sled(path: &Path) -> io::Result<sled::Db> {
     })
 }
 
-/// Removes unfinished page table files, which a crash may leave. sled would take such a file for
-/// the newest page table and fail to open. Without it, sled reads the database itself, which is
-/// complete.
-fn remove_page_tables(path: &Path) -> io::Result<()> {
+/// Completes or removes page tables that a crash has left under their temporary name.
+///
+/// sled would fail to open with an incomplete one. It has not erased anything at that point, so the
+/// table before it holds. After a complete one it may have, and only the rename was lost.
+fn settle_page_tables(path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
-        let path = entry?.path();
-        if path.extension().is_some_and(|ext| ext == "generating") {
-            fs::remove_file(&path)?;
+        let table = entry?.path();
+        if table.extension().is_none_or(|ext| ext != "generating") {
+            continue;
+        }
+        if is_complete(&fs::read(&table)?) {
+            fs::rename(&table, table.with_extension(""))?;
+        } else {
+            fs::remove_file(&table)?;
         }
     }
     Ok(())
+}
+
+/// Returns whether a page table ends with the length and the CRC-32 of its content.
+fn is_complete(table: &[u8]) -> bool {
+    table
+        .split_last_chunk::<12>()
+        .is_some_and(|(content, end)| {
+            !content.is_empty()
+                && end[..8] == (content.len() as u64).to_le_bytes()
+                && end[8..] == crc32fast::hash(content).to_le_bytes()
+        })
 }
 
 fn is_locked(error: &io::Error) -> bool {

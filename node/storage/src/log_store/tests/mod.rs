@@ -2,6 +2,7 @@
 
 mod ahead;
 mod damage;
+mod page_tables;
 #[cfg(feature = "simulation")]
 mod power;
 
