@@ -6,10 +6,12 @@ mod state;
 mod tools;
 
 use std::ffi::OsStr;
+use std::fs::Permissions;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
+use quorun_tests::node::PATH;
 use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -393,6 +395,34 @@ async fn repeated_requests_create_and_rewind_once() {
     let again = once("/v1/sessions", "new", json!({}), 201).await;
     assert_ne!(path(&again), session);
     assert_eq!(once(&fork, "copy", json!({}), 201).await, copy);
+}
+
+#[test]
+async fn lost_attempts_are_no_fault_of_the_client() {
+    // While the file `fails` exists, Python kills the warden of a session's sandbox.
+    let folder = tempfile::tempdir().expect("a folder");
+    let (fails, python) = (folder.path().join("fails"), folder.path().join("python3"));
+    let script = format!(
+        "#!/bin/sh\ncase \"$*\" in *kernel.py*) [ -e {} ] && exec kill -9 $PPID; esac\nPATH={PATH} exec python3 \"$@\"\n",
+        fails.display()
+    );
+    std::fs::write(&python, script).expect("a script");
+    std::fs::set_permissions(&python, Permissions::from_mode(0o755)).expect("permissions");
+    let path = format!("{}:{PATH}", folder.path().display());
+    let plan = Plan::new(Executor::Process).nodes(1).env("PATH", &path);
+    let cluster = Cluster::start(plan).await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    let create = || {
+        let request = client.request(Method::POST, "/v1/sessions");
+        client.send(request.header("Idempotency-Key", "again"))
+    };
+    std::fs::write(&fails, "").expect("a file");
+    create().await.problem(503, "attempts-lost");
+    let removed = client.delete(&format!("{session}/files/a")).await;
+    removed.problem(503, "attempts-lost");
+    std::fs::remove_file(&fails).expect("no file");
+    create().await.expect(201);
 }
 
 #[test]

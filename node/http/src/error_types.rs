@@ -404,6 +404,12 @@ error_types! {
         member "job" "the job that was waited for"
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 was accepted and goes on; ask another node for it at /v1/jobs/01900000-0000-7000-8000-000000000000", "job": "01900000-0000-7000-8000-000000000000"}"#
 
+    AttemptsLost "attempts-lost" SERVICE_UNAVAILABLE "No node has completed the change of the session"
+        means "Every attempt to create or change a session was lost with its node or its sandbox. Nothing has changed."
+        remedy "Send the request again. A `rewind` needs a new `Idempotency-Key`."
+        retry true
+        example r#"{"detail": "gave up after 3 of 3 attempts; the last one: its node restarted"}"#
+
     NotFinished "not-finished" GATEWAY_TIMEOUT "The job has not finished yet"
         means "`/lang` waited for ten minutes. The job was accepted and continues."
         remedy "Ask for `job` later."

@@ -109,7 +109,7 @@ pub async fn find(guest: &Guest, id: &str, path: &str) -> Result<(Archive, Entry
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses((status = 204, description = "Written")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn put_file(
     guest: Guest,
@@ -154,7 +154,7 @@ pub async fn write_file(
         ("path" = String, Path, description = "Path of the file"),
     ),
     responses((status = 204, description = "It is not there any more")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn remove_file(guest: Guest, of: Parts) -> Result<StatusCode, Problem> {
     let (id, path) = parts(of)?;

@@ -130,7 +130,7 @@ fn example_of_run() -> SessionRun {
     ),
     request_body(content = Option<SessionRequest>, example = json!({ "language": "python", "files": [{ "name": "data.csv", "content": "a,b\n1,2\n" }] })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-file", "too-many-sessions", "older-nodes", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-file", "too-many-sessions", "older-nodes", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Response, Problem> {
     let request: SessionRequest = read(&guest, &headers, body).await?;
@@ -170,12 +170,10 @@ pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Resp
 }
 
 async fn created(guest: &Guest, head: Head) -> Result<Response, Problem> {
-    if let Some(why) = failure(guest, head).await? {
+    let what = "the session cannot begin with its image, limits and files";
+    if let Some(problem) = failure(guest, head, "body", what).await? {
         close(guest, &head.session.to_string()).await?;
-        return Err(Problem::invalid(
-            "body",
-            format!("the session cannot begin with its image, limits and files: {why}"),
-        ));
+        return Err(problem);
     }
     let session = session(guest, head).await?;
     let location = [(header::LOCATION, format!("/v1/sessions/{}", session.id))];
@@ -425,17 +423,19 @@ pub async fn change(
 
 /// Waits until a run has changed its session.
 async fn changed(guest: &Guest, head: Head) -> Result<Head, Problem> {
-    match failure(guest, head).await? {
-        Some(why) => Err(Problem::invalid(
-            "path",
-            format!("path: the session cannot be changed: {why}"),
-        )),
-        None => Ok(head),
-    }
+    let what = "path: the session cannot be changed";
+    let problem = failure(guest, head, "path", what).await?;
+    problem.map_or(Ok(head), Err)
 }
 
-/// Waits for a run without code, and returns the reason if it has failed.
-async fn failure(guest: &Guest, head: Head) -> Result<Option<String>, Problem> {
+/// Waits for a run without code, and returns an error for the client if it has failed. If the request is
+/// the reason, the error names `field` and begins with `what`.
+async fn failure(
+    guest: &Guest,
+    head: Head,
+    field: &str,
+    what: &str,
+) -> Result<Option<Problem>, Problem> {
     let details = run::finished(guest, head.job, patience()).await?;
     let verdict = details.job.outcome.as_ref().map(|outcome| outcome.verdict);
     let report = Report::read(guest, &details).await?;
@@ -445,8 +445,16 @@ async fn failure(guest: &Guest, head: Head) -> Result<Option<String>, Problem> {
     }
     let printed = String::from_utf8_lossy(&details.output.stderr);
     let message = details.job.outcome.and_then(|outcome| outcome.message);
+    // An image that the client has chosen may lack Python, which ends the first attempt.
+    let has_image = chain::submitted(guest, head.job).await?.commands.is_some();
+    let is_used_up = details.job.attempt >= details.job.max_attempts;
+    if verdict == Some(Verdict::InternalError) && (is_used_up || !has_image) {
+        let lost = Problem::new(ErrorType::AttemptsLost, message.unwrap_or_default());
+        return Ok(Some(lost.retry()));
+    }
     let why = printed.lines().last().map(str::to_owned);
-    Ok(Some(why.or(message).or(not_saved).unwrap_or_default()))
+    let why = why.or(message).or(not_saved).unwrap_or_default();
+    Ok(Some(Problem::invalid(field, format!("{what}: {why}"))))
 }
 
 /// Get a run
@@ -495,7 +503,7 @@ pub async fn state_of(guest: &Guest, job: JobId) -> Result<Vec<SourceFile>, Prob
     ),
     request_body(content = Option<PointRequest>, example = json!({ "run": 1 })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "too-many-sessions", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "too-many-sessions", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn fork(
     guest: Guest,
@@ -537,7 +545,7 @@ pub async fn fork(
     ),
     request_body(content = RewindRequest, example = json!({ "to": 0 })),
     responses((status = 200, description = "The session", body = Session, example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn rewind(
     guest: Guest,
