@@ -149,6 +149,11 @@ impl Disk {
             files::sync_parent(&unfinished)?;
             fs::create_dir(path)?;
         }
+        // A killed process may have left writes that are not on disk, and the page table that sled
+        // writes now will point to them.
+        if path.join("db").try_exists()? {
+            File::open(path.join("db"))?.sync_data()?;
+        }
         settle_page_tables(path)?;
         let deadline = Instant::now() + LOCK_PATIENCE;
         let db = loop {
@@ -265,6 +270,7 @@ fn settle_page_tables(path: &Path) -> io::Result<()> {
             continue;
         }
         if is_complete(&fs::read(&table)?) {
+            File::open(&table)?.sync_all()?;
             fs::rename(&table, table.with_extension(""))?;
         } else {
             fs::remove_file(&table)?;
