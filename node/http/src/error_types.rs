@@ -405,10 +405,10 @@ error_types! {
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 was accepted and goes on; ask another node for it at /v1/jobs/01900000-0000-7000-8000-000000000000", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     AttemptsLost "attempts-lost" SERVICE_UNAVAILABLE "No node has completed the change of the session"
-        means "Every attempt to create or change a session was lost with its node or its sandbox. Nothing has changed."
-        remedy "Send the request again. A `rewind` needs a new `Idempotency-Key`."
+        means "The nodes have failed to create or change a session, mostly because they or their sandboxes ended. Its files and variables are as before."
+        remedy "Send the request again; a `rewind` needs a new `Idempotency-Key`. If the error stays, an operator must remove the cause in `detail`."
         retry true
-        example r#"{"detail": "gave up after 3 of 3 attempts; the last one: its node restarted"}"#
+        example r#"{"detail": "gave up after 3 of 3 attempts; the last one: its node restarted; try again, a rewind with a new Idempotency-Key"}"#
 
     NotFinished "not-finished" GATEWAY_TIMEOUT "The job has not finished yet"
         means "`/lang` waited for ten minutes. The job was accepted and continues."

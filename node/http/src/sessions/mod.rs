@@ -449,8 +449,9 @@ async fn failure(
     let has_image = chain::submitted(guest, head.job).await?.commands.is_some();
     let is_used_up = details.job.attempt >= details.job.max_attempts;
     if verdict == Some(Verdict::InternalError) && (is_used_up || !has_image) {
-        let lost = Problem::new(ErrorType::AttemptsLost, message.unwrap_or_default());
-        return Ok(Some(lost.retry()));
+        let why = message.unwrap_or_default();
+        let text = format!("{why}; try again, a rewind with a new Idempotency-Key");
+        return Ok(Some(Problem::new(ErrorType::AttemptsLost, text).retry()));
     }
     let why = printed.lines().last().map(str::to_owned);
     let why = why.or(message).or(not_saved).unwrap_or_default();
