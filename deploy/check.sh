@@ -91,7 +91,7 @@ check_chart() {
         logged "$WORK/helm.log" micromamba create -y -p "$TOOLS/helm" -c conda-forge 'kubernetes-helm=4'
     fi
     unpack prometheus
-    [[ -x $TOOLS/python/bin/pip ]] || python3 -m venv "$TOOLS/python"
+    [[ -x $TOOLS/python/bin/pip ]] || python3 -m venv --clear "$TOOLS/python"
     logged "$WORK/pip.log" "$TOOLS/python/bin/pip" install -r deploy/helm/requirements.txt
     local ports
     mapfile -t ports < <(free_ports 3)
