@@ -20,6 +20,10 @@ pub const RULES_TEMPLATES: u32 = 4;
 /// [`JobSpec::needed_rules`](crate::JobSpec::needed_rules).
 pub const RULES_FILES: u32 = 5;
 
+/// Rules 6: the ledger keeps what is needed. Files in use cannot be removed, the cluster has a random
+/// identity, rejudgings obey the limits of jobs, and jobs can wait for the file storage.
+pub const RULES_KEEPING: u32 = 6;
+
 /// The newest rules that this program knows. The effect of a command may only change through
 /// another command, which activates new rules once every node knows them.
-pub const RULES: u32 = RULES_FILES;
+pub const RULES: u32 = RULES_KEEPING;

@@ -193,7 +193,10 @@ const fn stored_file() -> StoredFile {
 fn with_turns() -> Ledger {
     let mut ledger = Ledger::released();
     ledger.run(submit(1));
-    ledger.begin_rules();
+    // The counters name the rules, and their bytes are those of the rules 5.
+    for commands in crate::common::begin_rules().into_iter().take(5) {
+        ledger.batch(commands);
+    }
     ledger.run(node_up(1, 1, 2));
     for n in 2..=7 {
         let owner = (n % 2 == 0).then_some("o");

@@ -6,7 +6,8 @@ use crate::common::{
 };
 use quorun_ledger::{
     Batch, Command, Counters, JobSpec, Priority, RULES, RULES_FAIR_QUEUE, RULES_FILES,
-    RULES_STORED_SIZE, RULES_TEMPLATES, Reply, SizeMethod, Transaction, codec, keys, next_rules,
+    RULES_KEEPING, RULES_STORED_SIZE, RULES_TEMPLATES, Reply, SizeMethod, Transaction, codec, keys,
+    next_rules,
 };
 
 #[test]
@@ -126,14 +127,12 @@ fn begin_rejects_unknown_rules() {
 #[test]
 fn new_ledger_has_the_newest_rules_that_all_versions_know() {
     let mut ledger = Ledger::default();
-    let counters = ledger.view().counters().unwrap();
-    assert_eq!(counters.rules, RULES_FAIR_QUEUE);
-    let (rules, command) = next_rules(&counters).unwrap();
-    assert_eq!(rules, RULES_TEMPLATES);
-    ledger.run(command);
-    let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
-    assert_eq!(rules, RULES_FILES);
-    ledger.run(command);
+    assert_eq!(ledger.view().counters().unwrap().rules, RULES_FAIR_QUEUE);
+    for next in [RULES_TEMPLATES, RULES_FILES, RULES_KEEPING] {
+        let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
+        assert_eq!(rules, next);
+        ledger.run(command);
+    }
     assert_eq!(next_rules(&ledger.view().counters().unwrap()), None);
     let mut released = Ledger::released();
     released.begin_rules();
@@ -151,7 +150,7 @@ fn released_ledger_is_converted_in_steps() {
         begun.push(rules);
         ledger.run(command);
     }
-    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5]);
+    assert_eq!(begun, [1, 1, 1, 2, 2, 2, 3, 4, 5, 6]);
     let counters = ledger.view().counters().unwrap();
     assert_eq!(counters.rules, RULES);
     assert!(counters.queued_bytes > by_payload + 500 * counters.queued);
