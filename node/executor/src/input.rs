@@ -62,8 +62,8 @@ impl Input {
         }
     }
 
-    /// Passes on signals, but nothing for stdin.
-    pub(crate) fn only_signals(&mut self) {
+    /// Closes the channel of stdin, which releases its senders. Signals are still passed on.
+    pub(crate) fn close_stdin(&mut self) {
         self.stdin = None;
     }
 

@@ -71,6 +71,8 @@ pub(crate) async fn run(
         let mut input = Input::piped(from_interactor);
         let ran = program.run(params, link, output, &mut input, &stop_program);
         let ran = ran.await;
+        // The input outlives the run. Its channel must not, or `forward` would wait for a reader.
+        input.close_stdin();
         if !ran.as_ref().is_ok_and(has_succeeded) {
             // The program has its verdict.
             stop_interactor.cancel();

@@ -66,7 +66,7 @@ impl Executor {
             // Most runs of a session do not need the files that it has saved.
             let _turn = if task.spec.session.is_some() {
                 if !task.spec.interactive {
-                    io.input.only_signals();
+                    io.input.close_stdin();
                 }
                 cancel
                     .run_until_cancelled(self.sessions.begin(&mut task))
