@@ -56,7 +56,8 @@ pub(crate) async fn run(
     params.stdin = Content::default();
     let mut judging = judge.params(pass);
     // The interactor also waits while the program is compiled and runs.
-    let compiling = match program.is_source() {
+    let is_source = program.is_source();
+    let compiling = match is_source {
         true => program.task().language.compile_limits.wall_ms,
         false => 0,
     };
@@ -85,7 +86,9 @@ pub(crate) async fn run(
         let input = Input::piped(from_program);
         let judged = judge.run(judging, &said, input, &stop_interactor).await;
         let interactor_first = !program_ended.is_cancelled();
-        if !matches!(&judged, Ok(judged) if judged.verdict == Verdict::Accepted) {
+        let is_accepted = matches!(&judged, Ok(judged) if judged.verdict == Verdict::Accepted);
+        // A compiler is not stopped: the job would end as cancelled, whatever the interactor says.
+        if !is_accepted && !is_source {
             stop_program.cancel();
         }
         said.finish();
