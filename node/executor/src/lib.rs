@@ -12,6 +12,7 @@ mod artefacts;
 mod backend;
 mod cases;
 mod check;
+pub mod deadline;
 mod docker;
 mod engine;
 mod executor;

@@ -1,7 +1,7 @@
 //! Provides a job with its program and sandboxes, and cleans the sandboxes afterwards.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::artefacts::{Artefact, ArtefactKey, Artefacts};
 use crate::backend::CreateError;
+use crate::deadline::Step;
 use crate::health::{HealthState, Unavailable};
 use crate::output_log::OutputLog;
 use crate::pool::{DiscardReason, Lease, Owner, Pool};
@@ -21,6 +22,9 @@ use crate::warden_client::{Interrupted, SandboxError};
 
 /// Maximum number of tries for a job whose sandbox breaks.
 pub(crate) const TRIES: u32 = 2;
+
+/// Maximum time for which a job waits for a sandbox. Runs of sessions can occupy the pool for long.
+const ACQUIRE_LIMIT: Duration = Duration::from_mins(15);
 
 /// Result of one try at a job.
 #[derive(Debug)]
@@ -204,6 +208,7 @@ impl Sandboxes {
         key.network = task.network.is_some();
         let owner = Owner::of(task.spec.sandbox_key().as_deref());
         let began = Instant::now();
+        let _step = Step::begin(ACQUIRE_LIMIT);
         let lease = tokio::select! {
             biased;
             () = cancel.cancelled() => {

@@ -12,6 +12,7 @@ use quorun_ledger::session::RUNS_PER_SLOT;
 use quorun_ledger::{Content, JobId, JobSpec, SourceFile, StoredContent};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::deadline::Step;
 use crate::kernel;
 use crate::pool::{DiscardReason, Lease};
 use crate::task::Task;
@@ -91,6 +92,8 @@ impl Sessions {
                 content: bytes::Bytes::from_static(text.as_bytes()).into(),
             }));
         kernel::MAIN.clone_into(&mut task.spec.entrypoint);
+        // The runs before this one have deadlines of their own.
+        let _step = Step::begin(Duration::from_hours(24));
         self.running.acquire().await.ok()
     }
 

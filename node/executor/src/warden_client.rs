@@ -21,6 +21,7 @@ pub use self::network::Network;
 use self::output_files::OutputFiles;
 use self::progress::RunProgress;
 pub(crate) use self::progress::{Compiled, Transcript};
+use crate::deadline::Step;
 use crate::files::JobFiles;
 use crate::input::Input;
 use crate::output_log::OutputLog;
@@ -181,6 +182,7 @@ impl Link {
         let interactive = input.is_open();
         let mut network = self.network.clone().map(Connections::new);
         let mut cancelled = false;
+        let mut step = Step::begin(timeout);
         let mut timeout = timeout;
         let mut deadline = Instant::now() + timeout;
         loop {
@@ -202,6 +204,7 @@ impl Link {
                     if matches!(request, Request::Part { .. }) {
                         // The steps begin when the warden has all files.
                         deadline = Instant::now() + timeout;
+                        step.renew();
                     }
                     protocol::encode(&request, &mut waiting)?;
                 }
@@ -235,6 +238,7 @@ impl Link {
                             if matches!(event, Event::File { .. }) {
                                 // The steps have ended. A large file takes its time.
                                 deadline = Instant::now() + timeout;
+                                step.renew();
                             }
                             if let Some(end) = progress.handle_event(event, output).await? {
                                 if written > 0 {

@@ -155,6 +155,8 @@ macro_rules! contest {
                     // The program ends early, well or not.
                     ("exit 0", GAME, WrongAnswer),
                     ("exit 3", GAME, RuntimeError),
+                    // The interactor goes on talking to a program that has ended.
+                    ("exit 0", "import sys; sys.stdin.read(); print('x' * 2_000_000); sys.exit(43)", WrongAnswer),
                     // Each waits for the other.
                     ("read line", GAME, TimeLimit),
                     // The interactor ends early, and the program goes on.
@@ -169,6 +171,26 @@ macro_rules! contest {
                 ] {
                     let mut task = talking(common::task(common::bash(), source), common::python(), interactor, &["7"]);
                     task.spec.limits.wall_ms = 1500;
+                    let result = common::run(&executor, task).await;
+                    assert_eq!(result.outcome.verdict, verdict, "{source}: {result:?}");
+                }
+            });
+        }
+
+        #[test]
+        fn interactor_that_ends_during_compilation_decides() {
+            $with(|executor| async move {
+                use Verdict::{CompileError, InternalError, WrongAnswer};
+                for (source, interactor, verdict) in [
+                    ("int main(void) { return 0; } // rejected", "exit 43", WrongAnswer),
+                    ("int main(void) { return 0; } // failed", "exit 1", InternalError),
+                    ("int main(", "exit 43", CompileError),
+                ] {
+                    let mut language = common::c();
+                    let compile = language.compile.as_mut().unwrap();
+                    // The compiler is slower than the interactor.
+                    compile.splice(0..0, ["sh", "-c", "sleep 1; exec \"$@\"", "sh"].map(String::from));
+                    let task = talking(common::task(language, source), common::bash(), interactor, &["1"]);
                     let result = common::run(&executor, task).await;
                     assert_eq!(result.outcome.verdict, verdict, "{source}: {result:?}");
                 }
