@@ -99,6 +99,35 @@ pub enum Command {
         /// Reason. Becomes part of the job's message if this was its last attempt.
         reason: String,
     },
+    /// Gives an attempt back before it has run, because the file storage fails. The attempt does not
+    /// count, and the job is not assigned again until it is resumed. This command and the next two
+    /// need the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
+    Defer {
+        /// The job.
+        job: JobId,
+        /// Same as in `Release`.
+        attempt: u32,
+        /// The node that gives it back.
+        node: NodeId,
+        /// Failure of the storage, which clients see while the job waits.
+        reason: String,
+    },
+    /// Lets deferred jobs be assigned again.
+    Resume {
+        /// Maximum number of jobs.
+        limit: u32,
+    },
+    /// Frees the slot of an attempt that has run, and whose output files are still being stored.
+    Vacate {
+        /// The job.
+        job: JobId,
+        /// Same as in `Release`.
+        attempt: u32,
+        /// The node that has the result.
+        node: NodeId,
+        /// Same as in `Defer`.
+        reason: String,
+    },
     /// Cancels a job that has not finished.
     Cancel {
         /// The job.
@@ -374,6 +403,9 @@ impl Command {
             Self::Complete { .. } => "complete",
             Self::CompleteWithFiles { .. } => "complete_with_files",
             Self::Release { .. } => "release",
+            Self::Defer { .. } => "defer",
+            Self::Resume { .. } => "resume",
+            Self::Vacate { .. } => "vacate",
             Self::Cancel { .. } => "cancel",
             Self::NodeUp { .. } => "node_up",
             Self::NodeLost { .. } => "node_lost",

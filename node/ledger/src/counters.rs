@@ -75,6 +75,9 @@ pub struct Counters {
     /// Number of markers of recently purged jobs.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub purged: u64,
+    /// Number of queued jobs that are [deferred](crate::Command::Defer).
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub deferred: u64,
     /// State hash over all records except this one.
     pub hash: StateHash,
 }
@@ -166,6 +169,7 @@ impl Default for Counters {
             rules: 0,
             rounds: [FairQueue::default(); 3],
             purged: 0,
+            deferred: 0,
             hash: StateHash::default(),
         }
     }

@@ -33,6 +33,9 @@ use crate::priority::Priority;
 pub use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::requirement::with_requirements;
 
+/// [Needs](Job::needs) of a deferred job. No language can have this name, so no node meets them.
+pub const STORAGE: &str = "(storage)";
+
 /// Permanent ID of a job. It is a UUID of version 7, so that IDs sort by the time of submission.
 /// The node that accepts the job generates it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -178,13 +181,34 @@ pub struct Job {
     /// The job whose result counts instead of this one's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<Box<Replacement>>,
+    /// Number of attempts that were [deferred](crate::Command::Defer). They do not count towards
+    /// `max_attempts`.
+    #[serde(default, skip_serializing_if = "is_never")]
+    pub deferrals: u32,
+    /// Reason why the job waits for the file storage, before its run or after it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_wait: Option<String>,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref)] // for serde
+const fn is_never(times: &u32) -> bool {
+    *times == 0
 }
 
 impl Job {
+    /// Returns the number of attempts that count towards `max_attempts`.
+    #[must_use]
+    pub const fn used_attempts(&self) -> u32 {
+        self.attempt.saturating_sub(self.deferrals)
+    }
+
     /// Returns what a node must meet to run this job: its language, see
-    /// [`needed`](language::needed), and its requirements.
+    /// [`needed`](language::needed), and its requirements. A deferred job needs [`STORAGE`].
     #[must_use]
     pub fn needs(&self) -> Cow<'_, str> {
+        if self.state == JobState::Queued && self.storage_wait.is_some() {
+            return Cow::Borrowed(STORAGE);
+        }
         let language = language::needed(&self.language, self.definition);
         with_requirements(language, &self.requires)
     }

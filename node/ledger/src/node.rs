@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::job::JobId;
 use crate::requirement::{Labels, Requirement, parts_of_needs};
 
 /// ID of a node, from its command line or from its admission. Never 0, and never reused for another
@@ -49,6 +50,9 @@ pub struct Node {
     /// Labels that jobs can require.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub labels: Labels,
+    /// Jobs whose attempts have [vacated](crate::Command::Vacate) their slots. `busy` excludes them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub storing: BTreeSet<JobId>,
 }
 
 impl Node {

@@ -28,6 +28,11 @@ pub enum Reply {
     },
     /// Result of a report by a worker, or by the sender of a callback.
     Completed(Completion),
+    /// Deferred jobs can be assigned again.
+    Resumed {
+        /// Number of these jobs.
+        jobs: u32,
+    },
     /// The job was cancelled.
     Cancelled,
     /// The callback is scheduled for immediate delivery.

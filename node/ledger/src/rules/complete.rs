@@ -50,11 +50,24 @@ pub(super) fn release<S: Store>(
     node: NodeId,
     reason: &str,
 ) -> Result<Reply, StoreError> {
+    take_back(tx, id, attempt, node, |tx, job| {
+        jobs::retry(tx, job, &format!("node {node} gave it back: {reason}"))
+    })
+}
+
+/// Ends an attempt without a result. `next` gets the job if the attempt was its current one.
+pub(super) fn take_back<S: Store>(
+    tx: &mut Transaction<S>,
+    id: JobId,
+    attempt: u32,
+    node: NodeId,
+    next: impl FnOnce(&mut Transaction<S>, Job) -> Result<(), StoreError>,
+) -> Result<Reply, StoreError> {
     let job = tx.view().job(id)?;
     settle_slot(tx, id, attempt, node)?;
     let completion = match job {
         Some(job) if is_current(&job, attempt, node) => {
-            jobs::retry(tx, job, &format!("node {node} gave it back: {reason}"))?;
+            next(tx, job)?;
             Completion::Committed
         }
         _ => fenced(tx),

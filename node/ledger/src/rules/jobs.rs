@@ -24,7 +24,7 @@ pub(super) fn enqueue_back<S: Store>(tx: &mut Transaction<S>, job: Job) -> Resul
 }
 
 /// Queues a job before all others of its level.
-fn enqueue_front<S: Store>(tx: &mut Transaction<S>, job: Job) -> Result<(), StoreError> {
+pub(super) fn enqueue_front<S: Store>(tx: &mut Transaction<S>, job: Job) -> Result<(), StoreError> {
     let queue_key = tx.counters.next_front_key(job.priority);
     let job = enqueue(tx, job, Some(queue_key))?;
     tx.put(keys::job(job.id), &job)
@@ -48,7 +48,7 @@ fn enqueue<S: Store>(
 }
 
 /// Removes a job from the queue and returns its queue key. The caller must write the job's record.
-fn dequeue<S: Store>(tx: &mut Transaction<S>, job: &mut Job) -> Result<u64, StoreError> {
+pub(super) fn dequeue<S: Store>(tx: &mut Transaction<S>, job: &mut Job) -> Result<u64, StoreError> {
     let queue_key = job.order.take().ok_or_else(|| {
         StoreError::Inconsistent(format!("job {} is queued but has no place", job.id))
     })?;
@@ -56,6 +56,9 @@ fn dequeue<S: Store>(tx: &mut Transaction<S>, job: &mut Job) -> Result<u64, Stor
         .remove_queued(&job.language, job.priority, job.weight);
     owners::dequeued(tx, job, queue_key)?;
     tx.remove(tx.counters.queued(job, queue_key))?;
+    if job.storage_wait.take().is_some() {
+        tx.counters.deferred -= 1;
+    }
     Ok(queue_key)
 }
 
@@ -119,7 +122,9 @@ pub(super) fn free_slot<S: Store>(
     job: crate::job::JobId,
 ) -> Result<(), StoreError> {
     tx.remove(keys::attempt(node, job))?;
-    if let Some(record) = tx.node_mut(node) {
+    if let Some(record) = tx.node_mut(node)
+        && !record.storing.remove(&job)
+    {
         record.busy = record.busy.saturating_sub(1);
     }
     Ok(())
@@ -146,6 +151,7 @@ pub(super) fn finish<S: Store>(
         files::release_for_job(tx, &job)?;
     }
     job.state = JobState::Finished;
+    job.storage_wait = None;
     job.finished_ms = Some(tx.counters.time_ms);
     job.weight += if tx.counters.has_older_rules() {
         released::size_of_result(&tx.counters, &result)
@@ -169,17 +175,28 @@ pub(super) fn finish<S: Store>(
 /// are used up. The caller must have freed the slot.
 pub(super) fn retry<S: Store>(
     tx: &mut Transaction<S>,
-    mut job: Job,
+    job: Job,
     why: &str,
 ) -> Result<(), StoreError> {
-    if job.attempt >= job.max_attempts {
+    if job.used_attempts() >= job.max_attempts {
         let message = format!(
             "gave up after {} of {} attempts; the last one: {why}",
-            job.attempt, job.max_attempts
+            job.used_attempts(),
+            job.max_attempts
         );
         return finish(tx, job, JobResult::internal_error(message));
     }
+    requeue(tx, job, None)
+}
+
+/// Returns a running job to the front of the queue. `storage_wait` is set if it is deferred.
+pub(super) fn requeue<S: Store>(
+    tx: &mut Transaction<S>,
+    mut job: Job,
+    storage_wait: Option<String>,
+) -> Result<(), StoreError> {
     tx.counters.running -= 1;
+    job.storage_wait = storage_wait;
     job.node = None;
     job.started_ms = None;
     enqueue_front(tx, job)

@@ -20,6 +20,7 @@ mod released;
 mod requirements;
 mod restore;
 mod sessions;
+mod storage_wait;
 mod submit;
 
 use crate::command::{Batch, Command, QueueBound, Reply};
@@ -87,6 +88,19 @@ fn apply<S: Store>(
             node,
             reason,
         } => complete::release(tx, job, attempt, node, &reason),
+        Command::Defer {
+            job,
+            attempt,
+            node,
+            reason,
+        } => storage_wait::defer(tx, job, attempt, node, reason),
+        Command::Resume { limit } => storage_wait::resume(tx, limit),
+        Command::Vacate {
+            job,
+            attempt,
+            node,
+            reason,
+        } => storage_wait::vacate(tx, job, attempt, node, reason),
         Command::Cancel { job } => cancel::cancel(tx, job),
         Command::NodeUp {
             node,

@@ -49,7 +49,8 @@ pub(super) fn up<S: Store>(
             requeued = requeue_all(tx, id, "its node restarted")?;
         }
     }
-    let busy = tx.nodes.get(&id).map_or(0, |known| known.busy);
+    let known = tx.nodes.get(&id);
+    let (busy, storing) = known.map_or_else(Default::default, |n| (n.busy, n.storing.clone()));
     tx.set_node(Node {
         id,
         incarnation: announcement.incarnation,
@@ -62,6 +63,7 @@ pub(super) fn up<S: Store>(
         labels: announcement.labels,
         draining,
         lost: false,
+        storing,
     });
     tx.events.push(Event::NodeChanged { node: id });
     Ok(Reply::Node { requeued })

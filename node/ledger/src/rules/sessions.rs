@@ -79,7 +79,8 @@ pub(super) fn home<S: Store>(tx: &Transaction<S>, job: &Job) -> Result<Option<No
         return Ok(None);
     };
     let node = tx.nodes.get(&interpreter.node);
-    let Some(node) = node.filter(|node| job.attempt == 0 && !node.lost && !node.draining) else {
+    let Some(node) = node.filter(|node| job.used_attempts() == 0 && !node.lost && !node.draining)
+    else {
         return Ok(None);
     };
     let leaves = !interpreter.unsaved && tx.counters.queued == 1 && is_held_up(tx, node)?;

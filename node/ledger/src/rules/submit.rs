@@ -251,6 +251,8 @@ fn accept<S: Store>(
         problem: spec.problem.as_ref().map(|problem| problem.name.clone()),
         rejudge: spec.rejudge,
         replaced_by: None,
+        deferrals: 0,
+        storage_wait: None,
     };
     if let Some(session) = spec.session.as_ref() {
         sessions::accepted(tx, &mut job, session)?;

@@ -239,13 +239,21 @@ impl InvariantChecker {
         let mut held: BTreeMap<JobId, Vec<(NodeId, u32)>> = BTreeMap::new();
         for node in &nodes {
             let attempts = view.attempts(node.id).unwrap();
-            assert_eq!(node.busy as usize, attempts.len(), "busy counts attempts");
+            let in_slot = attempts
+                .iter()
+                .filter(|(job, _)| !node.storing.contains(job));
+            assert_eq!(node.busy as usize, in_slot.count(), "busy counts attempts");
+            assert_eq!(node.busy as usize + node.storing.len(), attempts.len());
             assert!(node.busy <= node.slots, "{node:?} exceeds its slots");
             assert!(!node.lost || attempts.is_empty(), "a lost node holds work");
             for (job, attempt) in attempts {
                 held.entry(job).or_default().push((node.id, attempt));
             }
         }
+        let deferred = jobs
+            .values()
+            .filter(|job| job.needs() == quorun_ledger::job::STORAGE);
+        assert_eq!(counters.deferred, deferred.count() as u64);
         let mut levels: BTreeMap<Priority, QueueSize> = BTreeMap::new();
         let mut languages: BTreeMap<String, QueueSize> = BTreeMap::new();
         let mut oldest = [None; 3];
@@ -263,7 +271,7 @@ impl InvariantChecker {
                 assert!(view.output(*id).unwrap().is_none(), "left behind: output");
                 continue;
             };
-            assert!(job.attempt <= job.max_attempts);
+            assert!(job.used_attempts() <= job.max_attempts);
             callbacks += usize::from(job.callback);
             assert!(view.spec(*id).unwrap().is_some());
             let current = job.node.map(|node| (node, job.attempt));

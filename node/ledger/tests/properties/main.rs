@@ -74,6 +74,13 @@ fn command() -> impl Strategy<Value = Command> {
         2 => prop::collection::vec(submission(), 1..4).prop_map(|jobs| Command::SubmitAll { jobs }),
         8 => (job.clone(), attempt.clone(), node.clone(), 0..3_u8)
             .prop_map(|(n, attempt, node, text)| complete(n, attempt, node, &text.to_string())),
+        2 => (job.clone(), attempt.clone(), node.clone()).prop_map(|(n, attempt, node)| Command::Defer {
+            job: id(n), attempt, node, reason: "down".to_owned(),
+        }),
+        1 => (0..3_u32).prop_map(|limit| Command::Resume { limit }),
+        2 => (job.clone(), attempt.clone(), node.clone()).prop_map(|(n, attempt, node)| Command::Vacate {
+            job: id(n), attempt, node, reason: "slow".to_owned(),
+        }),
         2 => (job.clone(), attempt, node.clone()).prop_map(|(n, attempt, node)| Command::Release {
             job: id(n), attempt, node, reason: "no engine".to_owned(),
         }),

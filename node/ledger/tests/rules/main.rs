@@ -16,6 +16,7 @@ mod released;
 mod requirements;
 mod retention;
 mod sessions;
+mod storage_wait;
 mod submissions;
 
 use common::{Ledger, id, spec};
