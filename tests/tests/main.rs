@@ -39,6 +39,7 @@ mod rejudging;
 mod sessions;
 mod settings;
 mod shim;
+mod stalls;
 mod storage;
 
 use std::process::ExitCode;

@@ -1,5 +1,6 @@
 //! Stored files in an object storage: an S3 server, with its failures.
 
+mod outage;
 mod server;
 
 use quorun_tests::{Answer, Client, Cluster, Executor, Node, Plan, eventually};

@@ -18,7 +18,7 @@ use super::{Nullable, present};
 // The fields of the program's output and below are absent in lists: see `JobSummary`.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct Job {
-    /// Number of attempts started.
+    /// Number of attempts started, including those that were deferred because the file storage failed.
     pub attempts: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -173,8 +173,8 @@ pub struct Job {
     )]
     #[schema(value_type = Option<u64>)]
     pub wait_estimate_ms: Option<Nullable<u64>>,
-    /// Node that a queued job waits for, if not only for its turn: one with certain labels, or one that
-    /// is not drained or lost. Not in lists.
+    /// What a job waits for, if not only for its turn: a node with certain labels, one that is not
+    /// drained or lost, or the file storage. A running job can wait for the storage too. Not in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,

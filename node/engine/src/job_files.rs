@@ -1,18 +1,21 @@
 //! Execution of jobs that refer to stored files or have a network.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorun_executor::{
-    Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task, Unavailable,
-};
-use quorun_ledger::{FileHash, JobId, JobResult, JobSpec};
+use quorun_executor::deadline::Step;
+use quorun_executor::{Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task};
+use quorun_ledger::{FileHash, JobId, JobResult, JobSpec, Verdict};
 use tokio_util::sync::CancellationToken;
 
-use crate::files::{Content, Error, Files, Problems};
+use crate::files::{Content, Error, Files, Problems, StorageWatch};
 use crate::network::{JobNetwork, Proxy};
-use crate::worker::JobExecutor;
+use crate::worker::{JobExecutor, NotRun};
+
+/// Maximum time for the download of one file. It fails much sooner if it makes no progress.
+const DOWNLOAD_LIMIT: Duration = Duration::from_hours(6);
 
 /// Executor whose jobs can refer to stored files and have a network.
 pub struct ExecutorWithFiles {
@@ -20,6 +23,8 @@ pub struct ExecutorWithFiles {
     pub executor: Executor,
     /// The cluster's files.
     pub files: Files,
+    /// Source of the files that this node lacks.
+    pub storage: StorageWatch,
     /// Problems that jobs refer to.
     pub problems: Problems,
     /// Network of jobs that have one.
@@ -28,11 +33,24 @@ pub struct ExecutorWithFiles {
 
 impl JobExecutor for ExecutorWithFiles {
     fn complete<'a>(&'a self, spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), Error>> {
-        self.problems.complete(spec)
+        Box::pin(async move {
+            // The manifest may be in memory although its file is lost.
+            if let Some(problem) = &spec.problem
+                && let Err(error) = self.download(problem.manifest.hash).await
+                && error.is_outage()
+            {
+                return Err(error);
+            }
+            self.problems.complete(spec).await
+        })
     }
 
-    fn store_outputs<'a>(&'a self, result: &'a mut JobResult) -> BoxFuture<'a, Result<u64, Error>> {
-        self.files.store_outputs(result)
+    fn store_outputs<'a>(
+        &'a self,
+        result: &'a mut JobResult,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<u64, Error>> {
+        self.files.store_outputs(result, limit)
     }
 
     fn has_interpreter(&self, spec: &JobSpec) -> bool {
@@ -48,7 +66,7 @@ impl JobExecutor for ExecutorWithFiles {
         mut task: Task,
         streams: JobStreams,
         cancel: CancellationToken,
-    ) -> BoxFuture<'_, Result<JobResult, Unavailable>> {
+    ) -> BoxFuture<'_, Result<JobResult, NotRun>> {
         Box::pin(async move {
             let refers_to_files = task.spec.stored_files().next().is_some();
             if refers_to_files {
@@ -62,22 +80,21 @@ impl JobExecutor for ExecutorWithFiles {
                     Err((field, error @ Error::NotFound(_))) => {
                         return Ok(JobResult::internal_error(format!("{field}: {error}")));
                     }
-                    // Another node may have it.
-                    Err((field, error)) => {
-                        let reason = format!("{field}: {error}");
-                        return Err(Unavailable { reason });
-                    }
+                    Err((field, error)) => return Err(NotRun::reading(&field, &error)),
                 }
             }
-            let stored = OpenedFiles(self.files.clone());
-            let stored = refers_to_files.then(|| Arc::new(stored) as Arc<dyn StoredFiles>);
+            let opened = refers_to_files.then(|| {
+                Arc::new(OpenedFiles {
+                    storage: self.storage.clone(),
+                    outage: OnceLock::new(),
+                })
+            });
+            let stored = opened.clone().map(|opened| opened as Arc<dyn StoredFiles>);
             let mut outputs = None;
             if !task.spec.outputs.is_empty() {
                 let owner = task.spec.owner_name().unwrap_or_default().to_owned();
                 let found = self.files.outputs(owner).await;
-                outputs = found.map_err(|error| Unavailable {
-                    reason: error.to_string(),
-                })?;
+                outputs = found.map_err(|error| NotRun::Node(error.to_string()))?;
             }
             let outputs = outputs.map(|outputs| Arc::new(outputs) as Arc<dyn OutputStore>);
             task.files = JobFiles::new(stored, outputs);
@@ -86,7 +103,17 @@ impl JobExecutor for ExecutorWithFiles {
                 task.language.env.entry(name).or_insert(value);
             }
             task.network = network.as_ref().map(JobNetwork::for_executor);
-            let mut result = self.executor.execute(task, streams, cancel).await?;
+            let is_repeatable = task.spec.max_attempts > 1;
+            let result = self.executor.execute(task, streams, cancel).await;
+            let has_failed = |result: &JobResult| result.outcome.verdict == Verdict::InternalError;
+            if let Some(reason) = opened.as_ref().and_then(|opened| opened.outage.get())
+                && result
+                    .as_ref()
+                    .map_or(true, |r| is_repeatable && has_failed(r))
+            {
+                return Err(NotRun::Storage(reason.clone()));
+            }
+            let mut result = result?;
             if let Some(network) = network {
                 result.output.network = network.connections();
             }
@@ -96,6 +123,12 @@ impl JobExecutor for ExecutorWithFiles {
 }
 
 impl ExecutorWithFiles {
+    /// Brings a file to this node.
+    async fn download(&self, hash: FileHash) -> Result<(), Error> {
+        let _step = Step::begin(DOWNLOAD_LIMIT);
+        self.storage.open(hash).await.map(drop)
+    }
+
     /// Checks that the job's owner still has its files, and brings them to this node. An error comes
     /// with the field that refers to the file.
     async fn find(&self, task: &mut Task) -> Result<(), (String, Error)> {
@@ -113,7 +146,7 @@ impl ExecutorWithFiles {
                 } else {
                     self.files.get(Some(&owner), stored.hash).await?;
                 }
-                self.files.open(stored.hash).await
+                self.download(stored.hash).await
             };
             look.await.map_err(|error| (field, error))?;
         }
@@ -121,13 +154,22 @@ impl ExecutorWithFiles {
     }
 }
 
-/// The files of a job that have been found.
-struct OpenedFiles(Files);
+/// The files of a job that have been found. One that has left the cache since is downloaded again.
+struct OpenedFiles {
+    storage: StorageWatch,
+    /// Failure of the storage that the job has met.
+    outage: OnceLock<String>,
+}
 
 impl StoredFiles for OpenedFiles {
     fn open(&self, hash: FileHash) -> BoxFuture<'_, Result<Box<dyn StoredFile>, String>> {
         Box::pin(async move {
-            let content = self.0.open(hash).await.map_err(|error| error.to_string())?;
+            let content = self.storage.open(hash).await.map_err(|error| {
+                if error.is_outage() {
+                    self.outage.get_or_init(|| error.to_string());
+                }
+                error.to_string()
+            })?;
             Ok(Box::new(content) as Box<dyn StoredFile>)
         })
     }

@@ -306,6 +306,7 @@ mod tests {
             version: String::new(),
             draining: false,
             lost: false,
+            storing: BTreeSet::new(),
             labels: Labels::new(),
         }
     }

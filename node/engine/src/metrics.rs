@@ -177,6 +177,7 @@ pub struct Inner {
     attempts: [AtomicU64; Verdict::ALL.len()],
     fenced: AtomicU64,
     given_back: AtomicU64,
+    aborted: [AtomicU64; Abort::ALL.len()],
     started_early: AtomicU64,
     retries: AtomicU64,
     finishes: AtomicU64,
@@ -211,6 +212,7 @@ impl Default for Metrics {
                 attempts: Default::default(),
                 fenced: AtomicU64::new(0),
                 given_back: AtomicU64::new(0),
+                aborted: Default::default(),
                 started_early: AtomicU64::new(0),
                 retries: AtomicU64::new(0),
                 finishes: AtomicU64::new(0),
@@ -222,6 +224,25 @@ impl Default for Metrics {
 
 fn one_more(count: &AtomicU64) {
     count.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Reason why an attempt was aborted.
+#[derive(Clone, Copy, Debug)]
+pub enum Abort {
+    /// It has passed its deadline.
+    Deadline,
+    /// It went on after its cancellation.
+    Cancellation,
+    /// The ledger had assigned it, but it did not run.
+    Lost,
+}
+
+impl Abort {
+    const ALL: [(Self, &str); 3] = [
+        (Self::Deadline, "deadline"),
+        (Self::Cancellation, "cancellation"),
+        (Self::Lost, "lost"),
+    ];
 }
 
 impl Inner {
@@ -274,6 +295,11 @@ impl Inner {
     /// Counts an attempt that this node could not run.
     pub fn given_back(&self) {
         one_more(&self.given_back);
+    }
+
+    /// Counts an attempt that this node had to abort.
+    pub fn aborted(&self, reason: Abort) {
+        one_more(&self.aborted[reason as usize]);
     }
 
     /// Counts a run of a session that has begun before its submission.

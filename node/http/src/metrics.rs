@@ -35,14 +35,24 @@ pub async fn show(State(app): State<App>) -> Result<Response, Problem> {
         let now = now.max(view.counters()?.time_ms);
         let overdue = view.next_due()?.map_or(0, |at| now.saturating_sub(at));
         let pending = view.due(None, u64::MAX, COUNTED)?.len();
-        Ok((view.node(id)?, pending, overdue / 1000, view.all_files()?))
+        let storing: usize = view.nodes()?.iter().map(|node| node.storing.len()).sum();
+        let waiting = view.counters()?.deferred + storing as u64;
+        Ok((
+            view.node(id)?,
+            pending,
+            overdue / 1000,
+            view.all_files()?,
+            waiting,
+        ))
     });
-    let (node, pending, overdue_s, ledger_files) = read.await.map_err(Error::from)?;
+    let (node, pending, overdue_s, ledger_files, waiting_for_storage) =
+        read.await.map_err(Error::from)?;
     let shown = Shown {
         callbacks_pending: pending as u64,
         callbacks_overdue_s: overdue_s,
         files: app.files.figures(),
         ledger_files,
+        waiting_for_storage,
         metrics: app.metrics.clone(),
         diverged: app.membership.diverged().is_some(),
         admission: app.admission.clone(),

@@ -177,7 +177,10 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
             stdout: output.stdout_truncated,
         }),
         wait_estimate_ms: waits.as_ref().map(|waits| waits.estimate.map(whole_ms)),
-        waiting_for: waits.as_ref().and_then(|waits| waits.waiting_for.clone()),
+        waiting_for: match &job.storage_wait {
+            Some(reason) => Some(format!("the file storage: {reason}")),
+            None => waits.as_ref().and_then(|waits| waits.waiting_for.clone()),
+        },
         ..summary(job)
     };
     results::add_program(&mut shown, show);

@@ -12,7 +12,7 @@ use quorun_consensus::{Handle, Member};
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::callbacks::{Callbacks, Sender};
 use quorun_engine::disk_space;
-use quorun_engine::files::{Files, FilesService, Problems};
+use quorun_engine::files::{Files, FilesService, Problems, StorageWatch};
 use quorun_engine::history::History;
 use quorun_engine::image_manager::ImageManager;
 use quorun_engine::input_channel::InputChannels;
@@ -261,12 +261,15 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let throughput = Throughput::default();
     let (history, sampling) = History::new(consensus.clone());
     tasks.spawn(sampling);
+    let storage = StorageWatch::new(files.clone());
+    tasks.spawn(storage.clone().run());
     let worker = Worker::new(
         (config.id, incarnation),
         consensus.clone(),
         ExecutorWithFiles {
             executor: executor.clone(),
             files: files.clone(),
+            storage,
             problems: problems.clone(),
             proxy: Proxy::new(Arc::clone(&config.network), files.clone()),
         },
@@ -276,6 +279,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         metrics.clone(),
     );
     let _ = told_worker.set(worker.clone());
+    tasks.spawn(worker.clone().audit());
     let scheduler = Scheduler {
         consensus: consensus.clone(),
         liveness: liveness.clone(),

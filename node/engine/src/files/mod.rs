@@ -11,13 +11,14 @@
 //!
 //! `copies` and `voting` implement this. `outputs` stores the output files of jobs, and `backup`
 //! collects what a backup contains. `service` answers the other nodes. `problems` keeps the problems
-//! that refer to files.
+//! that refer to files. `outage` lets jobs wait while the storage fails.
 
 mod backup;
 mod cache;
 mod copies;
 mod error;
 mod objects;
+mod outage;
 mod outputs;
 mod problems;
 mod service;
@@ -46,6 +47,7 @@ use crate::ledger;
 pub use backup::BackedUp;
 pub use error::Error;
 pub use objects::Objects;
+pub use outage::StorageWatch;
 pub use outputs::Outputs;
 pub use problems::Problems;
 pub use service::FilesService;

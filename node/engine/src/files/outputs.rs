@@ -13,15 +13,14 @@ use futures::future::BoxFuture;
 use quorun_executor::{NewFile, OutputStore};
 use quorun_files::Upload;
 use quorun_ledger::{FileHash, JobResult, OutputFile};
+use tokio::time::Instant;
 use tracing::warn;
 
 use super::copies::AT_ONCE;
 use super::{Error, Files};
 
-/// Number of times that a file is stored before the result goes without it.
-const TRIES: u32 = 3;
-/// Pause between them.
-const PAUSE: Duration = Duration::from_secs(5);
+/// Pause between two tries to store a file.
+const PAUSE: Duration = Duration::from_secs(2);
 
 /// Place for the output files of a job.
 pub struct Outputs {
@@ -44,27 +43,23 @@ impl Files {
     }
 
     /// Makes sure that the output files of a result survive the loss of this node, for at least
-    /// [`Self::REPORT_WITHIN`]. Says so in the result if one cannot be stored. Returns the maximum
-    /// total size of an owner's files.
+    /// [`Self::REPORT_WITHIN`]. Says so in the result if one still cannot be stored after
+    /// `limit`. Returns the maximum total size of an owner's files.
     ///
     /// # Errors
     /// Returns an error if the cluster cannot be reached. The result cannot be committed either then.
     pub fn store_outputs<'a>(
         &'a self,
         result: &'a mut JobResult,
+        limit: Duration,
     ) -> BoxFuture<'a, Result<u64, Error>> {
         Box::pin(async move {
             let files = &mut result.output.files;
             let hashes: BTreeSet<FileHash> = files.iter().filter_map(|file| file.stored).collect();
-            let stored = futures::stream::iter(hashes)
-                .map(|hash| async move { (hash, self.store_output(hash).await) });
-            let stored: BTreeMap<_, _> = stored.buffer_unordered(AT_ONCE).collect().await;
+            let stored = self.store_until(&hashes, Instant::now() + limit).await?;
             for (hash, stored) in stored {
-                let reason = match stored {
-                    Ok(()) => continue,
-                    Err(error @ Error::Cluster(_)) => return Err(error),
-                    Err(error) => error.to_string(),
-                };
+                let Err(error) = stored else { continue };
+                let reason = error.to_string();
                 warn!(%hash, reason, "an output file was not stored");
                 let has_it = |file: &&mut OutputFile| file.stored == Some(hash);
                 for file in files.iter_mut().filter(has_it) {
@@ -76,17 +71,31 @@ impl Files {
         })
     }
 
-    async fn store_output(&self, hash: FileHash) -> Result<(), Error> {
-        let mut tries = 1;
+    /// Stores files, again and again while the storage fails. Each try includes all of them, because
+    /// a copy that no record names is not kept for long.
+    async fn store_until(
+        &self,
+        hashes: &BTreeSet<FileHash>,
+        deadline: Instant,
+    ) -> Result<BTreeMap<FileHash, Result<(), Error>>, Error> {
+        let store = |hash| async move {
+            self.inner.store.renew(hash);
+            (hash, self.replicate(hash).await)
+        };
         loop {
-            let Err(error) = self.replicate(hash).await else {
-                return Ok(());
+            let stored = futures::stream::iter(hashes.iter().copied()).map(store);
+            let stored: BTreeMap<_, _> = stored.buffer_unordered(AT_ONCE).collect().await;
+            // A file that this node has lost does not come back.
+            let may_pass = |stored: &Result<(), Error>| {
+                !matches!(stored, Ok(()) | Err(Error::Unavailable(_) | Error::Disk(_)))
             };
-            self.inner.linearize().await?;
-            if tries == TRIES {
-                return Err(error);
+            if !stored.values().any(may_pass) {
+                return Ok(stored);
             }
-            tries += 1;
+            self.inner.linearize().await?;
+            if Instant::now() >= deadline {
+                return Ok(stored);
+            }
             tokio::time::sleep(PAUSE).await;
         }
     }

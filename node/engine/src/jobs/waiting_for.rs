@@ -134,6 +134,7 @@ mod tests {
             version: String::new(),
             draining: false,
             lost: false,
+            storing: [].into(),
             labels: labels
                 .iter()
                 .map(|text| parse_label(text).unwrap())

@@ -14,7 +14,7 @@ use quorun_executor::Executor;
 use quorun_ledger::{FileTotals, Node, NodeId, Verdict};
 use quorun_metrics::Histogram;
 
-use super::{FIRST_STATUS, Metrics, REASONS, ROUTES};
+use super::{Abort, FIRST_STATUS, Metrics, REASONS, ROUTES};
 use crate::admission::{AdmissionControl, Resource};
 use crate::process::{self, Process};
 
@@ -37,6 +37,8 @@ pub struct Shown {
     pub diverged: bool,
     /// This node's record in the ledger, if it exists.
     pub node: Option<Node>,
+    /// Number of jobs of the cluster that wait for the file storage.
+    pub waiting_for_storage: u64,
     /// Files on this node's disk.
     pub files: FileFigures,
     /// Files in the ledger.
@@ -241,6 +243,20 @@ impl Shown {
             "quorun_attempts_given_back",
             "Attempts that this node could not run and gave back",
             now(&metrics.given_back),
+        )?;
+        page.by(
+            (
+                "quorun_attempts_aborted",
+                "Attempts that this node dropped because they were stalled, ignored a cancellation, or did not run",
+                MetricType::Counter,
+            ),
+            "reason",
+            Abort::ALL.map(|(reason, name)| (name, now(&metrics.aborted[reason as usize]))),
+        )?;
+        page.gauge(
+            "quorun_jobs_waiting_for_storage",
+            "Jobs of the cluster that wait for the file storage, before their run or after it",
+            self.waiting_for_storage,
         )?;
         page.counter(
             "quorun_runs_started_early",

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quorun_executor::{JobStreams, Task, Unavailable};
+use quorun_executor::{JobStreams, Task};
 use quorun_ledger::{JobId, JobResult, NodeId, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use super::history::Shared;
-use crate::worker::JobExecutor;
+use crate::worker::{JobExecutor, NotRun};
 
 pub(super) struct SimulatedExecutor {
     /// Node and incarnation.
@@ -31,7 +31,7 @@ impl JobExecutor for SimulatedExecutor {
         task: Task,
         _streams: JobStreams,
         cancel: CancellationToken,
-    ) -> BoxFuture<'_, Result<JobResult, Unavailable>> {
+    ) -> BoxFuture<'_, Result<JobResult, NotRun>> {
         let Task { job, attempt, .. } = task;
         Box::pin(async move {
             tokio::select! {

@@ -20,7 +20,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{Instrument, debug, info_span};
 use uuid::Uuid;
 
-use super::{Controls, Ended, Inner, Report, Worker, has_stored_files};
+use super::storing::has_stored_files;
+use super::{Controls, Ended, Inner, Report, Worker};
 use crate::jobs::{DEADLINE, RunSubmitter, early_node};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
@@ -67,7 +68,7 @@ impl Early {
         };
         match report.peek()? {
             (Report::Result(result), at) => Some(Ended::of(result, *at)),
-            (Report::Release(_), _) => None,
+            (Report::Release(_) | Report::Defer(_), _) => None,
         }
     }
 }

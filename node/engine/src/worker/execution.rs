@@ -4,13 +4,25 @@ use std::panic::AssertUnwindSafe;
 use std::time::Instant;
 
 use futures::FutureExt;
+use quorun_executor::deadline::{self, Aborted};
 use quorun_executor::{JobFiles, JobStreams, Task};
-use quorun_ledger::{JobResult, JobSpec, language::needed};
+use quorun_ledger::{JobResult, JobSpec, Outcome, Output, Verdict, language::needed};
+use tracing::warn;
 
-use super::{Controls, Inner, Report};
+use super::{Controls, Inner, NotRun, Report};
 use crate::files;
+use crate::metrics::Abort;
 use crate::output_log::Attempt;
 use crate::traces::Context;
+
+impl From<NotRun> for Report {
+    fn from(not_run: NotRun) -> Self {
+        match not_run {
+            NotRun::Node(reason) => Self::Release(reason),
+            NotRun::Storage(reason) => Self::Defer(reason),
+        }
+    }
+}
 
 impl Inner {
     /// Executes a submission, and returns what is to be reported.
@@ -23,7 +35,11 @@ impl Inner {
         trace: Option<Context>,
     ) -> Report {
         let began = Instant::now();
-        let execution = self.execute(attempt, spec, assigned, controls, trace);
+        let cancel = controls.cancel.clone();
+        // Boxed, because the guards would each reserve room for a copy.
+        let execution = Box::pin(self.execute(attempt, spec, assigned, controls, trace));
+        let execution = deadline::supervise(execution, &cancel);
+        let execution = execution.map(|ended| ended.unwrap_or_else(|why| self.aborted(why)));
         let report = AssertUnwindSafe(execution).catch_unwind().await;
         // Without a report, the job would stay assigned and occupy the slot for as long as this
         // node lives.
@@ -38,6 +54,24 @@ impl Inner {
         report
     }
 
+    /// Logs and counts an attempt that was dropped, and returns its report.
+    fn aborted(&self, reason: Aborted) -> Report {
+        warn!(%reason, "attempt aborted");
+        match reason {
+            Aborted::Deadline => {
+                self.metrics.aborted(Abort::Deadline);
+                Report::Release(reason.to_string())
+            }
+            Aborted::Cancellation => {
+                self.metrics.aborted(Abort::Cancellation);
+                Report::Result(Box::new(JobResult {
+                    outcome: Outcome::without_run(Verdict::Cancelled, reason.to_string()),
+                    output: Output::default(),
+                }))
+            }
+        }
+    }
+
     async fn execute(
         &self,
         (job, attempt): Attempt,
@@ -46,13 +80,18 @@ impl Inner {
         Controls { cancel, output }: Controls,
         trace: Option<Context>,
     ) -> Report {
-        match self.executor.complete(&mut spec).await {
+        if !spec.outputs.is_empty() && self.waiting_results.is_full() {
+            return Report::Defer("it has not confirmed the output files of earlier jobs".into());
+        }
+        // The executor reports a cancellation.
+        let completed = cancel.run_until_cancelled(self.executor.complete(&mut spec));
+        match completed.await.unwrap_or(Ok(())) {
             Ok(()) => {}
             Err(error @ files::Error::NotFound(_)) => {
                 let reason = format!("the problem cannot be read: {error}");
                 return Report::Result(Box::new(JobResult::internal_error(reason)));
             }
-            Err(error) => return Report::Release(format!("the problem cannot be read: {error}")),
+            Err(error) => return NotRun::reading("the problem cannot be read", &error).into(),
         }
         let Some(language) = self.registry.of_job(&spec) else {
             return Report::Result(Box::new(JobResult::internal_error(format!(
@@ -135,7 +174,7 @@ impl Inner {
         drop(input);
         match result {
             Ok(result) => Report::Result(Box::new(result)),
-            Err(unavailable) => Report::Release(unavailable.reason),
+            Err(not_run) => not_run.into(),
         }
     }
 }

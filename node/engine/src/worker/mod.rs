@@ -1,8 +1,17 @@
 //! The worker: executes the attempts that the ledger assigns to this node, and repeats each report
 //! until it is committed. A run of a session may have started before, see `early`.
+//!
+//! Every attempt ends, and its slot comes back:
+//!
+//! - `execution` runs it under a [deadline](quorun_executor::deadline).
+//! - It does not wait for the file storage in its slot. It is deferred before its run, and vacates
+//!   the slot after it, see `storing`.
+//! - `audit` gives back what the ledger has assigned and nothing runs.
 
+mod audit;
 mod early;
 mod execution;
+mod storing;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,16 +24,15 @@ use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
 use quorun_ledger::{
     Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, Reply, Verdict,
 };
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{Instrument, debug, info, info_span, warn};
 
 use self::early::{Early, EarlyRuns};
-use crate::files::{self, Files};
+use self::storing::WaitingResults;
+use crate::files;
 use crate::image_manager::ImageManager;
 use crate::input_channel::InputChannels;
-use crate::jobs;
 use crate::language_registry::LanguageRegistry;
 use crate::ledger;
 use crate::membership::Membership;
@@ -35,6 +43,35 @@ use crate::traces::{Context, Span};
 /// Time limit of one proposal of a report. After it the report is proposed again.
 const REPORT_DEADLINE: Duration = Duration::from_secs(5);
 
+/// Reason why a node that shuts down gives its attempts back.
+const SHUTTING_DOWN: &str = "the node was told to end";
+
+/// Reason why an attempt has no result.
+#[derive(Clone, Debug)]
+pub enum NotRun {
+    /// This node cannot execute the job now. The attempt counts.
+    Node(String),
+    /// The file storage fails. The job waits for it.
+    Storage(String),
+}
+
+impl NotRun {
+    /// Describes the failure to read `what`.
+    pub(crate) fn reading(what: &str, error: &files::Error) -> Self {
+        let reason = format!("{what}: {error}");
+        match error.is_outage() {
+            true => Self::Storage(reason),
+            false => Self::Node(reason),
+        }
+    }
+}
+
+impl From<Unavailable> for NotRun {
+    fn from(unavailable: Unavailable) -> Self {
+        Self::Node(unavailable.reason)
+    }
+}
+
 /// Runs jobs. The simulation of a cluster replaces the sandboxes.
 pub trait JobExecutor: Send + Sync {
     /// Runs a task until it ends or is cancelled.
@@ -43,17 +80,19 @@ pub trait JobExecutor: Send + Sync {
         task: Task,
         streams: JobStreams,
         cancel: CancellationToken,
-    ) -> BoxFuture<'_, Result<JobResult, Unavailable>>;
+    ) -> BoxFuture<'_, Result<JobResult, NotRun>>;
 
     /// Adds to a job what its problem has.
     fn complete<'a>(&'a self, _spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), files::Error>> {
         Box::pin(async { Ok(()) })
     }
 
-    /// Stores the output files of a result before it is reported. See [`Files::store_outputs`].
+    /// Stores the output files of a result before it is reported. See
+    /// [`Files::store_outputs`](files::Files::store_outputs).
     fn store_outputs<'a>(
         &'a self,
         _result: &'a mut JobResult,
+        _limit: Duration,
     ) -> BoxFuture<'a, Result<u64, files::Error>> {
         Box::pin(async { Ok(0) })
     }
@@ -87,6 +126,7 @@ struct Inner {
     /// Running attempts: the attempt's number and the token that cancels it, by job.
     running: Mutex<HashMap<JobId, (u32, CancellationToken)>>,
     early: EarlyRuns,
+    waiting_results: WaitingResults,
     runtime: tokio::runtime::Handle,
     tasks: TaskTracker,
     /// Set while the node shuts down. Cancelled attempts are then released instead of reported.
@@ -99,6 +139,8 @@ enum Report {
     Result(Box<JobResult>),
     /// This node cannot execute the job now. The text is the reason.
     Release(String),
+    /// The job must wait for the file storage. The text is the reason.
+    Defer(String),
 }
 
 /// Cancellation and output log of an execution.
@@ -127,8 +169,17 @@ impl Ended {
     }
 }
 
-fn has_stored_files(result: &JobResult) -> bool {
-    result.output.files.iter().any(|file| file.stored.is_some())
+/// Entry of an attempt among the running ones. It is removed however the attempt's task ends.
+struct Entry<'a>(&'a Inner, Attempt);
+
+impl Drop for Entry<'_> {
+    fn drop(&mut self) {
+        let Self(inner, (job, attempt)) = self;
+        let mut running = inner.running();
+        if running.get(job).is_some_and(|(known, _)| known == attempt) {
+            running.remove(job);
+        }
+    }
 }
 
 impl Worker {
@@ -157,6 +208,7 @@ impl Worker {
                 metrics,
                 running: Mutex::default(),
                 early: EarlyRuns::new(),
+                waiting_results: WaitingResults::default(),
                 runtime: tokio::runtime::Handle::current(),
                 tasks: TaskTracker::new(),
                 handing_back: AtomicBool::new(false),
@@ -286,17 +338,11 @@ impl Worker {
         let span = info_span!("attempt", %job, attempt);
         self.inner.tasks.spawn(
             async move {
+                let _entry = Entry(&inner, (job, attempt));
                 inner
                     .attempt((job, attempt), assigned, controls, early)
                     .await;
                 drop(log);
-                let mut running = inner.running();
-                if running
-                    .get(&job)
-                    .is_some_and(|(known, _)| *known == attempt)
-                {
-                    running.remove(&job);
-                }
             }
             .instrument(span),
         );
@@ -325,7 +371,7 @@ impl Inner {
             let record = if is_over { Some(view.job(job)?) } else { None };
             Ok((record, spec))
         });
-        let mut span = None;
+        let (mut span, cancel) = (None, controls.cancel.clone());
         let report = match found.await {
             Ok((Some(over), _)) => {
                 let verdict = over
@@ -356,8 +402,9 @@ impl Inner {
                 if result.outcome.verdict == Verdict::Cancelled
                     && self.handing_back.load(Ordering::Acquire) =>
             {
-                Report::Release("the node was told to end".to_owned())
+                Report::Release(SHUTTING_DOWN.to_owned())
             }
+            Report::Defer(reason) if !self.can_wait_for_storage().await => Report::Release(reason),
             report => report,
         };
         let completion = match report {
@@ -370,9 +417,22 @@ impl Inner {
                     span.has_failed = verdict == Verdict::InternalError;
                     span.context.span("commit result")
                 });
-                let completion = self.report_result(job, attempt, result).await;
+                let completion = self.report_result((job, attempt), result, &cancel).await;
                 self.ended(&ended, completion);
                 completion
+            }
+            Report::Defer(reason) => {
+                info!(reason, "attempt deferred");
+                if let Some(span) = &mut span {
+                    span.set("quorun.deferred", reason.as_str());
+                }
+                let command = Command::Defer {
+                    job,
+                    attempt,
+                    node,
+                    reason,
+                };
+                self.report(command).await
             }
             Report::Release(reason) => {
                 warn!(reason, "attempt given back");
@@ -426,43 +486,6 @@ impl Inner {
         span.set("quorun.attempt", record.attempt);
         span.set("quorun.language", record.language);
         Some(span)
-    }
-
-    /// Reports a result as [`Self::report`] does, once its output files are stored.
-    async fn report_result(
-        &self,
-        job: JobId,
-        attempt: u32,
-        mut result: Box<JobResult>,
-    ) -> Option<Completion> {
-        let node = self.node;
-        while has_stored_files(&result) {
-            let max_bytes = match self.executor.store_outputs(&mut result).await {
-                Ok(max_bytes) => max_bytes,
-                Err(files::Error::Cluster(jobs::Error::Stopped)) => return None,
-                Err(error) => {
-                    warn!(%error, "output files not stored yet, trying again");
-                    continue;
-                }
-            };
-            let command = Command::CompleteWithFiles {
-                job,
-                attempt,
-                node,
-                result: result.clone(),
-                max_bytes,
-            };
-            if let Ok(reported) = timeout(Files::REPORT_WITHIN, self.report(command)).await {
-                return reported;
-            }
-        }
-        self.report(Command::Complete {
-            job,
-            attempt,
-            node,
-            result: *result,
-        })
-        .await
     }
 
     /// Proposes a report until it is committed or fenced. Returns `None` if the node shuts down

@@ -447,7 +447,7 @@ async fn failure(
     let message = details.job.outcome.and_then(|outcome| outcome.message);
     // An image that the client has chosen may lack Python, which ends the first attempt.
     let has_image = chain::submitted(guest, head.job).await?.commands.is_some();
-    let is_used_up = details.job.attempt >= details.job.max_attempts;
+    let is_used_up = details.job.used_attempts() >= details.job.max_attempts;
     if verdict == Some(Verdict::InternalError) && (is_used_up || !has_image) {
         let why = message.unwrap_or_default();
         let text = format!("{why}; try again, a rewind with a new Idempotency-Key");

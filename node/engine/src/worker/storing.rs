@@ -1,0 +1,133 @@
+//! Results with output files. The files must be stored before the result is reported, and the
+//! attempt gives up its slot if that takes long.
+
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use quorun_ledger::{Command, Completion, JobResult, RULES_KEEPING, View};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::{Inner, SHUTTING_DOWN};
+use crate::files::{self, Files};
+use crate::output_log::Attempt;
+use crate::{jobs, ledger};
+
+/// Time for which an attempt keeps its slot while its output files are being stored.
+const VACATE_AFTER: Duration = Duration::from_millis(500);
+/// Time after which a result is reported without the files that could not be stored.
+const STORE_TIMEOUT: Duration = Duration::from_mins(15);
+/// The same while older nodes are in the cluster, with which the attempt keeps its slot.
+const STORE_TIMEOUT_IN_SLOT: Duration = Duration::from_secs(10);
+/// Number of results without a slot from which jobs with output files are deferred. It bounds the
+/// memory that results take during an outage.
+const MAX_WAITING: usize = 64;
+
+/// Number of results on this node that have given up their slots.
+#[derive(Default)]
+pub(super) struct WaitingResults(AtomicUsize);
+
+/// One of the [`WaitingResults`].
+struct Waiting<'a>(&'a WaitingResults);
+
+impl WaitingResults {
+    fn add(&self) -> Waiting<'_> {
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Waiting(self)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.0.load(Ordering::Relaxed) >= MAX_WAITING
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+pub(super) fn has_stored_files(result: &JobResult) -> bool {
+    result.output.files.iter().any(|file| file.stored.is_some())
+}
+
+impl Inner {
+    /// Returns whether the ledger lets jobs wait for the storage.
+    pub(super) async fn can_wait_for_storage(&self) -> bool {
+        let counters = ledger::look(&self.consensus, View::counters).await;
+        counters.is_ok_and(|counters| counters.rules >= RULES_KEEPING)
+    }
+
+    /// Reports a result as [`Self::report`] does, once its output files are stored.
+    pub(super) async fn report_result(
+        &self,
+        (job, attempt): Attempt,
+        mut result: Box<JobResult>,
+        cancel: &CancellationToken,
+    ) -> Option<Completion> {
+        let node = self.node;
+        while has_stored_files(&result) {
+            let can_wait = self.can_wait_for_storage().await;
+            let limit = match can_wait {
+                true => STORE_TIMEOUT,
+                false => STORE_TIMEOUT_IN_SLOT,
+            };
+            // A node that shuts down cancels its attempts. One that has just ended may still finish.
+            let cancelled = async {
+                cancel.cancelled().await;
+                sleep(VACATE_AFTER).await;
+            };
+            let stored = tokio::select! {
+                biased;
+                stored = self.executor.store_outputs(&mut result, limit) => stored,
+                never = self.vacate((job, attempt)), if can_wait => match never {},
+                () = cancelled => {
+                    // In all other cases the job has ended or has another attempt.
+                    let reason = SHUTTING_DOWN.to_owned();
+                    return self.report(Command::Release { job, attempt, node, reason }).await;
+                }
+            };
+            let max_bytes = match stored {
+                Ok(max_bytes) => max_bytes,
+                Err(files::Error::Cluster(jobs::Error::Stopped)) => return None,
+                Err(error) => {
+                    warn!(%error, "output files not stored yet, trying again");
+                    continue;
+                }
+            };
+            let command = Command::CompleteWithFiles {
+                job,
+                attempt,
+                node,
+                result: result.clone(),
+                max_bytes,
+            };
+            if let Ok(reported) = timeout(Files::REPORT_WITHIN, self.report(command)).await {
+                return reported;
+            }
+        }
+        self.report(Command::Complete {
+            job,
+            attempt,
+            node,
+            result: *result,
+        })
+        .await
+    }
+
+    /// Gives up the slot of an attempt after a moment. Never returns.
+    async fn vacate(&self, (job, attempt): Attempt) -> Infallible {
+        sleep(VACATE_AFTER).await;
+        let _waiting = self.waiting_results.add();
+        let vacate = Command::Vacate {
+            job,
+            attempt,
+            node: self.node,
+            reason: "it has not confirmed the output files of the job yet".to_owned(),
+        };
+        self.report(vacate).await;
+        std::future::pending().await
+    }
+}
