@@ -336,6 +336,7 @@ mod tests {
             draining: false,
             lost,
             labels: Labels::new(),
+            storing: [].into(),
         }
     }
 

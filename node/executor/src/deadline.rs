@@ -150,7 +150,7 @@ mod tests {
     async fn step_that_ignores_its_limit_is_aborted() {
         let attempt = async {
             let _step = Step::begin(HOUR);
-            pending().await
+            pending::<()>().await;
         };
         let ended = end_of(attempt, &CancellationToken::new()).await;
         assert_eq!(ended, (Err(Aborted::Deadline), HOUR + SLACK));
@@ -163,7 +163,7 @@ mod tests {
             let step = Step::begin(HOUR);
             sleep(ran).await;
             drop(step);
-            pending().await
+            pending::<()>().await;
         };
         let ended = end_of(attempt, &CancellationToken::new()).await;
         assert_eq!(ended, (Err(Aborted::Deadline), ran + SLACK));
@@ -192,7 +192,7 @@ mod tests {
         let attempt = async {
             let _held = (Step::begin(HOUR), dropped.clone().drop_guard());
             cancel.cancel();
-            pending().await
+            pending::<()>().await;
         };
         let ended = end_of(attempt, &cancel).await;
         assert_eq!(ended, (Err(Aborted::Cancellation), Duration::from_secs(5)));

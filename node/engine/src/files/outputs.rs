@@ -79,7 +79,8 @@ impl Files {
         deadline: Instant,
     ) -> Result<BTreeMap<FileHash, Result<(), Error>>, Error> {
         let store = |hash| async move {
-            self.inner.store.renew(hash);
+            // If the copy is gone, `replicate` says so.
+            let _ = self.inner.store.renew(hash);
             (hash, self.replicate(hash).await)
         };
         loop {

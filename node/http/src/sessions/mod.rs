@@ -444,10 +444,10 @@ async fn failure(
         return Ok(None);
     }
     let printed = String::from_utf8_lossy(&details.output.stderr);
+    let is_used_up = details.job.used_attempts() >= details.job.max_attempts;
     let message = details.job.outcome.and_then(|outcome| outcome.message);
     // An image that the client has chosen may lack Python, which ends the first attempt.
     let has_image = chain::submitted(guest, head.job).await?.commands.is_some();
-    let is_used_up = details.job.used_attempts() >= details.job.max_attempts;
     if verdict == Some(Verdict::InternalError) && (is_used_up || !has_image) {
         let why = message.unwrap_or_default();
         let text = format!("{why}; try again, a rewind with a new Idempotency-Key");
