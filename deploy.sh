@@ -54,6 +54,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")"
 . deploy/lib/cluster.sh
 . deploy/lib/upgrade.sh
 . deploy/lib/steps.sh
+. deploy/lib/guards.sh
 . deploy/lib/test.sh
 
 INSTALL=0

@@ -40,6 +40,16 @@ run() { # NUMBER
     [[ $answer == "$1" ]] || die "the job should print $1 and printed: $answer"
 }
 
+# Fails unless a request with these headers gets this status.
+expect_status() { # STATUS HEADER...
+    local status
+    exec 3<> /dev/tcp/127.0.0.1/8080
+    printf '%s\r\n' 'GET /v1/cluster HTTP/1.0' "${@:2}" '' >&3
+    read -r -t 60 _ status _ <&3
+    exec 3>&-
+    [[ $status == "$1" ]] || die "a request with \"${*:2}\" should get $1, not $status"
+}
+
 install() { # PACKAGE...
     apt-get -qqy -o Dpkg::Use-Pty=0 install --no-install-recommends "$@"
 }
@@ -51,6 +61,9 @@ quorun serve --check --id 1 --peers 1=127.0.0.1:7000 --data /tmp/none > /dev/nul
 sed -i 's/^QUORUN_EXECUTOR=docker$/QUORUN_EXECUTOR=process/' "$SETTINGS"
 start
 run 1
+expect_status 200 'Host: localhost:8080'
+expect_status 403 'Host: page.example'
+expect_status 403 'Host: localhost:8080' 'Origin: http://page.example'
 stop
 
 gpasswd --delete quorun docker

@@ -56,6 +56,7 @@ try_deployment() {
     prepare_node "$(cat "$WORK/program")"
     start_cluster
     first_jobs
+    check_guards
     replace_removed_node
     upgrade_all_nodes
     ids=$(cluster_ids)

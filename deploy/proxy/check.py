@@ -19,6 +19,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 PATIENCE_S = 30
+# Only ever a header: all requests go to loopback.
+SITE = "quorun.example.org"
 NGINX = """
 daemon off;
 error_log stderr;
@@ -90,6 +92,14 @@ class Proxy:
             if answer.read().decode() != f"{text}\n":
                 self.fails("a job has another output")
 
+    def passes_its_name(self) -> None:
+        """Nodes without tokens have to accept the name of the site from the proxy."""
+        headers = {"Host": f"{SITE}", "Origin": f"https://{SITE}"}
+        request = urllib.request.Request(f"{self.url}/v1/languages", headers=headers)
+        with urllib.request.urlopen(request, timeout=PATIENCE_S, context=self.context) as answer:
+            if b"bash" not in answer.read():
+                self.fails(f"{SITE} does not lead to a node")
+
     def passes_events(self, gate: Path) -> None:
         """The first output has to arrive while the program still runs."""
         source = f"echo first; until [ -e {gate} ]; do sleep 0.05; done; echo last"
@@ -157,7 +167,8 @@ def check(quorun: str, pid: int, nginx_port: int, caddy_port: int, addresses: li
     }
     (folder / "site.conf").write_text(shipped("nginx.conf", changes))
     (folder / "nginx.conf").write_text(NGINX.format(folder=folder))
-    changes = nodes | {"quorun.example.org {": f"https://localhost:{caddy_port} {{\n\tbind 127.0.0.1\n\ttls {certificate} {key}"}
+    sites = f"https://localhost:{caddy_port}, https://{SITE}:{caddy_port}"
+    changes = nodes | {"quorun.example.org {": f"{sites} {{\n\tbind 127.0.0.1\n\ttls {certificate} {key}"}
     # Requests have to meet the dead node, as they do until the next health check.
     changes["health_interval 2s"] = "health_interval 1h\nlb_policy round_robin"
     if subprocess.check_output(["caddy", "version"], text=True).lstrip("v").startswith("2.6."):
@@ -171,6 +182,7 @@ def check(quorun: str, pid: int, nginx_port: int, caddy_port: int, addresses: li
         for proxy in proxies:
             proxy.wait()
             proxy.run("hello")
+            proxy.passes_its_name()
             proxy.passes_events(folder / f"{proxy.name}.gate")
             proxy.passes_input()
         kill(pid, addresses[1:])

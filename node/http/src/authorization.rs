@@ -9,7 +9,6 @@
 //! for that user. Browsers send the page's `Origin`, and a request from another origin is rejected
 //! unless the origin is listed.
 
-use std::net::IpAddr;
 use std::time::Instant;
 
 use axum::RequestExt as _;
@@ -23,6 +22,7 @@ use quorun_engine::retry_after::seconds;
 
 use super::access::Caller;
 use super::access::config::{Access, Origins};
+use super::access::hosts::HostNames;
 use super::access::rate::{Policy, Standing};
 use super::access::tokens::{Role, Table};
 use super::app::App;
@@ -196,9 +196,7 @@ fn identify(
     let headers = request.headers();
     let Some(tokens) = &access.tokens else {
         if requirement != Requirement::Nothing {
-            if access.local {
-                check_host(&access.origins, request)?;
-            }
+            check_host(access.hosts, &access.origins, request)?;
             check_origin(&access.origins, request)?;
         }
         return Ok((Caller::Anybody, None));
@@ -274,21 +272,15 @@ fn requested_host(request: &Request) -> Option<&[u8]> {
     authority.or(host.map(HeaderValue::as_bytes))
 }
 
-/// Returns an error if a request to a node that listens only on loopback names another host.
-///
-/// This prevents DNS rebinding: the request of a foreign page whose domain now resolves to this
-/// machine names that domain.
-fn check_host(origins: &Origins, request: &Request) -> Result<(), Refusal> {
+/// Returns an error if a request names a host that is neither among `hosts` nor that of a listed
+/// origin.
+fn check_host(hosts: HostNames, origins: &Origins, request: &Request) -> Result<(), Refusal> {
     let Some(asked) = requested_host(request) else {
         return Ok(());
     };
     let authority = Authority::try_from(asked).ok();
     let host = authority.as_ref().map_or("", Authority::host);
-    let literal = host.trim_start_matches('[').trim_end_matches(']');
-    let local = literal.parse::<IpAddr>().is_ok()
-        || host.eq_ignore_ascii_case("localhost")
-        || host.to_ascii_lowercase().ends_with(".localhost");
-    if local || origins.name(host) {
+    if hosts.admits(host, request.headers()) || origins.name(host) {
         return Ok(());
     }
     Err(Refusal::new(Problem::new(ErrorType::ForeignOrigin,
@@ -555,7 +547,7 @@ mod tests {
                 .header(header::HOST, host)
                 .body(axum::body::Body::empty())
                 .unwrap();
-            check_host(listed, &request).is_ok()
+            check_host(HostNames::Loopback, listed, &request).is_ok()
         };
         for host in [
             "localhost",
@@ -580,7 +572,7 @@ mod tests {
         let listed = Origins::Listed(vec![HeaderValue::from_static("http://judge.example:81")]);
         assert!(by("judge.example:8080", &listed) && !by("other.example", &listed));
         let nobody = Request::builder().body(axum::body::Body::empty()).unwrap();
-        assert!(check_host(&Origins::None, &nobody).is_ok());
+        assert!(check_host(HostNames::Loopback, &Origins::None, &nobody).is_ok());
     }
 
     proptest! {

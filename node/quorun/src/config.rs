@@ -7,7 +7,7 @@ mod network;
 mod peers;
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use quorun_engine::admission::Bounds;
 use quorun_engine::files::{FileLimits, Objects};
 use quorun_engine::limits::{Ceilings, split_host_port};
 use quorun_engine::{callbacks, languages, traces};
-use quorun_http::access::config::{Access, is_loopback};
+use quorun_http::access::config::Access;
 use quorun_http::federation::Federation;
 use quorun_ledger::{Labels, Language, NodeId};
 use rustls::RootCertStore;
@@ -96,7 +96,6 @@ impl Config {
     /// # Errors
     /// Returns an error of one line about the first setting that is missing or invalid.
     pub fn new(mut settings: Settings) -> anyhow::Result<Self> {
-        settings.open |= published_here_only(&settings)?;
         // Scripts pass an empty name for the engine's default.
         settings.runtime = settings.runtime.filter(|name| !name.is_empty());
         ensure!(
@@ -177,22 +176,6 @@ impl Config {
         self.peers.clear();
         self.members.clear();
     }
-}
-
-/// Returns `true` if a container engine publishes the HTTP port only to this machine.
-fn published_here_only(settings: &Settings) -> anyhow::Result<bool> {
-    let Some(address) = settings.publish.as_deref().filter(|a| !a.is_empty()) else {
-        return Ok(false);
-    };
-    let ip: IpAddr = address
-        .trim_matches(['[', ']'])
-        .parse()
-        .with_context(|| format!("--publish \"{address}\" should be an IP address: 0.0.0.0 for all networks of this machine, 127.0.0.1 for none"))?;
-    ensure!(
-        is_loopback(ip) || settings.open || settings.tokens.is_some(),
-        "--publish {address} lets other machines use this node, and there are no --tokens: anybody there could run programs and change the cluster; give --tokens FILE"
-    );
-    Ok(is_loopback(ip))
 }
 
 /// Returns this node's share of the machine's cores. The first nodes get the remainder.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use http::{HeaderValue, Uri};
 
+use super::hosts::HostNames;
 use super::tls::Certificate;
 use super::tokens::Tokens;
 
@@ -47,8 +48,8 @@ impl Origins {
 pub struct Access {
     /// API tokens. Without them, every client may do everything.
     pub tokens: Option<Tokens>,
-    /// True if only this machine can reach the HTTP port.
-    pub local: bool,
+    /// Names by which the node may be called if it has no tokens.
+    pub hosts: HostNames,
     /// True if `/metrics` needs no token.
     pub open_metrics: bool,
     /// Origins of the web pages that may read responses.

@@ -3,12 +3,14 @@
 //! - `tokens`: API tokens and their roles
 //! - `rate`: rate limits of the tokens
 //! - `config`: settings of the access rules
+//! - `hosts`: names by which a node without tokens may be called
 //! - `tls`: TLS for clients
 //! - `reload`: reloading of files when they change
 //!
 //! The ledger enforces the maximum number of jobs of an owner.
 
 pub mod config;
+pub mod hosts;
 pub mod rate;
 pub mod reload;
 pub mod tls;

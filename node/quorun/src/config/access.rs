@@ -2,6 +2,7 @@
 //! clients than intended.
 
 use std::io::{ErrorKind, Write as _};
+use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use anyhow::{Context, bail, ensure};
 use http::{HeaderValue, Uri};
 use quorun_consensus::{PeerAccess, PeerTls, Secrets};
 use quorun_http::access::config::{Access, Origins, is_loopback};
+use quorun_http::access::hosts::HostNames;
 use quorun_http::access::tls::Certificate;
 use quorun_http::access::tokens::{self, Tokens};
 use quorun_text::document::text_of;
@@ -22,9 +24,16 @@ use crate::settings::Settings;
 /// Returns an error of one line about the first mistake. It never contains a secret.
 pub fn clients(settings: &Settings) -> anyhow::Result<Access> {
     let http = settings.http;
+    let hosts = if published_here_only(settings)? && !settings.open {
+        HostNames::Container
+    } else if is_loopback(http.ip()) {
+        HostNames::Loopback
+    } else {
+        HostNames::Any
+    };
     let tokens = settings.tokens.as_deref().map(Tokens::open).transpose()?;
     ensure!(
-        tokens.is_some() || settings.open || is_loopback(http.ip()),
+        tokens.is_some() || settings.open || hosts != HostNames::Any,
         "--http {http} can be reached from other machines, and there are no --tokens: anybody there could run programs and change the cluster; give --tokens FILE, or --open if that is meant"
     );
     let origins = origins(settings.cors_origin.as_deref().unwrap_or_default())?;
@@ -37,12 +46,28 @@ pub fn clients(settings: &Settings) -> anyhow::Result<Access> {
         .transpose()?;
     Ok(Access {
         tokens,
-        local: is_loopback(http.ip()),
+        hosts,
         open_metrics: settings.open_metrics,
         origins,
         certificate,
         idle: Duration::from_secs(settings.idle_s),
     })
+}
+
+/// Returns `true` if a container engine publishes the HTTP port only to this machine.
+fn published_here_only(settings: &Settings) -> anyhow::Result<bool> {
+    let Some(address) = settings.publish.as_deref().filter(|a| !a.is_empty()) else {
+        return Ok(false);
+    };
+    let ip: IpAddr = address
+        .trim_matches(['[', ']'])
+        .parse()
+        .with_context(|| format!("--publish \"{address}\" should be an IP address: 0.0.0.0 for all networks of this machine, 127.0.0.1 for none"))?;
+    ensure!(
+        is_loopback(ip) || settings.open || settings.tokens.is_some(),
+        "--publish {address} lets other machines use this node, and there are no --tokens: anybody there could run programs and change the cluster; give --tokens FILE"
+    );
+    Ok(is_loopback(ip))
 }
 
 /// Checks the settings by which nodes authenticate each other, and reads the files that they name.
@@ -207,6 +232,22 @@ mod tests {
             let address = address.parse().unwrap();
             assert!(error(|s| s.http = address).contains("--open"));
             check(|s| (s.http, s.open) = (address, true)).unwrap();
+        }
+    }
+
+    #[test]
+    fn hosts_are_checked_unless_other_machines_are_meant() {
+        for (http, publish, open, hosts) in [
+            ("127.0.0.1:80", None, false, HostNames::Loopback),
+            ("0.0.0.0:80", Some("127.0.0.1"), false, HostNames::Container),
+            ("0.0.0.0:80", Some("0.0.0.0"), true, HostNames::Any),
+            ("0.0.0.0:80", None, true, HostNames::Any),
+        ] {
+            let set = |s: &mut Settings| {
+                (s.http, s.open) = (http.parse().unwrap(), open);
+                s.publish = publish.map(ToOwned::to_owned);
+            };
+            assert_eq!(check(set).unwrap().0.hosts, hosts, "{http} {publish:?}");
         }
     }
 
