@@ -7,7 +7,7 @@ usage() {
 Usage: deploy/check.sh PROGRAM [CHECK]...
 
 Checks (default: all):
-  package      install, upgrade, remove and purge the Debian package in a bare container
+  package      install, upgrade, remove and purge the Debian package in a bare container, and install the archive
   chart        validate the Helm chart, and run its pods as processes
   monitoring   test the rules and the dashboards with Prometheus
   proxies      run nginx and Caddy in front of three nodes, and kill one
@@ -25,6 +25,7 @@ PROGRAM=$(realpath -e "$1")
 shift
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . deploy/lib/common.sh
+. deploy/lib/archive.sh
 
 readonly TOOLS=$PWD/target/deploy-tools CONTAINER=quorun-package-$$
 PATH=$PATH:$TOOLS/usr/bin:$TOOLS/usr/sbin:$TOOLS/helm/bin
@@ -76,8 +77,9 @@ check_package() {
     export DPKG_DEB_COMPRESSOR_LEVEL=1
     old=$(PACKAGE_VERSION=0.0.1 deploy/debian/build.sh "$PROGRAM" "$WORK/packages")
     new=$(deploy/debian/build.sh "$PROGRAM" "$WORK/packages")
+    lay_out_archive "$PROGRAM" "$WORK/packages/archive"
     cp deploy/debian/test.sh "$WORK/packages"
-    docker create --name "$CONTAINER" --network none "$BASE" /packages/{test.sh,"${old##*/}","${new##*/}"} > /dev/null
+    docker create --name "$CONTAINER" --network none "$BASE" /packages/{test.sh,"${old##*/}","${new##*/}",archive} > /dev/null
     docker cp "$WORK/packages" "$CONTAINER:/" > /dev/null
     logged "$WORK/package.log" docker start --attach "$CONTAINER"
     tail -n 1 "$WORK/package.log"

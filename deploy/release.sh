@@ -24,6 +24,7 @@ END
 CALLER=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . deploy/lib/common.sh
+. deploy/lib/archive.sh
 . deploy/lib/engine.sh
 . deploy/lib/images.sh
 
@@ -64,9 +65,7 @@ release_packages() { # [PROGRAM]
     name=quorun-$VERSION-linux-$(dpkg --print-architecture)
     take_program "$@"
     deploy/debian/build.sh "$WORK/quorun" "$DIST"
-    mkdir "$WORK/$name"
-    cp "$WORK/quorun" LICENSE CHANGELOG.md deploy/debian/quorun.service "$WORK/$name"
-    cp -R sandbox/image "$WORK/$name/sandbox"
+    lay_out_archive "$WORK/quorun" "$WORK/$name"
     tar -C "$WORK" --sort=name --owner=0 --group=0 -czf "$DIST/$name.tar.gz" "$name"
     echo "$DIST/$name.tar.gz"
 }

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Installs, upgrades, removes and purges the package in a bare Debian without systemd, and runs jobs with the process executor.
-# It is called there, as root: test.sh OLD.deb NEW.deb. deploy/check.sh does so in a container.
+# Then it installs the unpacked archive. It is called there, as root: test.sh OLD.deb NEW.deb ARCHIVE.
+# deploy/check.sh does so in a container.
 set -euo pipefail
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8
-readonly SETTINGS=/etc/default/quorun UNIT=/usr/lib/systemd/system/quorun.service OLD=$1 NEW=$2
+readonly SETTINGS=/etc/default/quorun UNIT=/usr/lib/systemd/system/quorun.service OLD=$1 NEW=$2 ARCHIVE=$3
 NODE=
 
 die() {
@@ -50,6 +51,11 @@ expect_status() { # STATUS HEADER...
     [[ $status == "$1" ]] || die "a request with \"${*:2}\" should get $1, not $status"
 }
 
+# Reloads the node as the unit does.
+reload() {
+    MAINPID=$NODE sh -c "$(sed -n 's/^ExecReload=//p' "$UNIT")"
+}
+
 install() { # PACKAGE...
     apt-get -qqy -o Dpkg::Use-Pty=0 install --no-install-recommends "$@"
 }
@@ -60,6 +66,7 @@ install "$OLD"
 quorun serve --check --id 1 --peers 1=127.0.0.1:7000 --data /tmp/none > /dev/null
 sed -i 's/^QUORUN_EXECUTOR=docker$/QUORUN_EXECUTOR=process/' "$SETTINGS"
 start
+reload
 run 1
 expect_status 200 'Host: localhost:8080'
 expect_status 403 'Host: page.example'
@@ -81,6 +88,26 @@ install "$NEW"
 start
 [[ "$(quorun jobs --json | grep -o '"id"' | wc -l)" == 2 ]] || die "the removal has lost a job"
 stop
+
+QUORUN_TOKEN=$(quorun token new --name root --role admin --file /etc/quorun/tokens.toml)
+export QUORUN_TOKEN
+[[ "$(stat -c '%U %a' /etc/quorun/tokens.toml)" == "quorun 600" ]] || die "the file of tokens is not the node's alone"
+echo QUORUN_TOKENS=/etc/quorun/tokens.toml >> "$SETTINGS"
+start
+reload
+run 3
+expect_status 401 'Host: localhost:8080'
+stop
 apt-get -qqy purge quorun
 [[ ! -e $SETTINGS && ! -e /var/lib/quorun && ! -e /etc/quorun ]] || die "purging should remove settings and data"
-echo "the package is installed, upgraded, removed and purged as it should be"
+
+unset QUORUN_TOKEN
+userdel quorun
+"$ARCHIVE/install.sh"
+sed -i 's/^QUORUN_EXECUTOR=docker$/QUORUN_EXECUTOR=process/' "$SETTINGS"
+"$ARCHIVE/install.sh"
+grep -qx QUORUN_EXECUTOR=process "$SETTINGS" || die "the archive has changed the settings"
+start
+run 4
+stop
+echo "the package is installed, upgraded, removed and purged as it should be, and the archive's unit starts"

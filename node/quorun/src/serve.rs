@@ -53,6 +53,8 @@ pub fn check(arguments: &[OsString]) -> anyhow::Result<Settings> {
 
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn serve(args: ServeArgs) -> anyhow::Result<ExitCode> {
+    // SIGHUP asks for a reload. It must not end a node that has nothing to reload, or still starts.
+    let _hangup = signal(SignalKind::hangup()).context("listen for SIGHUP")?;
     let LayeredSettings(settings) = args.settings;
     telemetry::init(&settings.log, settings.log_json).map_err(|error| usage(&error))?;
     let config = Config::new(settings).map_err(|error| usage(&error))?;
@@ -200,6 +202,29 @@ mod tests {
             if !value.is_empty() && !value.contains("${") && name != "QUORUN_TOKEN" {
                 parse::<Alone>([option.into()]).unwrap();
             }
+        }
+    }
+
+    #[test]
+    fn compose_file_passes_documented_variables_of_storages() {
+        let manual = include_str!("../../../docs/operations.md");
+        let of_storage = |word: &&str| {
+            ["AWS_", "GOOGLE_", "AZURE_"]
+                .iter()
+                .any(|start| word.starts_with(start))
+        };
+        let is_name = |word: &&str| {
+            word.bytes()
+                .all(|byte| byte.is_ascii_uppercase() || byte == b'_')
+        };
+        let names: Vec<&str> = manual
+            .split(['`', '='])
+            .filter(of_storage)
+            .filter(is_name)
+            .collect();
+        assert!(names.contains(&"AWS_REGION"));
+        for name in names {
+            assert!(COMPOSE.contains(&format!("\n  {name}:\n")), "{name}");
         }
     }
 

@@ -1,6 +1,7 @@
 //! The command `quorun token`.
 
-use std::io::Write as _;
+use std::fs::File;
+use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -149,6 +150,24 @@ fn replace(file: &Path, text: &str) -> std::io::Result<()> {
     write().inspect_err(|_| drop(std::fs::remove_file(&path)))
 }
 
+/// Opens a file of tokens, or creates it. If root creates it, it gets the owner of its folder: only
+/// the owner can read it, and the node runs as that user.
+fn open_to_append(path: &Path) -> std::io::Result<File> {
+    let mut options = File::options();
+    options.append(true).mode(0o600);
+    let file = match options.clone().create_new(true).open(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            return options.create(true).open(path);
+        }
+        created => created?,
+    };
+    let folder = std::path::absolute(path)?.with_file_name(".").metadata()?;
+    if file.metadata()?.uid() == 0 && folder.uid() != 0 {
+        fchown(&file, Some(folder.uid()), Some(folder.gid()))?;
+    }
+    Ok(file)
+}
+
 fn create(command: NewToken) -> anyhow::Result<()> {
     let NewToken {
         name,
@@ -187,12 +206,8 @@ fn create(command: NewToken) -> anyhow::Result<()> {
         .map_err(|error| usage(&error))?;
     match file {
         Some(path) => {
-            let mut file = std::fs::OpenOptions::new()
-                .create(true)
-                .append(true)
-                .mode(0o600)
-                .open(&path)
-                .with_context(|| format!("open {}", path.display()))?;
+            let mut file =
+                open_to_append(&path).with_context(|| format!("open {}", path.display()))?;
             // Write the entry at once, so that a node does not read half of it.
             file.write_all(format!("\n{entry}").as_bytes())
                 .with_context(|| format!("write {}", path.display()))?;

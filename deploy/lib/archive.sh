@@ -1,0 +1,9 @@
+# The archive of a release, for distributions without Debian's packages.
+
+# Writes the content of the archive to a new folder.
+lay_out_archive() { # PROGRAM FOLDER
+    install -D "$1" "$2/quorun"
+    cp LICENSE CHANGELOG.md deploy/debian/{install.sh,quorun.service} "$2"
+    sed "s/@VERSION@/${SANDBOX_IMAGE#*:}/" deploy/debian/quorun.default > "$2/quorun.default"
+    cp -R sandbox/image "$2/sandbox"
+}
