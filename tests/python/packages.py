@@ -61,6 +61,8 @@ def pages(url: str) -> dict[str, bytes]:
         f"/{file}": wheel(),
         "/greeting": json.dumps(registry).encode(),
         "/greeting-1.0.0.tgz": package,
+        "/main.zip": b"changes",
+        "/v1.zip": b"stays",
     }
 
 
@@ -78,6 +80,7 @@ class Handler(BaseHTTPRequestHandler):
         kinds = {"/simple/greeting/": "text/html", "/greeting": "application/json"}
         self.send_header("Content-Type", kinds.get(self.path, "application/octet-stream"))
         self.send_header("Content-Length", str(len(body or b"")))
+        self.send_header("Cache-Control", "no-store" if self.path == "/main.zip" else "public, max-age=31557600")
         self.end_headers()
         self.wfile.write(body or b"")
 

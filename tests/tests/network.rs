@@ -348,3 +348,59 @@ async fn packages_are_fetched_once_for_all_nodes() {
         "{refused}"
     );
 }
+
+#[test]
+async fn file_that_may_change_is_not_cached() {
+    let packages = Packages::start(&[]);
+    let option = format!("--package-cache={}", packages.url());
+    let cluster = node(Executor::Process, &[&packages], &[option]).await;
+    let client = cluster.any();
+    let mut fetch = job("python", FETCH, &[&packages]);
+    fetch["args"] = json!(["main", "v1"].map(|name| format!("{}/{name}.zip", packages.url())));
+    assert_eq!(
+        client.run(&fetch).await["stdout"],
+        "200 changes\n200 stays\n"
+    );
+    let sizes = async || {
+        let files = client.get("/v1/files").await.expect(200);
+        let files = files["files"].as_array().unwrap().iter();
+        files
+            .map(|file| file["size"].as_u64().unwrap())
+            .collect::<Vec<_>>()
+    };
+    eventually("v1.zip is cached", async || {
+        sizes().await.contains(&5).then_some(()).ok_or("it is not")
+    })
+    .await;
+    assert_eq!(
+        client.run(&fetch).await["stdout"],
+        "200 changes\n200 stays\n"
+    );
+    assert_eq!(sizes().await, [5]);
+    let requests = eventually("the requests were written", async || {
+        let requests = packages.requests();
+        (requests.len() > 2).then_some(requests).ok_or("too few")
+    });
+    assert_eq!(
+        requests.await,
+        ["/main.zip None", "/v1.zip None", "/main.zip None"]
+    );
+}
+
+#[test]
+async fn program_in_container_calls_its_own_server() {
+    const SERVE: &str = "
+import http.server, threading, urllib.request
+server = http.server.HTTPServer(('127.0.0.1', 0), http.server.SimpleHTTPRequestHandler)
+threading.Thread(target=server.serve_forever, daemon=True).start()
+for host in ['127.0.0.1', 'localhost']:
+    print(urllib.request.urlopen(f'http://{host}:{server.server_port}/').status)
+";
+    let _engine = Engine::find().await;
+    let plan = Plan::new(Executor::Docker).nodes(1);
+    let cluster = Cluster::start(plan.arg("--network-allow=other.example")).await;
+    let mut serve = job("python", SERVE, &[]);
+    serve["network"] = json!(["other.example"]);
+    let done = cluster.any().run(&serve).await;
+    assert_eq!(done["stdout"], "200\n200\n", "{done}");
+}

@@ -105,6 +105,18 @@ impl HostPattern {
         is_port && self.name.covers_name(host)
     }
 
+    /// Returns whether the pattern names this [`canonical`] host, with any port and no wildcard.
+    #[must_use]
+    pub fn names(&self, host: &str) -> bool {
+        matches!(&self.name, NamePattern::One(name) if name == host)
+    }
+
+    /// Returns whether the pattern covers all hosts, with any port.
+    #[must_use]
+    pub fn is_any_host(&self) -> bool {
+        self.name == NamePattern::All
+    }
+
     /// Returns whether the pattern covers everything that the other one covers.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {

@@ -4,11 +4,13 @@
 //! - [`addresses`] judges the addresses to which the name of a host leads.
 //! - `proxy` serves the connections of programs.
 //! - `secrets` adds headers to requests that programs must not see.
-//! - [`packages`] names the sources of packages, and `cache` keeps their files.
+//! - [`packages`] names the sources of packages, and `cache` keeps those of their files that
+//!   `cache_control` allows.
 //! - `transfers` records the connections for the job's result.
 
 pub mod addresses;
 mod cache;
+mod cache_control;
 pub mod packages;
 mod proxy;
 pub mod secrets;
@@ -16,7 +18,7 @@ mod tls;
 mod transfers;
 
 use std::fmt;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +39,13 @@ use crate::metrics::CallbackMetrics;
 /// Time limit for connecting to one address, and the number of addresses that are tried.
 const CONNECT: Duration = Duration::from_secs(5);
 const ADDRESSES: usize = 4;
+
+/// Names by which a program calls its own servers, and their addresses.
+const LOOPBACK: [(&str, IpAddr); 3] = [
+    ("localhost", IpAddr::V4(Ipv4Addr::LOCALHOST)),
+    ("127.0.0.1", IpAddr::V4(Ipv4Addr::LOCALHOST)),
+    ("[::1]", IpAddr::V6(Ipv6Addr::LOCALHOST)),
+];
 
 /// Network that the operator of a node allows.
 #[derive(Clone, Debug, Default)]
@@ -135,11 +144,28 @@ impl JobNetwork {
         Network::new(move |stream| Box::pin(proxy::serve(network.clone(), stream)))
     }
 
-    /// Returns the environment variables that make package managers use the cache.
+    /// Returns the environment variables that make package managers use the cache, and let
+    /// programs call their own servers.
     pub fn variables(&self) -> impl Iterator<Item = (String, String)> {
         let sources = self.proxy.rules.packages.all().iter();
         let reached = sources.filter(|source| self.permit(&source.host, source.port).is_ok());
-        reached.flat_map(|source| source.variables.clone())
+        let own = ["no_proxy", "NO_PROXY"].map(|name| (name.to_owned(), self.own_hosts()));
+        reached
+            .flat_map(|source| source.variables.clone())
+            .chain(own)
+    }
+
+    /// Returns the loopback hosts that mean the sandbox: all but those at which the job has asked
+    /// for the node's machine. `*` asks for it only where the operator allows its address.
+    fn own_hosts(&self) -> String {
+        let is_any = self.hosts.iter().any(HostPattern::is_any_host);
+        let own = LOOPBACK.iter().filter(|(host, address)| {
+            let is_asked = self.hosts.iter().any(|asked| asked.names(host))
+                || (is_any && is_allowed(*address, &self.proxy.rules.private));
+            !is_asked
+        });
+        let names: Vec<_> = own.map(|(host, _)| host.trim_matches(['[', ']'])).collect();
+        names.join(",")
     }
 
     /// Returns the connections so far.

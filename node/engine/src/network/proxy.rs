@@ -25,6 +25,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 use super::cache::{CachedFile, Pieces};
+use super::cache_control::allows_cache;
 use super::packages::{self, Source, Sources};
 use super::tls::Tls;
 use super::transfers::Counted;
@@ -186,6 +187,7 @@ impl Connection {
             && !PERSONAL
                 .iter()
                 .any(|name| request.headers().contains_key(*name))
+            && allows_cache(request.headers())
             && network.permit(host, *port).is_ok();
         let files = network.proxy.files.clone().filter(|_| is_shared);
         let cached =
@@ -239,7 +241,8 @@ impl Connection {
             !is_file && kind.is_some_and(|kind| kind.contains("html") || kind.contains("json"));
         if head.status == StatusCode::OK && !head.headers.contains_key(header::CONTENT_ENCODING) {
             // Without a size or TLS, an answer that was cut off may look complete.
-            if let Some(cached) = cached.filter(|_| size.is_some() || source.tls.is_some()) {
+            let is_whole = size.is_some() || source.tls.is_some();
+            if let Some(cached) = cached.filter(|_| is_whole && allows_cache(&head.headers)) {
                 pieces = cached.fill(pieces, size).await;
             } else if is_index {
                 head.headers.remove(header::CONTENT_LENGTH);

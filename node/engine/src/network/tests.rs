@@ -281,3 +281,21 @@ async fn bytes_of_job_are_limited() {
     ];
     assert_eq!(outcomes(&job), expected);
 }
+
+#[tokio::test]
+async fn loopback_bypasses_proxy_unless_job_asks_for_it() {
+    let mut case = Case::new().await;
+    for (asked, private, bypassed) in [
+        ("index.example", "127.0.0.1", "localhost,127.0.0.1,::1"),
+        ("LocalHost:81", "10.0.0.1", "127.0.0.1,::1"),
+        ("[::1]", "::1", "localhost,127.0.0.1"),
+        ("*", "10.0.0.1", "localhost,127.0.0.1,::1"),
+        ("*:81", "127.0.0.0/8", "::1"),
+    ] {
+        case.hosts = vec![asked.to_owned()];
+        case.rules.private = vec![private.parse().unwrap()];
+        let variables: Vec<_> = case.job().variables().collect();
+        let expected = ["no_proxy", "NO_PROXY"].map(|name| (name.to_owned(), bypassed.to_owned()));
+        assert_eq!(variables, expected, "{asked}");
+    }
+}
