@@ -12,6 +12,7 @@ mod backup;
 mod bad_input;
 mod bench;
 mod chaos;
+mod collector;
 mod dev;
 mod disk_full;
 mod divergence;

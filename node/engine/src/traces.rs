@@ -1,30 +1,16 @@
 //! OpenTelemetry traces of jobs. The submission carries the context from the node that accepts a job
 //! to those that execute it. Each node sends its spans to the collector, as OTLP in JSON.
 
+mod collector;
+mod exporter;
+
 use std::fmt;
-use std::sync::OnceLock;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use anyhow::{Context as _, anyhow, ensure};
-use futures::future::BoxFuture;
-use http::Method;
-use quorun_client::{Client, Credentials};
-use quorun_ledger::NodeId;
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
-/// Maximum number of spans that wait for the collector. Further ones are dropped.
-const WAITING: usize = 8192;
-/// Maximum number of spans in a request, the pause after one with fewer, and its time limit.
-const BATCH: usize = 512;
-const PAUSE: Duration = Duration::from_secs(1);
-const PATIENCE: Duration = Duration::from_secs(10);
-const PATH: &str = "/v1/traces";
-
-/// Way of finished spans to the exporter. Like the log, it belongs to the process.
-static FINISHED: OnceLock<mpsc::Sender<Value>> = OnceLock::new();
+pub use self::collector::Collector;
+pub use self::exporter::export;
 
 tokio::task_local! {
     /// Span of the request that this task handles. Its jobs continue the trace.
@@ -56,11 +42,12 @@ impl Context {
     /// Parses a `traceparent`. Later versions may have further fields.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
+        let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         let mut fields = text.split('-');
         let [version, trace, span, flags] = [2, 32, 16, 2].map(|digits| {
             let field = fields
                 .next()
-                .filter(|field| field.len() == digits && !field.starts_with('+'))?;
+                .filter(|field| field.len() == digits && field.bytes().all(is_digit))?;
             u128::from_str_radix(field, 16).ok()
         });
         let context = Self {
@@ -127,10 +114,7 @@ impl Span {
 
 impl Drop for Span {
     fn drop(&mut self) {
-        let Some(place) = FINISHED
-            .get()
-            .and_then(|finished| finished.try_reserve().ok())
-        else {
+        let Some(place) = exporter::place() else {
             return;
         };
         let nanoseconds = |time: SystemTime| {
@@ -161,73 +145,6 @@ fn attribute(key: &str, value: &Value) -> Value {
     }
 }
 
-/// Returns a client of the collector at this URL.
-///
-/// # Errors
-/// Returns an error if the URL is invalid.
-pub fn collector(url: &str) -> anyhow::Result<Client> {
-    let base = url.trim_end_matches('/').trim_end_matches(PATH);
-    Client::of(&[base.to_owned()], &Credentials::default()).map_err(|error| {
-        anyhow!(
-            error
-                .to_string()
-                .replace("--url", "--otlp-url")
-                .replace(":8080", ":4318")
-        )
-    })
-}
-
-/// Sends the spans of this node to a collector, until `stop` is cancelled and none is left.
-pub fn export(
-    collector: Client,
-    cluster: &str,
-    node: NodeId,
-    stop: CancellationToken,
-) -> BoxFuture<'static, ()> {
-    let (finished, mut waiting) = mpsc::channel(WAITING);
-    let _ = FINISHED.set(finished);
-    let resource = [
-        ("service.name", "quorun"),
-        ("service.version", crate::VERSION),
-        ("service.namespace", cluster),
-        ("service.instance.id", &node.to_string()),
-    ]
-    .map(|(key, value)| attribute(key, &value.into()));
-    Box::pin(async move {
-        let mut was_failing = false;
-        loop {
-            let mut spans = Vec::new();
-            let count = tokio::select! {
-                biased;
-                count = waiting.recv_many(&mut spans, BATCH) => count,
-                () = stop.cancelled() => return,
-            };
-            let body = json!({ "resourceSpans": [{
-                "resource": { "attributes": resource },
-                "scopeSpans": [{ "scope": { "name": "quorun" }, "spans": spans }],
-            }] });
-            let sent = send(&collector, &body).await;
-            if let (Err(error), false) = (&sent, was_failing) {
-                warn!(
-                    "spans are dropped until the collector takes them: {}",
-                    error.root_cause()
-                );
-            }
-            was_failing = sent.is_err();
-            if count < BATCH {
-                stop.run_until_cancelled(tokio::time::sleep(PAUSE)).await;
-            }
-        }
-    })
-}
-
-async fn send(collector: &Client, body: &Value) -> anyhow::Result<()> {
-    let sent = tokio::time::timeout(PATIENCE, collector.send(Method::POST, PATH, Some(body)));
-    let status = sent.await.context("no answer in time")??.status();
-    ensure!(status.is_success(), "it has answered {status}");
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -244,6 +161,7 @@ mod tests {
         );
         for invalid in [
             format!("{valid}-more"),
+            valid.to_uppercase(),
             format!("ff-{trace}-{span}-01"),
             format!("00-{:032}-{span}-01", 0),
             format!("00-{trace}-{:016}-01", 0),

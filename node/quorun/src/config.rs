@@ -17,7 +17,8 @@ use quorun_consensus::{ClusterId, Member, PeerAccess};
 use quorun_engine::admission::Bounds;
 use quorun_engine::files::{FileLimits, Objects};
 use quorun_engine::limits::{Ceilings, split_host_port};
-use quorun_engine::{callbacks, languages, traces};
+use quorun_engine::traces::Collector;
+use quorun_engine::{callbacks, languages};
 use quorun_http::access::config::Access;
 use quorun_http::federation::Federation;
 use quorun_ledger::{Labels, Language, NodeId};
@@ -85,7 +86,7 @@ pub struct Config {
     /// Clusters that share an address with this one.
     pub federation: Option<Arc<Federation>>,
     /// Client of the collector of traces.
-    pub collector: Option<quorun_client::Client>,
+    pub collector: Option<Collector>,
     /// Peer addresses to replace when dialling, for tests.
     pub dial: BTreeMap<String, String>,
 }
@@ -102,6 +103,10 @@ impl Config {
             settings.runtime.is_none() || settings.executor == ExecutorKind::Docker,
             "--runtime is for --executor docker; the {} executor has none",
             settings.executor.name()
+        );
+        ensure!(
+            settings.otlp_headers_file.is_none() || settings.otlp_url.is_some(),
+            "--otlp-headers-file needs --otlp-url"
         );
         let peer_settings = PeerSettings::new(&settings)?;
         let (own_host, _) = split_host_port(&peer_settings.advertise_peer)?;
@@ -160,7 +165,7 @@ impl Config {
             collector: settings
                 .otlp_url
                 .as_deref()
-                .map(traces::collector)
+                .map(|url| Collector::new(url, settings.otlp_headers_file.as_deref()))
                 .transpose()?,
             dial: parse_dial(settings.dial_override.as_deref().unwrap_or_default())?,
             settings,

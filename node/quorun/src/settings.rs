@@ -362,6 +362,9 @@ pub struct Settings {
     /// OpenTelemetry collector for traces of jobs, OTLP over HTTP: http://collector:4318
     #[arg(long, value_name = "URL")]
     pub otlp_url: Option<String>,
+    /// File with headers for the collector, one in each line: Authorization: Bearer TOKEN
+    #[arg(long, value_name = "FILE")]
+    pub otlp_headers_file: Option<PathBuf>,
     /// Share of the submissions without a traceparent header that are traced, percent
     #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u8).range(..=100), default_value_t = 100)]
     pub trace_percent: u8,
