@@ -14,7 +14,7 @@ Commands:
   down        stop and remove the nodes and their sandboxes; data is kept
   images      build the images alone; --extra adds those of more languages (docs/languages.md)
   replace N   start node N (1, 2 or 3) anew with an empty data folder, while the two others work: after it was removed
-              from the cluster, or has lost its disk
+              from the cluster, or has lost its disk. It ends when the node votes
   test        formatting, lints, build, all tests, and a cluster of its own from start to end; what CI runs
 
 Options:
@@ -164,6 +164,7 @@ replace() { # SERVICE
     compose run --rm --no-deps -T --entrypoint find "$1" /data -mindepth 1 -delete < /dev/null \
         || die "the data folder of $1 could not be emptied"
     QUORUN_JOIN=$(IFS=, && printf '%s' "${urls[*]}") QUORUN_JOIN_TOKEN=$TOKEN start_nodes --no-deps "$1"
+    wait_for_vote "$1"
     first_job "$1"
 }
 

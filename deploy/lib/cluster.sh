@@ -65,6 +65,17 @@ wait_for_nodes() { # [SERVICE to leave out]
     done
 }
 
+# Waits until all three nodes vote. The container of a node that has joined has the token with which it did.
+wait_for_vote() { # SERVICE
+    if ! compose exec -T "$1" quorun cluster help wait < /dev/null > /dev/null 2>&1; then
+        say "the program of $1 cannot wait for its vote; stop no other node until quorun cluster status shows three voters"
+        return
+    fi
+    say "waiting until $1 votes"
+    compose exec -T "$1" quorun cluster wait --voters 3 < /dev/null \
+        || die "$1 does not vote yet; stop no other node until this succeeds: quorun cluster wait --voters 3"
+}
+
 # Brings all nodes to the current image and settings. A cluster that works keeps working.
 start_cluster() { # [--rolling]: fail unless it works
     local missing

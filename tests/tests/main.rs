@@ -34,6 +34,7 @@ mod metrics;
 mod network;
 mod objects;
 mod observability;
+mod operator;
 mod outputs;
 mod overload;
 mod rejudging;

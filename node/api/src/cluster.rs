@@ -7,6 +7,9 @@ use utoipa::ToSchema;
 
 use super::words::{Priority, Role, TokenRole};
 
+/// Maximum number of voters.
+pub const MAX_VOTERS: usize = 5;
+
 /// State of the cluster, as seen by the node that answers.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct Cluster {

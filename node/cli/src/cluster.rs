@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::backup::{BackupArgs, backup};
+use super::cluster_wait::{WaitArgs, wait};
 use super::cluster_watch;
 use super::table::{cell, table};
 
@@ -37,6 +38,9 @@ pub enum ClusterCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// Wait until every node that can vote does, and all voters answer. Use it after replacing a
+    /// node, before you stop the next one
+    Wait(WaitArgs),
     /// Pre-register a node. The next node that joins from this address (quorun serve --join) gets
     /// the reserved id
     Add {
@@ -119,6 +123,7 @@ pub fn cluster(command: ClusterCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let body = ask(&target, Method::GET, "/v1/cluster", None).await?;
                 say(&target, &body, |cluster| print!("{}", status(&cluster)))?;
             }
+            ClusterCommand::Wait(args) => wait(args).await?,
             ClusterCommand::Add { peer, http, target } => {
                 let request = json!(Admission {
                     peer: peer.clone(),

@@ -7,6 +7,7 @@ pub mod out;
 
 mod backup;
 pub mod cluster;
+mod cluster_wait;
 mod cluster_watch;
 pub mod completions;
 pub mod files;

@@ -15,6 +15,9 @@ use super::app::App;
 use super::json::Json;
 use super::problem::Problem;
 
+// The command line knows the engine's limit through the API's crate.
+const _: () = assert!(quorun_api::cluster::MAX_VOTERS == quorun_engine::reconciler::MAX_VOTERS);
+
 /// Get the state of the cluster
 #[utoipa::path(
     get, path = "/v1/cluster", operation_id = "get_cluster", tag = "cluster",
