@@ -1,5 +1,8 @@
 //! `quorun mcp`: the tools for language models over stdin and stdout.
 
+mod conformance;
+mod results;
+
 use std::process::{Output, Stdio};
 
 use quorun_tests::{
@@ -104,7 +107,7 @@ async fn every_line_has_its_answer_without_a_cluster() {
     for (sent, (id, code, text)) in [
         ("{\"jsonrpc\":".to_owned(), invalid(-32700, "not JSON")),
         ("ping".to_owned(), invalid(-32700, "not JSON")),
-        (format!("[{line},{line}]"), invalid(-32600, "batches")),
+        ("[]".to_owned(), invalid(-32600, "a batch should have")),
         (line.clone(), unreachable()),
         (format!("{line}\r"), unreachable()),
         (format!("\u{feff}{line}"), unreachable()),
@@ -130,6 +133,48 @@ async fn every_line_has_its_answer_without_a_cluster() {
         output.status.success() && output.stdout.is_empty(),
         "{output:?}"
     );
+}
+
+#[test]
+async fn batch_has_one_answer_with_all_results() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let notification = json!({ "jsonrpc": "2.0", "method": "notifications/initialized" });
+    let params = json!({ "name": "list_languages" });
+    let call = json!({ "jsonrpc": "2.0", "id": 2, "method": "tools/call", "params": params });
+    let batch = json!([ping(1), notification, call, 7]);
+    let mut tools = Tools::start(&[client.url()], client.authorization().as_deref());
+    tools.send(&json!([notification])).await;
+    tools.send(&batch).await;
+    for answers in [
+        tools.next().await,
+        client.post_json("/mcp", &batch).await.expect(200),
+    ] {
+        assert_eq!(
+            answers[0],
+            json!({ "jsonrpc": "2.0", "id": 1, "result": {} })
+        );
+        assert_eq!(answers[1]["result"]["isError"], false, "{answers}");
+        assert_eq!(answers[2]["error"]["code"], -32600, "{answers}");
+        assert_eq!(answers.get(3), None);
+    }
+    assert_eq!(
+        client
+            .post_json("/mcp", &json!([notification]))
+            .await
+            .status,
+        202
+    );
+    for (name, value) in [
+        ("MCP-Protocol-Version", "2025-06-18"),
+        ("Idempotency-Key", "a"),
+    ] {
+        let request = client
+            .request(reqwest::Method::POST, "/mcp")
+            .header(name, value);
+        let refused = client.send(request.json(&batch)).await.expect(400);
+        assert_eq!(refused["error"]["code"], -32600, "{name}");
+    }
 }
 
 /// Returns the only job of a client, once it runs.

@@ -8,6 +8,14 @@ pub const MODERN: &str = "2026-07-28";
 pub const VERSION: &str = "io.modelcontextprotocol/protocolVersion";
 /// Field of `_meta` with the capabilities of the client.
 pub const CAPABILITIES: &str = "io.modelcontextprotocol/clientCapabilities";
+/// Maximum number of messages in a batch.
+pub const MAX_BATCH: usize = 16;
+
+/// Returns whether a message is one that gets no answer.
+#[must_use]
+pub fn is_notification(message: &Value) -> bool {
+    message.get("id").is_none() && message.get("method").is_some()
+}
 
 /// Returns the HTTP headers that repeat parts of a request, and these parts as far as it has them.
 #[must_use]

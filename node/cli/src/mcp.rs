@@ -14,7 +14,7 @@ use clap::Args;
 use futures::future::LocalBoxFuture;
 use http::{HeaderName, Method, header};
 use http_body_util::BodyExt as _;
-use quorun_api::mcp::{CAPABILITIES, MODERN, VERSION, headers};
+use quorun_api::mcp::{CAPABILITIES, MAX_BATCH, MODERN, VERSION, headers, is_notification};
 use quorun_client::error::ErrorResponse;
 use quorun_client::target::Target;
 use quorun_client::{Client, IDEMPOTENCY_KEY, read};
@@ -72,8 +72,12 @@ pub fn mcp(args: McpArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
                 Ok(Message::Request(request)) => {
                     under_way.retain(|(_, call)| !call.is_finished());
                     let id = request["id"].clone();
-                    let call = calls.spawn(answer(client.clone(), request));
+                    let client = client.clone();
+                    let call = calls.spawn(async move { write(&answer(&client, request).await?) });
                     under_way.push((id, call));
+                }
+                Ok(Message::Batch(messages)) => {
+                    calls.spawn(answer_batch(client.clone(), messages));
                 }
             }
         }
@@ -137,6 +141,8 @@ async fn read_lines(
 #[derive(Debug, PartialEq)]
 enum Message {
     Request(Value),
+    /// Several messages, whose answers share a line.
+    Batch(Vec<Value>),
     /// The end of the request with this id.
     Cancel(Value),
     /// An empty line, or a notification that no node needs.
@@ -157,25 +163,42 @@ fn message(line: &[u8]) -> Result<Message, Value> {
             &format!("the line is not JSON: {error}"),
         )
     })?;
-    if message.is_array() {
-        let text = "batches are not supported; send each message in a line of its own";
-        return Err(fault(&Value::Null, -32600, text));
+    if let Value::Array(messages) = message {
+        if !(1..=MAX_BATCH).contains(&messages.len()) {
+            let text = format!("a batch should have 1 to {MAX_BATCH} messages");
+            return Err(fault(&Value::Null, -32600, &text));
+        }
+        return Ok(Message::Batch(messages));
     }
-    let is_notification = message.get("id").is_none() && message.get("method").is_some();
     Ok(match message["method"].as_str() {
         Some("notifications/cancelled") => Message::Cancel(message["params"]["requestId"].clone()),
-        _ if is_notification => Message::Nothing,
+        _ if is_notification(&message) => Message::Nothing,
         _ => Message::Request(message),
     })
 }
 
-/// Answers a request. The error means that nobody reads the answer.
-async fn answer(client: Client, mut request: Value) -> anyhow::Result<()> {
+/// Answers the requests of a batch one after the other. They cannot be cancelled.
+async fn answer_batch(client: Client, messages: Vec<Value>) -> anyhow::Result<()> {
+    let mut answers = Vec::new();
+    for message in messages
+        .into_iter()
+        .filter(|message| !is_notification(message))
+    {
+        answers.push(answer(&client, message).await?);
+    }
+    if answers.is_empty() {
+        return Ok(());
+    }
+    write(&answers.into())
+}
+
+/// Returns the answer to a request. The error means that nobody reads its notifications.
+async fn answer(client: &Client, mut request: Value) -> anyhow::Result<Value> {
     let is_older = modernize(&mut request).is_some();
     let key = uuid::Uuid::now_v7().to_string();
     let mut losses = 0;
     let mut answered = loop {
-        let error = match ask(&client, &request, &key).await {
+        let error = match ask(client, &request, &key).await {
             Ok(answered) => break answered,
             Err(error) if error.is::<out::ReaderGone>() => return Err(error),
             Err(error) => error,
@@ -191,7 +214,7 @@ async fn answer(client: Client, mut request: Value) -> anyhow::Result<()> {
     {
         result.remove("resultType");
     }
-    write(&answered)
+    Ok(answered)
 }
 
 /// Turns a call of an older revision into one of the current revision, because only that ends when
@@ -311,7 +334,8 @@ mod tests {
         assert_eq!(read(cancelled), Ok(Message::Cancel("a".into())));
         assert_eq!(read("{\"id\":1"), Err((-32700).into()));
         assert_eq!(read("\u{0}"), Err((-32700).into()));
-        assert_eq!(read(&format!("[{ping}]")), Err((-32600).into()));
+        assert_eq!(read("[]"), Err((-32600).into()));
+        assert_eq!(read(&format!("[{ping}]")), Ok(Message::Batch(vec![ping])));
     }
 
     #[test]

@@ -30,6 +30,7 @@ use super::{body, content, languages};
 use crate::access::Caller;
 
 /// Client of a request, for whom programs are run.
+#[derive(Clone)]
 pub struct Guest {
     pub app: App,
     pub client: Client,

@@ -32,7 +32,7 @@ async fn protocol_errors_are_answered() {
         .expect(200);
     assert_eq!(ping, json!({ "jsonrpc": "2.0", "id": 1, "result": {} }));
     for (body, status, code) in [
-        (call("nothing", json!({})).to_string(), 404, -32601),
+        (call("nothing", json!({})).to_string(), 200, -32601),
         (
             call("tools/call", json!({ "name": "nothing" })).to_string(),
             200,
@@ -41,7 +41,7 @@ async fn protocol_errors_are_answered() {
         (
             call(
                 "tools/call",
-                json!({ "name": "run_code", "arguments": { "code": "1" } }),
+                json!({ "name": "run_code", "arguments": "1" }),
             )
             .to_string(),
             200,

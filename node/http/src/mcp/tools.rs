@@ -6,27 +6,25 @@ use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use http::HeaderMap;
-use quorun_api::session::{RunRequest, SessionRun};
+use quorun_api::session::RunRequest;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::Details;
-use quorun_ledger::{IdempotencyKey, JobId, Verdict};
+use quorun_ledger::{IdempotencyKey, JobId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::super::admission;
 use super::super::app::App;
 use super::super::problem::Problem;
 use super::super::sessions::{self, run};
-use super::super::view;
+use super::results::{of_job, of_run, shortened, text};
 use crate::guest::{Guest, Program};
 
 /// Maximum size of a file that a tool reads, in bytes.
 const MAX_READ: u64 = 8 << 20;
 /// Maximum time for a tool.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// Number of characters that are kept of a long text, at its beginning and at its end each.
-const KEPT: usize = 4_000;
 
 /// A tool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,24 +183,21 @@ pub struct Call {
 }
 
 impl Call {
-    /// Runs a tool. An error means that the arguments have the wrong form. Whatever else is wrong is a
-    /// result, so that the model can mend it.
-    pub async fn run(&self, tool: Tool, arguments: Value) -> Result<Answer, String> {
-        let schema = tool.schema(&[]);
-        for name in schema["required"].as_array().into_iter().flatten() {
-            let name = name.as_str().unwrap_or_default();
-            if arguments.get(name).is_none() {
-                return Err(format!("{name} is missing"));
+    /// Runs a tool. Whatever is wrong is a result, because clients need not show errors of the
+    /// protocol to the model, which could mend them.
+    pub async fn run(&self, tool: Tool, arguments: Map<String, Value>) -> Answer {
+        let answer = async {
+            if tool == Tool::RunCode {
+                self.run_code(read(tool, arguments)?).await
+            } else {
+                self.in_session(tool, read(tool, arguments)?)
+                    .await
+                    .map(Answer::Result)
             }
-        }
-        let answer = if tool == Tool::RunCode {
-            self.run_code(read(arguments)?).await
-        } else {
-            self.in_session(tool, read(arguments)?)
-                .await
-                .map(Answer::Result)
         };
-        Ok(answer.unwrap_or_else(|problem| Answer::Result(text(problem.detail(), true))))
+        answer
+            .await
+            .unwrap_or_else(|problem| Answer::Result(text(problem.detail(), true)))
     }
 
     fn limits(&self, timeout_ms: Option<u64>) -> LimitsRequest {
@@ -246,6 +241,13 @@ impl Call {
         let deadline = self.until.unwrap_or(deadline);
         match self.guest.app.jobs.wait(accepted.job, deadline).await? {
             Some(details) => Ok(Answer::Result(of_job(&details))),
+            None if self.until.is_none() => {
+                let job = accepted.job;
+                let late = format!(
+                    "the program has not ended within {PATIENCE:?}, and goes on as job {job}"
+                );
+                Ok(Answer::Result(text(&late, true)))
+            }
             None => Ok(Answer::Task(Box::new(
                 self.guest.app.jobs.get(accepted.job, true).await?,
             ))),
@@ -326,140 +328,24 @@ impl Call {
     }
 }
 
-fn read<T: DeserializeOwned>(arguments: Value) -> Result<T, String> {
-    serde_json::from_value(arguments).map_err(|error| error.to_string())
-}
-
-/// Returns a result that consists of a text.
-fn text(text: &str, is_error: bool) -> Value {
-    json!({ "content": [{ "type": "text", "text": text }], "isError": is_error })
-}
-
-/// Removes the middle of a long text, because models pay for it.
-fn shortened(text: &str) -> String {
-    let count = text.chars().count();
-    if count <= 2 * KEPT {
-        return text.to_owned();
-    }
-    let end = text
-        .char_indices()
-        .nth(count - KEPT)
-        .map_or(text.len(), |(at, _)| at);
-    let beginning: String = text.chars().take(KEPT).collect();
-    let left_out = count - 2 * KEPT;
-    format!(
-        "{beginning}\n[{left_out} characters left out]\n{}",
-        &text[end..]
-    )
-}
-
-/// Returns what a program has printed and how it has ended, as text.
-fn printed(details: &Details) -> String {
-    let job = view::details(details);
-    let mut parts = Vec::new();
-    let compile = job
-        .compile
+/// Reads the arguments of a tool. The error names the one that is wrong.
+fn read<T: DeserializeOwned>(tool: Tool, arguments: Map<String, Value>) -> Result<T, Problem> {
+    let schema = tool.schema(&[]);
+    let mut required = schema["required"]
+        .as_array()
+        .into_iter()
         .flatten()
-        .map(|compile| compile.stderr.unwrap_or_default());
-    for (title, text) in [
-        ("", job.stdout.unwrap_or_default()),
-        ("[stderr]\n", job.stderr.unwrap_or_default()),
-        ("[compiler]\n", compile.unwrap_or_default()),
-    ] {
-        if !text.trim().is_empty() {
-            parts.push(format!("{title}{}", shortened(text.trim_end())));
-        }
+        .filter_map(Value::as_str);
+    if let Some(name) = required.find(|name| !arguments.contains_key(*name)) {
+        return Err(Problem::invalid(name, format!("{name} is missing")));
     }
-    let outcome = details.job.outcome.as_ref();
-    if let Some(outcome) = outcome.filter(|outcome| outcome.verdict != Verdict::Accepted) {
-        let verdict = outcome.verdict.as_str().replace('_', " ");
-        let code = outcome.exit_code.map(|code| format!("exit code {code}"));
-        let why = outcome.message.clone().or(code).unwrap_or_default();
-        parts.push(format!("[{verdict}: {why}]"));
-    }
-    if parts.is_empty() {
-        parts.push("[no output]".to_owned());
-    }
-    parts.join("\n")
-}
-
-fn structured(details: &Details) -> Value {
-    let outcome = details.job.outcome.as_ref();
-    let output = &details.output;
-    json!({
-        "verdict": outcome.map(|outcome| outcome.verdict.as_str()),
-        "exit_code": outcome.and_then(|outcome| outcome.exit_code),
-        "stdout": shortened(&String::from_utf8_lossy(&output.stdout)),
-        "stderr": shortened(&String::from_utf8_lossy(&output.stderr)),
-        "truncated": output.stdout_truncated || output.stderr_truncated,
-        "job_id": details.job.id.to_string(),
-    })
-}
-
-fn failed(details: &Details) -> bool {
-    let verdict = details.job.outcome.as_ref().map(|outcome| outcome.verdict);
-    verdict != Some(Verdict::Accepted)
-}
-
-/// Returns the result of a program that has run.
-pub fn of_job(details: &Details) -> Value {
-    let mut result = text(&printed(details), failed(details));
-    result["structuredContent"] = structured(details);
-    result
-}
-
-/// Returns the result of a run in a session.
-fn of_run(run: &SessionRun, details: &Details) -> Value {
-    let mut parts = vec![printed(details)];
-    let mut images = Vec::new();
-    for shown in &run.results {
-        match shown.get("image/png") {
-            Some(image) => {
-                images.push(json!({ "type": "image", "data": image, "mimeType": "image/png" }));
-            }
-            None => parts.extend(shown.get("text/plain").map(|text| shortened(text))),
-        }
-    }
-    parts.extend(run.error.as_ref().map(|error| shortened(&error.traceback)));
-    if let Some(restored) = &run.restored
-        && !restored.lost.is_empty()
-    {
-        let lost = restored.lost.join(", ");
-        parts.push(format!(
-            "[these variables of the run before could not be kept: {lost}]"
-        ));
-    }
-    parts.extend(
-        run.not_saved
-            .as_ref()
-            .map(|why| format!("[files and variables are as before: {why}]")),
-    );
-    let shown = parts
-        .iter()
-        .filter(|part| parts.len() == 1 || *part != "[no output]");
-    let mut result = text(
-        &shown.cloned().collect::<Vec<_>>().join("\n"),
-        failed(details),
-    );
-    if let Some(content) = result["content"].as_array_mut() {
-        content.extend(images);
-    }
-    result["structuredContent"] = structured(details);
-    result
+    serde_path_to_error::deserialize(Value::Object(arguments))
+        .map_err(|error| Problem::invalid("arguments", shortened(&error.to_string())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn long_texts_lose_their_middle() {
-        assert_eq!(shortened("short"), "short");
-        let long = "ä".repeat(KEPT) + "middle" + &"ö".repeat(KEPT);
-        let short = shortened(&long);
-        assert!(short.contains("\n[6 characters left out]\n"), "{short}");
-        assert!(short.starts_with('ä') && short.ends_with('ö') && !short.contains("middle"));
-    }
 
     #[test]
     fn required_arguments_are_properties() {
