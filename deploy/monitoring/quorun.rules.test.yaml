@@ -23,6 +23,12 @@ tests:
       - { series: 'quorun_files_damaged_total{job="q", instance="1"}', values: "1x60" }
       - { series: 'quorun_clock_ahead_ms{job="q", instance="1"}', values: "-900x60" }
       - { series: 'quorun_sandboxes_discarded_total{job="q", instance="1", reason="worn"}', values: "0+1x60" }
+      - { series: 'quorun_attempts_finished_total{job="q", instance="1", verdict="internal_error"}', values: "2x60" }
+      - { series: 'quorun_attempts_aborted_total{job="q", instance="1", reason="lost"}', values: "1x60" }
+      - { series: 'quorun_jobs_waiting_for_storage{job="q", instance="1"}', values: "0x50 3x9" }
+      - { series: 'quorun_object_storage_errors_total{job="q", instance="1"}', values: "0x55 4x4" }
+      - { series: 'quorun_disk_free_bytes{job="q", instance="1"}', values: "9000000000-1000000x60" }
+      - { series: 'up{job="other", instance="1"}', values: "0x60" }
       - { series: 'process_open_fds{job="q", instance="1"}', values: "50x60" }
       - { series: 'process_max_fds{job="q", instance="1"}', values: "100x60" }
     promql_expr_test:
@@ -47,6 +53,50 @@ tests:
         exp_samples:
           - { labels: '{alertname="QuorunNoLeader"}', value: 1 }
           - { labels: '{alertname="QuorunNodeMissing"}', value: 1 }
+
+  - name: all nodes vanish and return, and those of another cluster never answer
+    interval: 30s
+    input_series:
+      - { series: 'quorun_node_id{job="q", instance="1"}', values: "1x9 stale _x200 1x9" }
+      - { series: 'quorun_node_id{job="q", instance="2"}', values: "2x9 stale" }
+      - { series: 'up{job="quorun-2", instance="1"}', values: "_x20 0x150 stale" }
+    promql_expr_test:
+      - { eval_time: 5m, expr: 'ALERTS{alertstate="firing"}' }
+      - eval_time: 7m
+        expr: count by (alertname, job, severity) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="QuorunDown", job="q", severity="critical"}', value: 1 }]
+      - eval_time: 80m
+        expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorunDown", job="q"}', value: 1 }
+          - { labels: '{alertname="QuorunDown", job="quorun-2"}', value: 1 }
+      - { eval_time: 108m, expr: 'ALERTS{alertstate="firing"}' }
+
+  - name: jobs fail, hang and wait, and disks fill
+    interval: 30s
+    input_series:
+      - { series: 'quorun_attempts_finished_total{job="q", instance="1", verdict="internal_error"}', values: "0x50 1x20" }
+      - { series: 'quorun_attempts_finished_total{job="q", instance="2", verdict="runtime_error"}', values: "0+1x70" }
+      - { series: 'quorun_attempts_aborted_total{job="q", instance="1", reason="deadline"}', values: "0x9 1x60" }
+      - { series: 'quorun_attempts_aborted_total{job="q", instance="1", reason="cancellation"}', values: "0x9 1x60" }
+      - { series: 'quorun_attempts_aborted_total{job="q", instance="2", reason="lost"}', values: "0x9 1x60" }
+      - { series: 'quorun_jobs_waiting_for_storage{job="q", instance="1"}', values: "0x39 2x10 0x20" }
+      - { series: 'quorun_jobs_waiting_for_storage{job="q", instance="2"}', values: "0x50 2x20" }
+      - { series: 'quorun_object_storage_errors_total{job="q", instance="1"}', values: "0x9 0+1x60" }
+      - { series: 'quorun_disk_free_bytes{job="q", instance="1"}', values: "1000000000x70" }
+      - { series: 'quorun_disk_free_bytes{job="q", instance="2"}', values: "40000000000-200000000x70" }
+    promql_expr_test:
+      - { eval_time: 4m, expr: 'ALERTS{alertstate="firing"}' }
+      - eval_time: 31m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorunJobsFail", instance="1"}', value: 1 }
+          - { labels: '{alertname="QuorunAttemptsAborted", instance="1"}', value: 2 }
+          - { labels: '{alertname="QuorunAttemptsAborted", instance="2"}', value: 1 }
+          - { labels: '{alertname="QuorunJobsWaitForStorage"}', value: 1 }
+          - { labels: '{alertname="QuorunObjectStorageFails", instance="1"}', value: 1 }
+          - { labels: '{alertname="QuorunDiskNearlyFull", instance="1"}', value: 1 }
+          - { labels: '{alertname="QuorunDiskNearlyFull", instance="2"}', value: 1 }
 
   - name: one node has a fault
     interval: 30s

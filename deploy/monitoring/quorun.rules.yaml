@@ -8,6 +8,17 @@ groups:
           max by (job) (quorun_ledger_jobs{state="queued"})
             / clamp_min(sum by (job) (rate(quorun_attempts_finished_total[2m])), 0.01)
 
+      - alert: QuorunDown
+        # Without a node, no series of Quorun is left. A job is known by those of the last day, or by its name.
+        expr: |
+          (group by (job) (last_over_time(quorun_node_id[1d])) or group by (job) (up{job=~".*quorun.*"} == 0))
+            unless group by (job) (quorun_node_id)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No node of {{ $labels.job }} answers"
+          description: Start the nodes. If they run, check the network and the token with which Prometheus scrapes them.
+
       - alert: QuorunNoLeader
         expr: max by (job) (quorun_raft_leading) == 0
         for: 30s
@@ -67,6 +78,45 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} answers {{ $labels.route }} with internal errors"
           description: The log of the node has the reason.
+
+      - alert: QuorunJobsFail
+        expr: increase(quorun_attempts_finished_total{verdict="internal_error"}[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs end with internal_error on {{ $labels.instance }}"
+          description: The message of each job has the reason (quorun jobs --verdict internal_error). Mend it, and submit them again.
+
+      - alert: QuorunAttemptsAborted
+        expr: sum by (job, instance, reason) (increase(quorun_attempts_aborted_total[1h])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} had to abort attempts: {{ $labels.reason }}"
+          description: The slots are free again. The log names the jobs. Check the container engine and the disk.
+
+      - alert: QuorunJobsWaitForStorage
+        # a wait that moves from node to node counts too
+        expr: sum by (job) (quorun_jobs_waiting_for_storage) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs of {{ $labels.job }} wait for stored files"
+          description: Bring back the object storage, or the nodes that have the files. The jobs then go on by themselves.
+
+      - alert: QuorunObjectStorageFails
+        expr: sum by (job, instance) (increase(quorun_object_storage_errors_total[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests of {{ $labels.instance }} to the object storage fail"
+          description: The log of the node has the error. Check the storage, the way to it, and the credentials.
+
+      - alert: QuorunDiskNearlyFull
+        expr: quorun_disk_free_bytes < 2 * 1024 ^ 3 or predict_linear(quorun_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has less than 2 GiB free, or will be full within four hours"
+          description: Below --min-free-mb the node accepts no jobs or files. Enlarge the disk, remove files, or keep fewer jobs.
 
       - alert: QuorunCallbacksOverdue
         expr: max by (job) (quorun_ledger_callbacks_overdue_seconds) > 300
