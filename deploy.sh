@@ -25,8 +25,8 @@ Options:
   --help             this text
 
 Needed: a Docker engine with compose (or --install-engine), and cargo with a C compiler and make (or a registry of images, to build
-in a container); for test also python3 with venv, node with npm, and helm or micromamba. The base image is taken from the
-registry; where none is reached, it is made from Debian's packages.
+in a container); for test also python3 with venv, node with npm, and micromamba (or helm and Node.js 22). The base image is
+taken from the registry; where none is reached, it is made from Debian's packages.
 
 From the environment, or from a file .env in this folder, all optional:
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)

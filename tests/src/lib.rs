@@ -19,6 +19,7 @@ pub mod events;
 pub mod execution_recorder;
 pub mod failover_client;
 pub mod figures;
+pub mod mcp_conformance;
 pub mod mix;
 pub mod node;
 mod packages;

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::path::PathBuf;
-use std::process::Output;
+use std::process::{Command, Output};
 
 use crate::program::profile_dir;
 
@@ -16,6 +16,27 @@ pub(crate) fn folder(name: &str) -> Result<(PathBuf, File), String> {
     let lock = File::create(target.join(format!("{name}.lock"))).map_err(said)?;
     lock.lock().map_err(said)?;
     Ok((target.join(name), lock))
+}
+
+/// Installs packages of npm, unless they are there. Returns their folder.
+pub(crate) fn npm(name: &str, package: &str, lock: &str) -> Result<PathBuf, String> {
+    let said = |error: std::io::Error| error.to_string();
+    let (folder, _lock) = folder(name)?;
+    let made_of = folder.join("made-of");
+    let wanted = format!("{package}{lock}");
+    if std::fs::read_to_string(&made_of).is_ok_and(|text| text == wanted) {
+        return Ok(folder);
+    }
+    std::fs::create_dir_all(&folder).map_err(said)?;
+    std::fs::write(folder.join("package.json"), package).map_err(said)?;
+    std::fs::write(folder.join("package-lock.json"), lock).map_err(said)?;
+    // No package needs an installation script.
+    let mut npm = Command::new("npm");
+    npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])
+        .current_dir(&folder);
+    done(npm.output(), "npm ci")?;
+    std::fs::write(made_of, wanted).map_err(said)?;
+    Ok(folder)
 }
 
 /// Checks that a program succeeded.

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use quorun_harness::required;
 
-use crate::packages::{done, folder};
+use crate::packages::npm;
 
 /// All packages with pinned versions and hashes, so that test results depend only on the source
 /// tree.
@@ -24,29 +24,10 @@ impl TypeScript {
     /// is ignored, or fails if `QUORUN_REQUIRE_NPM` is 1.
     #[must_use]
     pub fn find() -> Self {
-        let made = Self::make()
+        let made = npm("typescript", PACKAGE, LOCK)
+            .map(|folder| Self { folder })
             .map_err(|reason| format!("Node.js with its packages cannot be set up: {reason}"));
         required("QUORUN_REQUIRE_NPM", made)
-    }
-
-    fn make() -> Result<Self, String> {
-        let said = |error: std::io::Error| error.to_string();
-        let (folder, _lock) = folder("typescript")?;
-        let made_of = folder.join("made-of");
-        let wanted = format!("{PACKAGE}{LOCK}");
-        if std::fs::read_to_string(&made_of).is_ok_and(|text| text == wanted) {
-            return Ok(Self { folder });
-        }
-        std::fs::create_dir_all(&folder).map_err(said)?;
-        std::fs::write(folder.join("package.json"), PACKAGE).map_err(said)?;
-        std::fs::write(folder.join("package-lock.json"), LOCK).map_err(said)?;
-        // No package needs an installation script.
-        let mut npm = Command::new("npm");
-        npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"])
-            .current_dir(&folder);
-        done(npm.output(), "npm ci")?;
-        std::fs::write(made_of, wanted).map_err(said)?;
-        Ok(Self { folder })
     }
 
     /// Sets up a folder for a program that uses these packages.

@@ -23,7 +23,7 @@ pub fn headers(request: &Value) -> [(&'static str, Option<&str>); 3] {
     let (method, params) = (request["method"].as_str(), &request["params"]);
     let name = match method {
         Some("tools/call") => params["name"].as_str(),
-        Some(method) if method.starts_with("tasks/") => params["taskId"].as_str(),
+        Some("tasks/get" | "tasks/update" | "tasks/cancel") => params["taskId"].as_str(),
         _ => None,
     };
     [

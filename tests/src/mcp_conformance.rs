@@ -1,0 +1,59 @@
+//! The official conformance suite of the Model Context Protocol.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use quorun_harness::required;
+
+use crate::packages::{done, folder, npm};
+
+const PACKAGE: &str = include_str!("../mcp/package.json");
+const LOCK: &str = include_str!("../mcp/package-lock.json");
+
+/// Oldest version of Node.js on which the suite runs. Debian has an older one.
+const NODE: u32 = 22;
+
+/// Returns the command of the suite, and installs it if necessary. If it cannot be installed, the
+/// test is ignored, or fails if `QUORUN_REQUIRE_NPM` is 1.
+#[must_use]
+pub fn command() -> Command {
+    let made = node().and_then(|node| {
+        let mut command = Command::new(node);
+        command.arg(npm("mcp-conformance", PACKAGE, LOCK)?.join("node_modules/.bin/conformance"));
+        Ok(command)
+    });
+    let made = made.map_err(|reason| format!("MCP's conformance suite cannot be set up: {reason}"));
+    required("QUORUN_REQUIRE_NPM", made)
+}
+
+/// Returns the machine's Node.js if it is new enough, and otherwise that of conda-forge.
+fn node() -> Result<PathBuf, String> {
+    if is_new_enough(Path::new("node")) {
+        return Ok("node".into());
+    }
+    let (folder, _lock) = folder("nodejs")?;
+    let node = folder.join("bin/node");
+    if !is_new_enough(&node) {
+        // An interrupted installation may have left a part.
+        let _ = std::fs::remove_dir_all(&folder);
+        let mut create = Command::new("micromamba");
+        create.args([
+            "create",
+            "-y",
+            "-c",
+            "conda-forge",
+            &format!("nodejs={NODE}"),
+            "-p",
+        ]);
+        done(
+            create.arg(folder).output(),
+            &format!("without Node.js {NODE}, micromamba"),
+        )?;
+    }
+    Ok(node)
+}
+
+fn is_new_enough(node: &Path) -> bool {
+    let check = format!("process.exit(parseInt(process.versions.node) >= {NODE} ? 0 : 1)");
+    done(Command::new(node).args(["-e", &check]).output(), "node").is_ok()
+}
