@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Callable
@@ -162,6 +163,15 @@ class Pod:
         with DIRECT.open(request, timeout=PATIENCE_S) as answer:
             return json.load(answer) if answer.headers.get_content_subtype() == "json" else answer.read()
 
+    def status_without_token(self) -> int:
+        """Asks as a web page does whose name leads to the pod."""
+        headers = {"Host": "page.example", "Origin": "http://page.example"}
+        try:
+            with DIRECT.open(urllib.request.Request(f"http://{self.address}/v1/cluster", headers=headers), timeout=PATIENCE_S) as answer:
+                return int(answer.status)
+        except urllib.error.HTTPError as error:
+            return error.code
+
     def wait_until_ready(self) -> None:
         paths = [self.container[f"{probe}Probe"]["httpGet"]["path"] for probe in ("startup", "liveness", "readiness")]
         wait(f"{self.name} is ready", lambda: all(self.ask(path) for path in paths))
@@ -215,6 +225,7 @@ def scale(release: Release) -> None:
     for pod in pods:
         pod.wait_until_ready()
         assert pod.execute(["quorun", "serve", "--check"]).wait(PATIENCE_S) == 0, f"{pod.name} has a wrong setting"
+        assert pod.status_without_token() == 401, f"{pod.name} wants no token"
     version = wait("the version is known", lambda: voter.ask("/v1/cluster")["nodes"][0]["version"])
     assert voter.container["image"].endswith(f":{version}"), f"the appVersion of the chart is not {version}"
     wait("the metrics are 0", lambda: evaluate(unfinished_jobs) == evaluate(queue_wait) == [0])
