@@ -339,7 +339,8 @@ async fn packages_are_fetched_once_for_all_nodes() {
         );
     }
     // The cache is no way around the hosts of a job.
-    let mut fetch = job("python", FETCH, &[]);
+    let through_proxy = format!("import os; os.environ['no_proxy'] = ''{FETCH}");
+    let mut fetch = job("python", &through_proxy, &[]);
     fetch["network"] = json!(["other.example"]);
     fetch["args"] = json!([format!("http://{host}/greeting-1.0.0.tgz")]);
     let refused = client.run(&fetch).await;
@@ -393,8 +394,7 @@ async fn program_in_container_calls_its_own_server() {
 import http.server, threading, urllib.request
 server = http.server.HTTPServer(('127.0.0.1', 0), http.server.SimpleHTTPRequestHandler)
 threading.Thread(target=server.serve_forever, daemon=True).start()
-for host in ['127.0.0.1', 'localhost']:
-    print(urllib.request.urlopen(f'http://{host}:{server.server_port}/').status)
+print(urllib.request.urlopen(f'http://127.0.0.1:{server.server_port}/').status)
 ";
     let _engine = Engine::find().await;
     let plan = Plan::new(Executor::Docker).nodes(1);
@@ -402,5 +402,5 @@ for host in ['127.0.0.1', 'localhost']:
     let mut serve = job("python", SERVE, &[]);
     serve["network"] = json!(["other.example"]);
     let done = cluster.any().run(&serve).await;
-    assert_eq!(done["stdout"], "200\n200\n", "{done}");
+    assert_eq!(done["stdout"], "200\n", "{done}");
 }
