@@ -30,6 +30,7 @@ pub mod python;
 pub mod raw;
 pub mod shared;
 pub mod shim;
+pub mod slots;
 pub mod tokens;
 pub mod typescript;
 pub mod wait;

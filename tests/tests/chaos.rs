@@ -1,4 +1,4 @@
-//! A short chaos run with a fixed seed, in which every kind of fault occurs at least once and no
+//! A short chaos run with a fixed seed, in which every kind of fault and of job occurs and no
 //! invariant may be violated, and regression tests for bugs that longer runs have found.
 
 use std::sync::Arc;
@@ -20,6 +20,7 @@ async fn invariants_hold_under_all_faults() {
         pause: Duration::from_millis(1500),
         // The machine may be busy.
         rate: 8.0,
+        mix_rate: 2.0,
         jobs: u64::MAX,
         long: false,
         args: Vec::new(),

@@ -33,12 +33,15 @@ struct Args {
     /// Faults by name (comma-separated); start with + to add to the usual ones [default: the usual ones]
     #[arg(long, value_delimiter = ',')]
     faults: Vec<String>,
-    /// Maximum number of jobs
+    /// Maximum number of plain jobs
     #[arg(long, default_value_t = u64::MAX)]
     jobs: u64,
-    /// Number of jobs submitted per second
+    /// Number of plain jobs submitted per second
     #[arg(long, default_value_t = 50.0)]
     rate: f64,
+    /// Number of jobs of all other kinds per second, with programs and judges that misbehave; 0 for none
+    #[arg(long, default_value_t = 4.0)]
+    mix_rate: f64,
     /// Average time between two faults, in milliseconds
     #[arg(long, default_value_t = 1500)]
     pause_ms: u64,
@@ -152,6 +155,7 @@ fn settings(args: &Args) -> Result<Settings, String> {
         kinds,
         pause: Duration::from_millis(args.pause_ms),
         rate: args.rate,
+        mix_rate: args.mix_rate,
         jobs: args.jobs,
         long: args.long,
         args: args.arg.clone(),

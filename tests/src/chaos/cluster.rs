@@ -66,6 +66,8 @@ pub struct ChaosCluster {
     reserved: Mutex<BTreeSet<u64>>,
     /// Ids of the nodes in each place, oldest first.
     node_ids: Mutex<BTreeMap<u64, Vec<u64>>>,
+    /// End of the last pause in each place.
+    resumed: Mutex<BTreeMap<u64, Instant>>,
     peers: BTreeMap<u64, u16>,
     folder: Option<TempDir>,
 }
@@ -117,7 +119,7 @@ impl ChaosCluster {
                 env,
                 token: None,
             };
-            let node = Node::new(settings, folder.path().join(format!("node{id}.log")));
+            let node = Node::new(settings, log_path(folder.path(), id));
             clients.insert(id, node.client().clone());
             nodes.insert(id, Mutex::new(node));
         }
@@ -128,6 +130,7 @@ impl ChaosCluster {
             network,
             history,
             reserved: Mutex::default(),
+            resumed: Mutex::default(),
             node_ids: Mutex::new(peers.keys().map(|id| (*id, vec![*id])).collect()),
             peers,
             folder: Some(folder),
@@ -163,6 +166,26 @@ impl ChaosCluster {
     #[must_use]
     pub fn folder(&self) -> &Path {
         self.folder.as_ref().expect("the folder").path()
+    }
+
+    /// Returns the log file of a place.
+    #[must_use]
+    pub fn log_path(&self, place: u64) -> PathBuf {
+        log_path(self.folder(), place)
+    }
+
+    /// Ends the pause of a node.
+    pub fn resume(&self, place: u64) {
+        let mut resumed = self.resumed.lock().unwrap_or_else(PoisonError::into_inner);
+        resumed.insert(place, Instant::now());
+        self.node(place).resume();
+    }
+
+    /// Returns when the last pause of a node has ended.
+    #[must_use]
+    pub fn resumed_at(&self, place: u64) -> Option<Instant> {
+        let resumed = self.resumed.lock().unwrap_or_else(PoisonError::into_inner);
+        resumed.get(&place).copied()
     }
 
     /// Keeps the folder when this value is dropped. Returns its path.
@@ -532,6 +555,10 @@ impl Drop for ChaosCluster {
         }
         say(&format!("{} could not be removed", path.display()));
     }
+}
+
+fn log_path(folder: &Path, place: u64) -> PathBuf {
+    folder.join(format!("node{place}.log"))
 }
 
 /// Copies a folder without the files that jobs left in their sandboxes.

@@ -39,12 +39,18 @@ pub enum Invariant {
     I12,
     /// Each run of a session counts once, and begins with what the run before it has saved.
     I13,
+    /// Every job ends by itself, and all slots are free afterwards.
+    I14,
+    /// A job whose parties misbehave has the result that follows from their behaviour.
+    I15,
     /// Clients receive only expected answers.
     Answers,
     /// No process exits by itself without a reason.
     Processes,
     /// Every planned fault took effect.
     Faults,
+    /// Every kind of job occurred, and had a result that was verified.
+    Coverage,
 }
 
 impl fmt::Display for Invariant {

@@ -7,17 +7,20 @@
 //!
 //! - `plan` draws the faults from the seed.
 //! - `faults` injects them into the `cluster`.
-//! - `workload` and `sessions` contain the clients, and `history` records what they see.
+//! - `workload`, `sessions` and `mix` contain the clients, and `history` records what they see.
 //! - `invariants` checks the record, and `report` prints the result.
 //! - `validate` shows that the harness finds bugs.
 
+mod caller;
 pub mod cluster;
 pub mod faults;
 pub mod history;
 pub mod invariants;
+pub mod mix;
 pub mod plan;
 pub mod report;
 pub mod sessions;
+mod tail;
 pub mod validate;
 pub mod workload;
 
@@ -26,12 +29,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use self::cluster::{ChaosCluster, PowerLossTargets, Shape};
 use self::faults::{FaultContext, FaultRecord, inject};
 use self::history::{History, Invariant};
 use self::invariants::{FinalState, PeakUsage};
+use self::mix::{Mix, Server};
 use self::plan::{FaultPlan, Kind, Reach};
 use self::report::Report;
 use self::sessions::SessionStats;
@@ -56,9 +61,11 @@ pub struct Settings {
     pub kinds: Vec<Kind>,
     /// Average time between two faults.
     pub pause: Duration,
-    /// Jobs per second.
+    /// Plain jobs per second.
     pub rate: f64,
-    /// Maximum number of jobs.
+    /// Jobs of the mix per second.
+    pub mix_rate: f64,
+    /// Maximum number of plain jobs.
     pub jobs: u64,
     /// Makes half of the programs and all pauses long.
     pub long: bool,
@@ -116,6 +123,7 @@ pub async fn run(settings: &Settings) -> Report {
         settings.pause,
     );
     let history = Arc::new(History::default());
+    let server = Server::start().await;
     let shape = Shape {
         nodes: settings.nodes,
         slots: 2,
@@ -124,7 +132,7 @@ pub async fn run(settings: &Settings) -> Report {
             kinds if kinds.contains(&Kind::PowerLoss) => PowerLossTargets::One,
             _ => PowerLossTargets::None,
         },
-        args: settings.args.clone(),
+        args: [&server.node_options()[..], &settings.args].concat(),
         env: settings.env.clone(),
     };
     let mut cluster = ChaosCluster::start(&shape, Arc::clone(&history)).await;
@@ -154,11 +162,16 @@ pub async fn run(settings: &Settings) -> Report {
         Arc::clone(&cluster),
         Arc::clone(&usage),
     ));
+    let (end_of_run, end) = oneshot::channel();
+    let aborts = tokio::spawn(invariants::watch_aborts(Arc::clone(&cluster), end));
+    let mix = Arc::new(Mix::new(settings.seed, settings.mix_rate, server));
     let clients = {
+        let mix = Arc::clone(&mix);
         let (workload, cluster, stop) = (workload.clone(), Arc::clone(&cluster), Arc::clone(&stop));
         tokio::spawn(async move {
             let sessions = sessions::run(&cluster, workload.seed, &stop);
-            tokio::join!(workload.run(&cluster, &stop), sessions)
+            let mix = mix.run(&cluster, &stop);
+            tokio::join!(workload.run(&cluster, &stop), sessions, mix)
         })
     };
 
@@ -178,9 +191,12 @@ pub async fn run(settings: &Settings) -> Report {
         clients.abort();
     } else {
         cluster.heal(HEAL_TIMEOUT).await;
-        (jobs, sessions) = clients.await.expect("the clients");
+        (jobs, sessions, ()) = clients.await.expect("the clients");
         settled = invariants::check_final_state(&cluster, &workload).await;
+        invariants::check_slots(&cluster).await;
     }
+    drop(end_of_run);
+    aborts.await.expect("the reader of the logs");
     watching.shutdown().await;
 
     let text = std::fs::read_to_string(&execution_log).unwrap_or_default();
@@ -219,6 +235,7 @@ pub async fn run(settings: &Settings) -> Report {
         settled,
         executed,
         sessions,
+        mix: mix.stats().clone(),
         rss_kb: usage.rss_kb.load(Ordering::Relaxed),
         disk_kb: usage.disk_kb.load(Ordering::Relaxed),
         loud,

@@ -10,6 +10,7 @@ use super::Settings;
 use super::faults::FaultRecord;
 use super::history::{Tally, Violation};
 use super::invariants::{ExecutionStats, FinalState};
+use super::mix::{Counts, MixStats};
 use super::plan::Kind;
 use super::sessions::SessionStats;
 
@@ -38,6 +39,8 @@ pub struct Report {
     pub executed: ExecutionStats,
     /// Statistics of the sessions.
     pub sessions: SessionStats,
+    /// Statistics of the mix.
+    pub mix: MixStats,
     /// Peak memory of any node, in KiB.
     pub rss_kb: u64,
     /// Peak disk usage of any node, in KiB.
@@ -100,7 +103,7 @@ fn figures(all: &[Duration]) -> Value {
 
 impl Report {
     /// Returns whether no invariant was violated. A planned fault that never took effect is a
-    /// violation, too.
+    /// violation, too, and so is a kind of job that never occurred.
     #[must_use]
     pub const fn passed(&self) -> bool {
         self.violations.is_empty()
@@ -128,11 +131,12 @@ impl Report {
             kinds,
             pause,
             rate,
+            mix_rate,
             ..
         } = &self.settings;
         let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
         format!(
-            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {} --nodes {nodes} --rate {rate} --pause-ms {} --faults {}",
+            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {} --nodes {nodes} --rate {rate} --mix-rate {mix_rate} --pause-ms {} --faults {}",
             length.as_secs_f64() / 60.0,
             pause.as_millis(),
             names.join(",")
@@ -199,6 +203,22 @@ impl Report {
         line("runs of sessions", self.sessions.runs.to_string());
         line("  in one entry", self.sessions.in_one_entry.to_string());
         line("  restored", self.sessions.restored.to_string());
+        let mixed: u64 = self.mix.kinds.values().map(|counts| counts.jobs).sum();
+        line("jobs of the mix", mixed.to_string());
+        for (name, counts) in self.mix_counts() {
+            let Counts {
+                jobs,
+                verified,
+                cancelled,
+                disrupted,
+            } = counts;
+            line(
+                &format!("  {name}"),
+                format!(
+                    "{jobs}: {verified} verified, {cancelled} cancelled, {disrupted} disrupted"
+                ),
+            );
+        }
         line("leader kill to next accepted job", three(&self.gaps));
         line(
             "node's death to next execution",
@@ -225,6 +245,13 @@ impl Report {
             );
         }
         text
+    }
+
+    /// Returns the counts of the mix by kind, and then by behaviour.
+    fn mix_counts(&self) -> impl Iterator<Item = (String, Counts)> {
+        let kinds = self.mix.kinds.iter();
+        let kinds = kinds.map(|(kind, counts)| (format!("kind {kind:?}"), *counts));
+        kinds.chain(self.mix.behaviours.clone())
     }
 
     /// Returns the number of faults that took effect.
@@ -258,6 +285,18 @@ impl Report {
                     "at_s": violation.at.as_secs_f64(),
                     "what": violation.what,
                 })
+            })
+            .collect();
+        let mix: BTreeMap<_, _> = self
+            .mix_counts()
+            .map(|(name, counts)| {
+                let counts = json!({
+                    "jobs": counts.jobs,
+                    "verified": counts.verified,
+                    "cancelled": counts.cancelled,
+                    "disrupted": counts.disrupted,
+                });
+                (name, counts)
             })
             .collect();
         let end = &self.settled;
@@ -301,6 +340,7 @@ impl Report {
                 "in_one_entry": self.sessions.in_one_entry,
                 "restored": self.sessions.restored,
             },
+            "mix": mix,
             "leader_kill_to_accepted": figures(&self.gaps),
             "death_to_next_execution": figures(&self.executed.reassigned),
             "settled_s": end.took.as_secs_f64(),

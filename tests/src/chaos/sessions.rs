@@ -5,16 +5,15 @@
 //! its own. The names must form one chain.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
-use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::caller::Caller;
 use super::cluster::ChaosCluster;
 use super::history::Invariant;
-use super::workload::{PATIENCE, PAUSE, has_given_up, is_overloaded, short, unexpected};
-use crate::client::Client;
+use super::workload::{has_given_up, short};
 
 /// Code that ends each run, one for each session. Runs of the first can start early, the second has
 /// a variable that cannot be saved, and the state of the third is often a stored file.
@@ -25,8 +24,6 @@ const ENDINGS: [&str; 3] = [
 ];
 /// Name that the first run finds.
 const NO_NAME: &str = "-";
-/// Time limit for a request once the faults are over.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// Numbers of answered runs.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,14 +39,11 @@ pub struct SessionStats {
 /// The name of a run, and its answer.
 type Run = (String, Value);
 
-struct Clients<'a> {
-    cluster: &'a ChaosCluster,
-    stop: &'a AtomicBool,
-}
+struct Clients<'a>(Caller<'a>);
 
 /// Uses the sessions until `stop` is set, and checks them.
 pub async fn run(cluster: &ChaosCluster, seed: u64, stop: &AtomicBool) -> SessionStats {
-    let clients = Clients { cluster, stop };
+    let clients = Clients(Caller { cluster, stop });
     let mut random = fastrand::Rng::with_seed(seed);
     let sessions = ENDINGS.iter().enumerate();
     let sessions = sessions.map(|(n, ending)| clients.session(n, ending, random.fork()));
@@ -59,11 +53,13 @@ pub async fn run(cluster: &ChaosCluster, seed: u64, stop: &AtomicBool) -> Sessio
         .flatten()
         .flatten()
         .collect();
-    if let Some(listed) = clients.ask(&mut random, "/v1/sessions", None).await
-        && listed["sessions"].as_array().map(Vec::len) != Some(ENDINGS.len())
-    {
-        let what = format!("{} sessions were created: {listed}", ENDINGS.len());
-        cluster.history.violated(Invariant::I2, what);
+    if let Some(listed) = clients.0.get("/v1/sessions").await {
+        // The sessions of the mix have another language.
+        let all = listed["sessions"].as_array().into_iter().flatten();
+        if all.filter(|shown| shown["language"] == "python").count() != ENDINGS.len() {
+            let what = format!("{} sessions were created: {listed}", ENDINGS.len());
+            cluster.history.violated(Invariant::I2, what);
+        }
     }
     let count = |is: fn(&Value) -> bool| runs.iter().filter(|(_, shown)| is(shown)).count();
     SessionStats {
@@ -82,7 +78,7 @@ impl Clients<'_> {
             // The machine may be busy.
             "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },
         });
-        let created = self.ask(&mut random, "/v1/sessions", Some((&name, &body)));
+        let created = self.0.post("/v1/sessions", &name, &body);
         let path = format!("/v1/sessions/{}", created.await?["id"].as_str()?);
         let clients = ["a", "b"]
             .map(|client| self.client(&path, format!("{name}{client}"), ending, random.fork()));
@@ -90,20 +86,20 @@ impl Clients<'_> {
         let mut runs = runs?.concat();
         runs.sort_by_key(|(_, shown)| shown["run"].as_u64());
 
-        let violated = |what| self.cluster.history.violated(Invariant::I13, what);
+        let violated = |what| self.0.cluster.history.violated(Invariant::I13, what);
         if let Err(what) = check(&runs) {
             violated(what);
         }
         if runs.iter().all(|(_, shown)| !shown["not_saved"].is_null()) {
             violated(format!("{name} has never been saved"));
         }
-        let last = self.ask(&mut random, &path, None).await?;
+        let last = self.0.get(&path).await?;
         if last["run"] != runs.len() {
             violated(format!("{name} has answered {} runs: {last}", runs.len()));
         }
         for (name, first) in &runs {
             let path = format!("{path}/runs/{}", first["run"]);
-            let now = self.ask(&mut random, &path, None).await?;
+            let now = self.0.get(&path).await?;
             if ["id", "verdict", "stdout"]
                 .iter()
                 .any(|f| now[f] != first[f])
@@ -124,7 +120,7 @@ impl Clients<'_> {
     ) -> Option<Vec<Run>> {
         let (path, mut runs) = (format!("{session}/runs?wait=3"), Vec::new());
         loop {
-            let is_last = self.stop.load(Ordering::Relaxed);
+            let is_last = self.0.stop.load(Ordering::Relaxed);
             let name = format!("{client}-{}", runs.len());
             // A fault then finds some runs with changes that are not saved yet.
             let seconds = if random.u8(..10) == 0 { 0.3 } else { 0.0 };
@@ -137,54 +133,13 @@ impl Clients<'_> {
                  {ending}"
             );
             let body = json!({ "code": code });
-            let shown = self.ask(&mut random, &path, Some((&name, &body))).await?;
+            let shown = self.0.post(&path, &name, &body).await?;
             runs.push((name, shown));
             if is_last {
                 return Some(runs);
             }
             tokio::time::sleep(Duration::from_millis(random.u64(..1000))).await;
         }
-    }
-
-    /// Sends a GET, or a POST with a key and a body, to random nodes until one has the final answer.
-    async fn ask(
-        &self,
-        random: &mut fastrand::Rng,
-        path: &str,
-        post: Option<(&str, &Value)>,
-    ) -> Option<Value> {
-        let what = format!("{path} {}", post.map_or("", |(key, _)| key));
-        let mut faults_until = Instant::now();
-        while faults_until.elapsed() < SETTLE_TIMEOUT {
-            let node = random.choice(self.cluster.ids())?;
-            let client = self.cluster.client(node, PATIENCE);
-            let request = match post {
-                Some((key, body)) => client
-                    .request(Method::POST, path)
-                    .header("Idempotency-Key", key)
-                    .json(body),
-                None => client.request(Method::GET, path),
-            };
-            if let Ok(answer) = Client::try_send(request).await {
-                match answer.status.as_u16() {
-                    200 | 201 => return Some(answer.json()),
-                    202 => {}
-                    409 if answer.json()["type"] == "urn:quorun:error:session-busy" => {}
-                    _ if is_overloaded(&answer) => {}
-                    _ => {
-                        unexpected(self.cluster, &format!("{what} at node {node}"), &answer);
-                        return None;
-                    }
-                }
-            }
-            if !self.stop.load(Ordering::Relaxed) {
-                faults_until = Instant::now();
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-        let what = format!("{what} has no answer after the faults");
-        self.cluster.history.violated(Invariant::I10, what);
-        None
     }
 }
 

@@ -71,7 +71,7 @@ impl ActiveFault<'_> {
         for id in &order {
             cluster.node(*id).pause();
             copies.insert(*id, cluster.copy_of(*id));
-            cluster.node(*id).resume();
+            cluster.resume(*id);
             let from = cluster.history.acknowledgements();
             let deadline = Instant::now() + TRIGGER_TIMEOUT;
             while cluster.history.acknowledgements() < from + 5 && Instant::now() < deadline {

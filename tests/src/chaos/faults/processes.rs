@@ -1,11 +1,10 @@
 //! Faults of processes: killed and paused nodes.
 
-use std::io::{Read as _, Seek as _, SeekFrom};
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use super::{ActiveFault, FaultResult, TRIGGER_TIMEOUT};
 use crate::chaos::cluster::Reservation;
+use crate::chaos::tail::Tail;
 use crate::node::Node;
 
 impl ActiveFault<'_> {
@@ -71,7 +70,7 @@ impl ActiveFault<'_> {
         tokio::time::sleep(time).await;
         let stopped = ids.iter().all(|id| is_stopped(&self.cluster().node(*id)));
         for id in &ids {
-            self.cluster().node(*id).resume();
+            self.cluster().resume(*id);
         }
         self.back(&reserved).await?;
         if stopped {
@@ -89,25 +88,4 @@ fn is_stopped(node: &Node) -> bool {
     status
         .rsplit_once(") ")
         .is_some_and(|(_, rest)| rest.starts_with('T'))
-}
-
-struct Tail(std::fs::File);
-
-impl Tail {
-    fn of(path: &Path) -> Result<Self, String> {
-        let open = || {
-            let mut file = std::fs::File::open(path)?;
-            file.seek(SeekFrom::End(0))?;
-            Ok(Self(file))
-        };
-        open().map_err(|error: std::io::Error| format!("{}: {error}", path.display()))
-    }
-
-    fn read(&mut self) -> Result<String, String> {
-        let mut bytes = Vec::new();
-        self.0
-            .read_to_end(&mut bytes)
-            .map_err(|error| error.to_string())?;
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
-    }
 }

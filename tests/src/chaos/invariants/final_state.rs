@@ -266,6 +266,7 @@ async fn compare_job_lists(cluster: &Arc<ChaosCluster>, settled: &mut FinalState
                 let job_id = job["id"].as_str().unwrap_or_default().to_owned();
                 let label = job["labels"][0].as_str().unwrap_or_default();
                 if !matches!(label, "probe" | "session")
+                    && job["rejudge_of"].is_null()
                     && let Some(other) = names.insert(label.to_owned(), job_id.clone())
                 {
                     settled.twice += 1;

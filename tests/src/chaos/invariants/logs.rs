@@ -2,11 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use super::liveness::ABORTED;
 use crate::chaos::history::{History, Invariant};
 
 /// Patterns of warnings and errors that nodes may log while faults are injected, each with its
 /// reason.
 const ALLOWED: &[(&str, &str)] = &[
+    (
+        ABORTED,
+        "a node was paused; `watch_aborts` reports the others",
+    ),
     (
         "does NOT isolate",
         "what the process executor says at every start",

@@ -14,13 +14,17 @@
 //! | I11 | memory and disk usage are bounded | [`monitor`] |
 //! | I12 | a node whose disk has lost data does not take part | the file faults |
 //! | I13 | each run of a session counts once and continues the one before | the clients of sessions |
+//! | I14 | every job ends by itself, and all slots are free afterwards | the clients of the mix; [`watch_aborts`], [`check_slots`] |
+//! | I15 | misbehaving programs and judges get the right verdicts | the clients of the mix |
 
 mod executions;
 mod final_state;
+mod liveness;
 mod logs;
 mod monitor;
 
 pub use executions::{Execution, ExecutionStats, check_executions, read_executions};
 pub use final_state::{FinalState, check_final_state};
+pub use liveness::{check_slots, watch_aborts};
 pub use logs::check_logs;
 pub use monitor::{PeakUsage, monitor};
