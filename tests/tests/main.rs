@@ -14,6 +14,7 @@ mod bench;
 mod chaos;
 mod collector;
 mod dev;
+mod dialogues;
 mod disk_full;
 mod divergence;
 mod docker;

@@ -1,0 +1,73 @@
+//! Programs and interactors that misbehave: every pair ends with the right verdict, and gives its
+//! slot back.
+
+use quorun_tests::chaos::mix::scripts::{Judge, Pair, Program, Role};
+use quorun_tests::{Cluster, Executor, Plan, eventually, slots};
+use serde_json::json;
+
+const AC: &str = "accepted";
+const WA: &str = "wrong_answer";
+const RE: &str = "runtime_error";
+const TL: &str = "time_limit";
+const OL: &str = "output_limit";
+const IE: &str = "internal_error";
+
+/// The interactors of the columns.
+const INTERACTORS: [Judge; 9] = [
+    Judge::Fair,
+    Judge::Chatters,
+    Judge::Floods,
+    Judge::LeavesChildren,
+    Judge::AcceptsEarly,
+    Judge::ClosesStreams,
+    Judge::RejectsEarly,
+    Judge::Crashes,
+    Judge::Sleeps,
+];
+
+#[rustfmt::skip]
+const VERDICTS: [(Program, [&str; 9]); 10] = [
+    (Program::Right,          [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
+    (Program::Slow,           [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
+    (Program::Chatters,       [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
+    (Program::LeavesChildren, [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
+    (Program::Wrong,          [WA, WA, WA, WA, AC, AC, WA, IE, TL]),
+    (Program::EndsEarly,      [WA, WA, WA, WA, AC, AC, WA, IE, IE]),
+    (Program::ClosesStreams,  [WA, WA, WA, WA, AC, AC, WA, IE, IE]),
+    (Program::Crashes,        [RE, RE, RE, RE, RE, RE, WA, IE, TL]),
+    (Program::Floods,         [OL, OL, OL, OL, OL, OL, WA, IE, TL]),
+    (Program::Sleeps,         [TL, TL, TL, TL, TL, TL, WA, IE, TL]),
+];
+
+#[test]
+async fn every_pair_ends_with_its_verdict() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1).slots(4)).await;
+    cluster.last_rules().await;
+    let client = cluster.any();
+    let mut jobs = Vec::new();
+    for (program, verdicts) in VERDICTS {
+        for (judge, verdict) in INTERACTORS.into_iter().zip(verdicts) {
+            let role = Role::Interactor;
+            let pair = Pair {
+                program,
+                judge,
+                role,
+            };
+            assert_eq!(pair.verdict(), verdict, "chaos expects another: {pair:?}");
+            let mut job = pair.judging(false);
+            job["language"] = json!("bash");
+            job["source"] = json!(program.source());
+            job["tests"] = json!([{ "stdin": "21\n" }]);
+            jobs.push((pair, verdict, client.submit(&job).await));
+        }
+    }
+    for (pair, verdict, id) in jobs {
+        let job = client.finished(&id).await;
+        assert_eq!(job["verdict"], verdict, "{pair:?}: {job}");
+        assert_eq!(job["attempts"], 1, "{pair:?}: {job}");
+        let message = job["message"].as_str().unwrap_or_default();
+        let is_blamed = message.starts_with("test 1 of 1: the interactor");
+        assert_eq!(is_blamed, verdict == IE, "{pair:?}: {job}");
+    }
+    eventually("all slots are free", async || slots::are_free(client).await).await;
+}
