@@ -73,7 +73,12 @@ pub(crate) async fn run(
         let ran = program.run(params, link, output, &mut input, &stop_program);
         let ran = ran.await;
         // The input outlives the run. Its channel must not, or `forward` would wait for a reader.
+        #[cfg(not(feature = "bugs"))]
         input.close_stdin();
+        #[cfg(feature = "bugs")]
+        if !quorun_ledger::bugs::Bug::UnreadChannel.is_on() {
+            input.close_stdin();
+        }
         if !ran.as_ref().is_ok_and(has_succeeded) {
             // The program has its verdict.
             stop_interactor.cancel();

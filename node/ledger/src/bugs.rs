@@ -18,6 +18,8 @@ pub enum Bug {
     AssignWithoutFence = 4,
     /// Not a bug: delays leaders as `AssignWithoutFence` does, but keeps the check of the term.
     SlowAssign = 5,
+    /// The channel from an interactor stays open after the program has ended, but nobody reads it.
+    UnreadChannel = 6,
 }
 
 impl Bug {
@@ -30,6 +32,7 @@ impl Bug {
             "skip_watermark" => Self::SkipWatermark,
             "assign_without_fence" => Self::AssignWithoutFence,
             "slow_assign" => Self::SlowAssign,
+            "unread_channel" => Self::UnreadChannel,
             _ => return None,
         })
     }

@@ -18,6 +18,8 @@ struct Scenario {
     control: Option<&'static str>,
     /// Invariants of which at least one must be violated.
     breaks: &'static [&'static str],
+    /// Jobs of the mix per second. They would occupy the slots that most scenarios count on.
+    mix_rate: &'static str,
     /// Options of the run.
     args: &'static [&'static str],
 }
@@ -29,6 +31,7 @@ const SCENARIOS: &[Scenario] = &[
         // Lost jobs are missed or executed again. Not every failure falls between an answer and its
         // sync.
         breaks: &["I1", "I2", "I3", "I4", "I6", "I9"],
+        mix_rate: "0",
         args: &[
             "--faults",
             "power-loss-all",
@@ -44,6 +47,7 @@ const SCENARIOS: &[Scenario] = &[
         bug: "stale_attempt",
         control: None,
         breaks: &["I4"],
+        mix_rate: "0",
         args: &[
             "--faults",
             "pause-follower",
@@ -60,6 +64,7 @@ const SCENARIOS: &[Scenario] = &[
         bug: "skip_watermark",
         control: None,
         breaks: &["I12"],
+        mix_rate: "0",
         args: &["--faults", "stale-log", "--minutes", "0.3", "--rate", "20"],
     },
     Scenario {
@@ -67,6 +72,7 @@ const SCENARIOS: &[Scenario] = &[
         // The control run has the same slow leader, which is harmless with the fence.
         control: Some("slow_assign"),
         breaks: &["I4"],
+        mix_rate: "0",
         args: &[
             "--faults",
             "move-leader",
@@ -77,6 +83,14 @@ const SCENARIOS: &[Scenario] = &[
             "--pause-ms",
             "300",
         ],
+    },
+    Scenario {
+        bug: "unread_channel",
+        control: None,
+        breaks: &["I14"],
+        mix_rate: "4",
+        // A fault that kills a node would also end the attempts that have stalled there.
+        args: &["--faults", "delay", "--minutes", "1.5", "--rate", "1"],
     },
 ];
 
@@ -170,6 +184,7 @@ fn run(scenario: &Scenario, bug: Option<&str>, program: &Path) -> Result<Value, 
     command
         .env("QUORUN_BIN", program)
         .args(["--seed", "7", "--nodes", "3"])
+        .args(["--mix-rate", scenario.mix_rate])
         .args(scenario.args)
         .args(["--until", &scenario.breaks.join(",")])
         .arg("--json")
