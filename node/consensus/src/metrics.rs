@@ -80,6 +80,7 @@ pub struct Figures {
     running: AtomicU64,
     finished: AtomicU64,
     finished_bytes: AtomicU64,
+    session_bytes: AtomicU64,
     fenced: AtomicU64,
 }
 
@@ -119,6 +120,12 @@ impl Figures {
         self.finished_bytes.load(Ordering::Relaxed)
     }
 
+    /// Returns the stored size of the last runs of sessions in bytes.
+    #[must_use]
+    pub fn session_bytes(&self) -> u64 {
+        self.session_bytes.load(Ordering::Relaxed)
+    }
+
     /// Returns the number of reports that were rejected because their attempt was no longer
     /// current.
     #[must_use]
@@ -134,6 +141,7 @@ impl Figures {
             (&self.running, now.running),
             (&self.finished, now.finished),
             (&self.finished_bytes, now.finished_bytes),
+            (&self.session_bytes, now.session_bytes),
             (&self.fenced, now.fenced),
         ] {
             figure.store(value, Ordering::Relaxed);

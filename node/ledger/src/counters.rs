@@ -78,6 +78,10 @@ pub struct Counters {
     /// Number of queued jobs that are [deferred](crate::Command::Defer).
     #[serde(default, skip_serializing_if = "is_zero")]
     pub deferred: u64,
+    /// Stored size of the last runs of sessions that count towards the quotas of their owners, in
+    /// bytes.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub session_bytes: u64,
     /// State hash over all records except this one.
     pub hash: StateHash,
 }
@@ -170,6 +174,7 @@ impl Default for Counters {
             rounds: [FairQueue::default(); 3],
             purged: 0,
             deferred: 0,
+            session_bytes: 0,
             hash: StateHash::default(),
         }
     }

@@ -219,6 +219,17 @@ impl Job {
         self.run.as_ref().is_some_and(|run| run.last)
     }
 
+    /// Returns the bytes with which the job counts towards its owner's quota. Only the finished last
+    /// run of a session does.
+    #[must_use]
+    pub fn quota_bytes(&self) -> u64 {
+        let counts = |run: &Run| run.last && run.max_bytes.is_some();
+        match self.state == JobState::Finished && self.run.as_deref().is_some_and(counts) {
+            true => self.weight,
+            false => 0,
+        }
+    }
+
     /// Returns when a finished job expires, in Unix milliseconds.
     #[must_use]
     pub fn expires_ms(&self) -> Option<u64> {

@@ -6,6 +6,7 @@
 //! | `A` | owner, 0, name | hash of the owner's file with this name |
 //! | `B` | file hash, owner, 0, name | empty; names of a file |
 //! | `C` | owner | number of the owner's sessions |
+//! | `C` | owner, 0 | stored size of the last runs of the owner's sessions |
 //! | `a` | node, job | attempt number; attempts that hold a slot of the node |
 //! | `b` | file hash, owner | [`StoredFile`] |
 //! | `c` | – | [`Counters`], the only record outside the state hash |
@@ -32,6 +33,8 @@
 //! | `s` | job | [`JobSpec`] |
 //! | `t` | file hash, owner, 0, job | empty; unfinished jobs and runs that refer to a file |
 //! | `t` | file hash, owner, 0, problem | empty; problems that refer to a file |
+//! | `t` | file hash, owner, 1, job | empty; finished jobs that refer to a file |
+//! | `t` | file hash, owner, 2, manifest | empty; earlier versions of problems that refer to a file |
 //! | `u` | owner, 0, job | empty; jobs by owner |
 //! | `v` | owner | [`OwnerLoad`] of an owner with unfinished jobs |
 //! | `w` | time, job | receiver's host; pending callbacks by due time |
@@ -250,6 +253,21 @@ pub fn idempotency(owner: Option<&str>, value: &str) -> Vec<u8> {
     }
 }
 
+/// Range of the idempotency keys of all owners, or of those whose names follow `behind`.
+#[must_use]
+pub fn owned_keys(behind: Option<&str>) -> Range {
+    let from = behind.map_or(vec![b'i', 0], |owner| {
+        key(b'i', &[&[0], owner.as_bytes(), &[1]])
+    });
+    (from, vec![b'i', 1])
+}
+
+/// Returns the owner of an [`idempotency`] key that has one.
+#[must_use]
+pub fn owner_of_key(key: &[u8]) -> Option<&str> {
+    std::str::from_utf8(key.get(2..)?.split(|byte| *byte == 0).next()?).ok()
+}
+
 /// Key of a job in the index by owner.
 #[must_use]
 pub fn owned(owner: &str, job: JobId) -> Vec<u8> {
@@ -411,6 +429,34 @@ pub fn file_users(hash: FileHash, owner: &str) -> Range {
     (with(0), with(1))
 }
 
+/// Key of a finished job that refers to an owner's file.
+#[must_use]
+pub fn file_of_finished(hash: FileHash, owner: &str, job: JobId) -> Vec<u8> {
+    let (hash, owner) = (hash.as_bytes(), owner.as_bytes());
+    key(b't', &[hash, owner, &[1], job.as_bytes()])
+}
+
+/// Range of the finished jobs that refer to an owner's file, oldest first.
+#[must_use]
+pub fn finished_with_file(hash: FileHash, owner: &str) -> Range {
+    let with = |end: u8| key(b't', &[hash.as_bytes(), owner.as_bytes(), &[end]]);
+    (with(1), with(2))
+}
+
+/// Key of an earlier version of a problem that refers to an owner's file.
+#[must_use]
+pub fn file_of_version(hash: FileHash, owner: &str, manifest: FileHash) -> Vec<u8> {
+    let (hash, owner) = (hash.as_bytes(), owner.as_bytes());
+    key(b't', &[hash, owner, &[2], manifest.as_bytes()])
+}
+
+/// Range of the earlier versions of problems that refer to an owner's file.
+#[must_use]
+pub fn versions_with_file(hash: FileHash, owner: &str) -> Range {
+    let with = |end: u8| key(b't', &[hash.as_bytes(), owner.as_bytes(), &[end]]);
+    (with(2), with(3))
+}
+
 /// Key of a rejudging.
 #[must_use]
 pub fn rejudging(id: RejudgingId) -> Vec<u8> {
@@ -564,6 +610,12 @@ pub fn file_totals(owner: &str) -> Vec<u8> {
 #[must_use]
 pub fn sessions(owner: Option<&str>) -> Vec<u8> {
     key(b'C', &[owner.unwrap_or_default().as_bytes()])
+}
+
+/// Key of the stored size of the last runs of an owner's sessions.
+#[must_use]
+pub fn session_bytes(owner: &str) -> Vec<u8> {
+    key(b'C', &[owner.as_bytes(), &[0]])
 }
 
 /// Key of an owner's problem.

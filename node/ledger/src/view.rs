@@ -1,5 +1,7 @@
 //! Queries on the ledger.
 
+mod expired;
+mod file_users;
 mod files;
 mod list;
 mod problems;
@@ -8,6 +10,8 @@ mod rejudgings;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::expired::Expired;
+pub use self::file_users::{FileUser, FileUsers, MAX_FILE_USERS, Selecting};
 pub use self::files::{FileFilter, FilePage, ListedFile};
 pub use self::list::{JobFilter, JobPage};
 pub use self::problems::{ListedProblem, ProblemPage};
@@ -200,6 +204,22 @@ impl<S: Store> View<S> {
     /// Returns an error if the store cannot be read.
     pub fn sessions(&self, owner: Option<&str>) -> Result<u64, StoreError> {
         Ok(self.read(&keys::sessions(owner))?.unwrap_or_default())
+    }
+
+    /// Returns the owners that have idempotency keys, as all owners of sessions do.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn owners_with_keys(&self) -> Result<Vec<String>, StoreError> {
+        let mut owners: Vec<String> = Vec::new();
+        loop {
+            let (from, to) = keys::owned_keys(owners.last().map(String::as_str));
+            let Some((key, _)) = self.store.first(&from, &to)? else {
+                return Ok(owners);
+            };
+            let owner = keys::owner_of_key(&key).ok_or_else(|| malformed(&key))?;
+            owners.push(owner.to_owned());
+        }
     }
 
     /// Returns the unfinished jobs of an owner.

@@ -256,6 +256,9 @@ pub enum Rejection {
         /// The newest incarnation.
         current: u64,
     },
+    /// A job, a session, a problem or a rejudging needs the file.
+    #[error("the file is needed")]
+    FileNeeded,
 }
 
 /// Result of one of several submissions.

@@ -17,6 +17,10 @@ pub struct InSession {
     pub interpreter: Option<Interpreter>,
     /// Key by which the client repeats its request. The key of the job itself numbers the run.
     pub key: Option<IdempotencyKey>,
+    /// Quota of the owner, in bytes. With it, the run counts towards the quota while it is the last
+    /// one. It needs the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<u64>,
 }
 
 /// Interpreter that waits for the next run of its session.
@@ -35,9 +39,12 @@ pub struct Run {
     pub interpreter: Option<Interpreter>,
     /// See [`InSession::key`].
     pub key: Option<String>,
-    /// True if no run has followed. The session ends with this job, which therefore does not count
-    /// towards the size of finished jobs and never gives way to them.
+    /// True if no run has followed. The session ends with this job, which therefore never gives way
+    /// to other finished jobs. It counts towards the owner's quota instead of their size.
     pub last: bool,
+    /// See [`InSession::max_bytes`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<u64>,
 }
 
 /// Number of runs for each slot that a node executes at once. Runs are short, and moving a session

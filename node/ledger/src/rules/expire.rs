@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{callback, owners, purge, released};
+use super::{callback, files, owners, purge, released, sessions};
 
 /// Removes finished jobs in the order of their expiry, while they have expired or all finished jobs
 /// together exceed `keep_bytes`.
@@ -101,7 +101,8 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(),
     if let Some(value) = &job.key {
         tx.remove(keys::idempotency(job.owner.as_deref(), value))?;
     }
-    super::sessions::removed(tx, job)?;
+    sessions::removed(tx, job)?;
+    files::forget_finished(tx, job)?;
     owners::expired(tx, job)?;
     callback::remove(tx, job)?;
     if let Some(expires) = job.expires_ms() {
@@ -119,7 +120,7 @@ pub(super) fn add_finished<S: Store>(
     undelivered: bool,
 ) -> Result<(), StoreError> {
     if job.is_last_run() {
-        return Ok(());
+        return sessions::count_bytes(tx, job);
     }
     tx.counters.finished_bytes += job.weight;
     let Some(finished_ms) = job.finished_ms else {
@@ -151,7 +152,7 @@ pub(super) fn remove_finished<S: Store>(
     job: &Job,
 ) -> Result<(), StoreError> {
     if job.is_last_run() {
-        return Ok(());
+        return sessions::uncount_bytes(tx, job);
     }
     tx.counters.finished_bytes -= job.weight;
     let Some(finished_ms) = job.finished_ms else {

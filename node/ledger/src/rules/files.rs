@@ -7,9 +7,11 @@ use crate::event::Event;
 use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::job::{Job, JobSpec, Output};
 use crate::keys;
+use crate::problem::ProblemContent;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
-use crate::view;
+use crate::versions::RULES_KEEPING;
+use crate::view::{self, Selecting};
 
 /// Time by which the expiry of a file is postponed that is still needed, in milliseconds.
 const POSTPONED_MS: u64 = 3_600_000;
@@ -20,8 +22,7 @@ const MAX_NAMES: usize = 16;
 /// the same text.
 const NO_ROOM: &str = "the files of the job's owner have no room for it";
 
-/// Keeps the files that a new job refers to from expiring until the job has finished. The owner can
-/// still remove them.
+/// Keeps the files that a new job refers to until the job has finished.
 pub(super) fn hold_for_job<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,
@@ -58,7 +59,41 @@ pub(super) fn release_for_job<S: Store>(
     for hash in files {
         tx.remove(keys::file_user(hash, owner, job.id))?;
     }
+    if let Some(spec) = spec.filter(|_| is_indexed(tx, job)) {
+        for hash in own_files(&spec) {
+            tx.put(keys::file_of_finished(hash, owner, job.id), &())?;
+        }
+    }
     Ok(())
+}
+
+/// Removes a finished job from the index in which rejudgings find the files that they need.
+pub(super) fn forget_finished<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+) -> Result<(), StoreError> {
+    if !is_indexed(tx, job) {
+        return Ok(());
+    }
+    let owner = job.owner.as_deref().unwrap_or_default();
+    let spec = tx.view().spec(job.id)?;
+    for hash in spec.iter().flat_map(own_files) {
+        tx.remove(keys::file_of_finished(hash, owner, job.id))?;
+    }
+    Ok(())
+}
+
+/// Returns whether a job refers to files, and a rejudging can select it.
+const fn is_indexed<S>(tx: &Transaction<S>, job: &Job) -> bool {
+    let can_be_selected = job.run.is_none() && job.rejudge.is_none();
+    tx.counters.rules >= RULES_KEEPING && job.stored_files && can_be_selected
+}
+
+/// Returns the files of a job without its problem's manifest. A rejudging uses the current one.
+fn own_files(spec: &JobSpec) -> impl Iterator<Item = FileHash> {
+    let manifest = spec.problem.as_ref().map(|problem| problem.manifest.hash);
+    let files = spec.stored_files().map(|stored| stored.hash);
+    files.filter(move |hash| Some(*hash) != manifest)
 }
 
 /// Adds the stored output files of a job to those of its owner. They are kept longer than the job.
@@ -89,16 +124,39 @@ pub(super) fn store_outputs<S: Store>(
     Ok(())
 }
 
-/// Releases files of a problem that was changed or removed. They stay for a time, because queued jobs
-/// may still be judged by the old version.
+/// Releases the files of a problem's old version, except those that are `kept` by the new one. Jobs
+/// that are judged by the old version hold only its manifest, so each file records that manifest.
 pub(super) fn release_for_problem<S: Store>(
     tx: &mut Transaction<S>,
     (owner, name): (&str, &str),
-    unused: impl Iterator<Item = FileHash>,
+    old: &ProblemContent,
+    kept: &BTreeSet<FileHash>,
 ) -> Result<(), StoreError> {
-    for hash in unused {
+    if tx.counters.rules >= RULES_KEEPING {
+        for hash in &old.files {
+            forget_versions(tx, (owner, *hash))?;
+            // Even without such a job: a submission may be on its way.
+            if tx.view().file(owner, *hash)?.is_some() {
+                tx.put(keys::file_of_version(*hash, owner, old.manifest.hash), &())?;
+            }
+        }
+    }
+    for hash in old.all_files().filter(|hash| !kept.contains(hash)) {
         tx.remove(keys::file_of_problem(hash, owner, name))?;
         extend(tx, (owner, hash), POSTPONED_MS)?;
+    }
+    Ok(())
+}
+
+/// Removes a file's records of earlier versions of problems by which no job is judged any more.
+fn forget_versions<S: Store>(
+    tx: &mut Transaction<S>,
+    (owner, hash): (&str, FileHash),
+) -> Result<(), StoreError> {
+    for manifest in tx.view().versions_with_file(owner, hash)? {
+        if tx.view().judged_by(owner, manifest)?.is_none() {
+            tx.remove(keys::file_of_version(hash, owner, manifest))?;
+        }
     }
     Ok(())
 }
@@ -117,7 +175,7 @@ pub(super) fn store<S: Store>(
         let created = false;
         return Ok(Reply::FileStored { file, created });
     }
-    let held = tx.view().files_of(owner)?.bytes;
+    let held = tx.view().bytes_of(owner)?;
     if held.saturating_add(size) > max_bytes {
         return Ok(Reply::Rejected(Rejection::FileQuota {
             bytes: held,
@@ -204,12 +262,15 @@ pub(super) fn keep<S: Store>(
     })
 }
 
-/// Removes a file of one owner, or of all owners.
+/// Removes a file of one owner, or of all owners. If one of them needs it, all of them keep it.
 pub(super) fn remove<S: Store>(
     tx: &mut Transaction<S>,
     only: Option<&str>,
     hash: FileHash,
 ) -> Result<Reply, StoreError> {
+    if tx.counters.rules >= RULES_KEEPING && tx.view().needed_file(only, hash)?.is_some() {
+        return Ok(Reply::Rejected(Rejection::FileNeeded));
+    }
     let mut removed = false;
     while let Some((owner, file)) = tx.view().find_file(only, hash)? {
         remove_one(tx, (&owner, hash), file)?;
@@ -222,10 +283,10 @@ pub(super) fn remove<S: Store>(
     })
 }
 
-/// Removes the records whose retention is over, unless a job or a problem still needs
-/// them.
+/// Removes the records whose retention is over, unless they are still needed.
 pub(super) fn expire<S: Store>(tx: &mut Transaction<S>, limit: u32) -> Result<Reply, StoreError> {
     let (from, to) = keys::file_expiries();
+    let mut selecting = Selecting::default();
     let mut files = 0;
     while files < limit {
         let Some((key, _)) = tx.first(&from, &to)? else {
@@ -236,20 +297,42 @@ pub(super) fn expire<S: Store>(tx: &mut Transaction<S>, limit: u32) -> Result<Re
         if expires_ms > tx.counters.time_ms {
             break;
         }
-        let Some(file) = tx.view().file(owner, hash)? else {
-            return Err(StoreError::Inconsistent(format!(
-                "file {hash} is to expire but is not there"
-            )));
-        };
-        let (from, to) = keys::file_users(hash, owner);
-        if tx.first(&from, &to)?.is_some() {
-            extend(tx, (owner, hash), POSTPONED_MS)?;
-        } else {
+        let file = tx.view().file(owner, hash)?.ok_or_else(|| missing(hash))?;
+        let users = tx.view().file_users((owner, hash), &mut selecting)?;
+        if users.found.is_empty() {
             remove_one(tx, (owner, hash), file)?;
+        } else {
+            extend(tx, (owner, hash), POSTPONED_MS)?;
         }
         files += 1;
     }
     Ok(Reply::Expired { jobs: files })
+}
+
+/// Extends the retention of files that would expire before `until_ms` to that time. Examines at most
+/// `limit` files, and returns whether there may be more.
+pub(super) fn keep_until<S: Store>(
+    tx: &mut Transaction<S>,
+    until_ms: u64,
+    limit: usize,
+) -> Result<bool, StoreError> {
+    let (from, to) = keys::file_expiries();
+    for _ in 0..limit {
+        let Some((key, _)) = tx.first(&from, &to)? else {
+            return Ok(false);
+        };
+        let (expires_ms, hash, owner) =
+            keys::parts_of_file_expiry(&key).ok_or_else(|| view::malformed(&key))?;
+        if expires_ms >= until_ms {
+            return Ok(false);
+        }
+        extend_until(tx, (owner, hash), until_ms)?.ok_or_else(|| missing(hash))?;
+    }
+    Ok(true)
+}
+
+fn missing(hash: FileHash) -> StoreError {
+    StoreError::Inconsistent(format!("file {hash} is to expire but is not there"))
 }
 
 /// Extends the retention of a file. Returns `None` if the owner does not have it.
@@ -258,10 +341,18 @@ fn extend<S: Store>(
     (owner, hash): (&str, FileHash),
     retention_ms: u64,
 ) -> Result<Option<StoredFile>, StoreError> {
+    let until = tx.counters.time_ms.saturating_add(retention_ms);
+    extend_until(tx, (owner, hash), until)
+}
+
+fn extend_until<S: Store>(
+    tx: &mut Transaction<S>,
+    (owner, hash): (&str, FileHash),
+    until: u64,
+) -> Result<Option<StoredFile>, StoreError> {
     let Some(mut file) = tx.view().file(owner, hash)? else {
         return Ok(None);
     };
-    let until = tx.counters.time_ms.saturating_add(retention_ms);
     if until > file.expires_ms {
         tx.remove(keys::file_expiry(file.expires_ms, hash, owner))?;
         file.expires_ms = until;
@@ -279,6 +370,7 @@ fn remove_one<S: Store>(
     for name in names_of(tx, owner, hash)? {
         remove_name(tx, (owner, hash), &name)?;
     }
+    forget_versions(tx, (owner, hash))?;
     tx.remove(keys::file(hash, owner))?;
     tx.remove(keys::owned_file(owner, hash))?;
     tx.remove(keys::file_expiry(file.expires_ms, hash, owner))?;

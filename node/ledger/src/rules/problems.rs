@@ -45,8 +45,7 @@ pub(super) fn store<S: Store>(
         tx.put(keys::file_of_problem(*hash, owner, &name), &())?;
     }
     if let Some(old) = &old {
-        let unused = old.content.all_files().filter(|hash| !new.contains(hash));
-        files::release_for_problem(tx, (owner, &name), unused)?;
+        files::release_for_problem(tx, (owner, &name), &old.content, &new)?;
     }
     let now = tx.counters.time_ms;
     let version = old.as_ref().map_or(0, |old| old.version) + 1;
@@ -69,7 +68,7 @@ pub(super) fn remove<S: Store>(
     let Some(old) = tx.view().problem(owner, name)? else {
         return Ok(Reply::Rejected(Rejection::UnknownProblem));
     };
-    files::release_for_problem(tx, (owner, name), old.content.all_files())?;
+    files::release_for_problem(tx, (owner, name), &old.content, &BTreeSet::new())?;
     tx.remove(keys::problem(owner, name))?;
     match tx.view().problems_of(owner)? {
         0 | 1 => tx.remove(keys::problem_count(owner))?,

@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{jobs, purge};
+use super::{files, jobs, purge};
 
 impl<S: Store> Transaction<S> {
     /// Removes all nodes, including the markers of removed ones, and returns the jobs that they
@@ -51,12 +51,17 @@ impl<S: Store> Transaction<S> {
         Ok(())
     }
 
-    /// Extends the retention of finished jobs that would expire before `until_ms` to that time.
-    /// Examines at most `limit` jobs, and returns whether there may be more.
+    /// Extends the retention of finished jobs and of files that would expire before `until_ms` to
+    /// that time. Examines at most `limit` of each, and returns whether there may be more.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read.
     pub fn keep_until(&mut self, until_ms: u64, limit: usize) -> Result<bool, StoreError> {
+        let more_jobs = self.keep_jobs_until(until_ms, limit)?;
+        Ok(files::keep_until(self, until_ms, limit)? || more_jobs)
+    }
+
+    fn keep_jobs_until(&mut self, until_ms: u64, limit: usize) -> Result<bool, StoreError> {
         let (from, to) = keys::expiries();
         for _ in 0..limit {
             let Some((key, _)) = self.first(&from, &to)? else {

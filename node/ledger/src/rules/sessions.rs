@@ -1,6 +1,9 @@
-//! Runs of sessions: which one is the last, how many sessions an owner has, and where a run goes.
+//! Runs of sessions: which one is the last, how many sessions and bytes an owner has, and where a run
+//! goes.
 
-use crate::job::{Job, JobState};
+use bytes::Bytes;
+
+use crate::job::{Job, JobState, Output};
 use crate::keys;
 use crate::node::{Node, NodeId};
 use crate::session::{InSession, RUNS_PER_SLOT, Run};
@@ -12,6 +15,11 @@ use super::{expire, files};
 
 /// Age from which an attempt holds up the runs behind it, in milliseconds.
 const HELD_UP_MS: u64 = 500;
+
+/// Reason for a result that was dropped. It is part of the ledger, so all versions must use the same
+/// text.
+const OVER_QUOTA: &str = "the files and sessions of the owner are over their quota, so neither the \
+                          output nor the state of this run was kept";
 
 /// Makes a new job the last run of its session.
 pub(super) fn accepted<S: Store>(
@@ -31,12 +39,16 @@ pub(super) fn accepted<S: Store>(
         interpreter: session.interpreter,
         key: session.key.as_ref().map(|key| key.key.clone()),
         last: true,
+        max_bytes: session.max_bytes,
     }));
     if let Some(after) = session.after
         && let Some(mut before) = tx.view().job(after)?
-        && let Some(run) = before.run.as_mut().filter(|run| run.last)
+        && before.is_last_run()
     {
-        run.last = false;
+        uncount_bytes(tx, &before)?;
+        if let Some(run) = &mut before.run {
+            run.last = false;
+        }
         if before.state == JobState::Finished {
             expire::add_finished(tx, &before, false)?;
         }
@@ -56,6 +68,62 @@ pub(super) fn removed<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<()
         count(tx, owner, -1)?;
     }
     files::release_for_job(tx, job)
+}
+
+/// Adds a last run that has finished to the bytes of its owner.
+pub(super) fn count_bytes<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    change_bytes(tx, job, |bytes, run| bytes + run)
+}
+
+/// Reverts [`count_bytes`].
+pub(super) fn uncount_bytes<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+) -> Result<(), StoreError> {
+    change_bytes(tx, job, |bytes, run| bytes - run)
+}
+
+fn change_bytes<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+    change: fn(u64, u64) -> u64,
+) -> Result<(), StoreError> {
+    let run = job.quota_bytes();
+    if run == 0 {
+        return Ok(());
+    }
+    tx.counters.session_bytes = change(tx.counters.session_bytes, run);
+    let key = keys::session_bytes(job.owner.as_deref().unwrap_or_default());
+    match change(tx.view().read(&key)?.unwrap_or_default(), run) {
+        0 => tx.remove(key),
+        bytes => tx.put(key, &bytes),
+    }
+}
+
+/// Drops the output and the state of a run whose owner has exceeded the quota since it was submitted.
+/// Nodes reject further runs then, but many runs can be under way at once.
+pub(super) fn limit_output<S: Store>(
+    tx: &Transaction<S>,
+    job: &Job,
+    output: &mut Output,
+) -> Result<(), StoreError> {
+    let Some(max_bytes) = job.run.as_ref().and_then(|run| run.max_bytes) else {
+        return Ok(());
+    };
+    let owner = job.owner.as_deref().unwrap_or_default();
+    if tx.view().bytes_of(owner)? <= max_bytes {
+        return Ok(());
+    }
+    output.stdout_truncated |= !std::mem::take(&mut output.stdout).is_empty();
+    output.stderr_truncated |= !std::mem::take(&mut output.stderr).is_empty();
+    output.order.clear();
+    for file in &mut output.files {
+        file.content = Bytes::new();
+        file.truncated = true;
+        file.stored = None;
+        file.not_stored = Some(OVER_QUOTA.to_owned());
+    }
+    Ok(())
 }
 
 fn count<S: Store>(

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{View, decode, malformed};
+use super::{FileUsers, Selecting, View, decode, malformed};
 use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::keys;
 use crate::store::{Store, StoreError};
@@ -37,6 +37,8 @@ pub struct ListedFile {
     pub hash: FileHash,
     /// The record.
     pub file: StoredFile,
+    /// What needs the file.
+    pub users: FileUsers,
 }
 
 /// A part of a list of files.
@@ -117,6 +119,16 @@ impl<S: Store> View<S> {
         Ok(self.read(&keys::file_totals(owner))?.unwrap_or_default())
     }
 
+    /// Returns the bytes that count towards an owner's quota: its files, and the last runs of its
+    /// sessions.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn bytes_of(&self, owner: &str) -> Result<u64, StoreError> {
+        let runs: Option<u64> = self.read(&keys::session_bytes(owner))?;
+        Ok(self.files_of(owner)?.bytes + runs.unwrap_or_default())
+    }
+
     /// Returns the number and size of all files. A file that several owners have counts once.
     ///
     /// # Errors
@@ -156,6 +168,7 @@ impl<S: Store> View<S> {
         let from = behind.map(|position| keys::behind_owned_file(&position));
         let range = (from.map_or(first.clone(), |from| from.max(first)), to);
         let mut page = FilePage::default();
+        let mut selecting = Selecting::default();
         for (examined, pair) in self.pairs(range).enumerate() {
             let (key, _) = pair?;
             let (owner, hash) = keys::parts_of_owned_file(&key).ok_or_else(|| malformed(&key))?;
@@ -166,8 +179,12 @@ impl<S: Store> View<S> {
                 return Ok(page);
             }
             if filter.matches(&file) {
-                let owner = owner.to_owned();
-                page.files.push(ListedFile { owner, hash, file });
+                page.files.push(ListedFile {
+                    owner: owner.to_owned(),
+                    hash,
+                    file,
+                    users: self.file_users((owner, hash), &mut selecting)?,
+                });
             }
             page.next = Some(key[1..].to_vec());
         }

@@ -49,7 +49,7 @@ pub struct JobFilter {
 }
 
 impl JobFilter {
-    fn matches(&self, job: &Job) -> bool {
+    pub(super) fn matches(&self, job: &Job) -> bool {
         fn one_of<T: Ord>(wanted: &BTreeSet<T>, value: Option<&T>) -> bool {
             wanted.is_empty() || value.is_some_and(|value| wanted.contains(value))
         }

@@ -82,6 +82,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
         "too-many-rejudgings" => encode(&Reply::Rejected(Rejection::TooManyRejudgings {
             limit: 1_000,
         })),
+        "file-needed" => encode(&Reply::Rejected(Rejection::FileNeeded)),
         _ => return None,
     })
 }

@@ -14,6 +14,7 @@ fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
         after: after.map(id),
         interpreter,
         key,
+        max_bytes: None,
     };
     let spec = JobSpec {
         session: Some(Box::new(session)),
