@@ -265,6 +265,9 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
                     left.display()
                 );
             }
+            if !config.peers.is_empty() && config.join.is_empty() {
+                check_not_misplaced(dir)?;
+            }
             1
         }
     };
@@ -286,6 +289,26 @@ pub fn claim(folder: &DataFolder, config: &Config) -> anyhow::Result<u64> {
         },
     )?;
     Ok(incarnation)
+}
+
+/// Returns an error if a new folder is directly inside or around a restored one. Its node would form
+/// an empty cluster, while the operator expects the restored data.
+fn check_not_misplaced(dir: &Path) -> anyhow::Result<()> {
+    let parent = std::path::absolute(dir).ok();
+    let parent = parent.and_then(|dir| dir.parent().map(Path::to_owned));
+    let inside = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    for other in parent.into_iter().chain(inside.map(|entry| entry.path())) {
+        // Whatever cannot be read there is no concern of this node.
+        let record = read(&other.join(FILE)).ok().flatten();
+        if record.is_some_and(|record| record.origin.is_some()) {
+            bail!(
+                "the data folder {0} is new, but a backup was restored into {1}; start with --data {1}, restore into {0}, or move {1} away to form an empty cluster",
+                dir.display(),
+                other.display()
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Returns `true` if the node takes part through the list of peers in `config`. Returns `false` if

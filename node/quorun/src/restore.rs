@@ -15,6 +15,7 @@ use quorun_cli::{eprintln, println};
 use quorun_client::error::usage;
 use quorun_engine::limits::LONGEST_S;
 use quorun_ledger::NodeId;
+use quorun_ledger::view::Expired;
 use quorun_storage::{RestoreTarget, Restored, Source};
 
 use self::files::FileSource;
@@ -48,9 +49,9 @@ pub struct RestoreArgs {
     /// Name of the new cluster [default: quorun]
     #[arg(long, env = "QUORUN_CLUSTER", value_name = "NAME")]
     cluster: Option<String>,
-    /// Keep finished jobs for at least S seconds after the backup was made; use the same value for
-    /// every node. Without it, jobs whose retention has expired are removed half a minute after the
-    /// start
+    /// Keep finished jobs, sessions and stored files for at least S seconds after the backup was
+    /// made; use the same value for every node. Without it, those whose retention has expired are
+    /// removed half a minute after the start
     #[arg(long, value_name = "S", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=LONGEST_S))]
     retention_s: u64,
     /// Configuration file of the node, as for quorun serve
@@ -101,13 +102,27 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     identity::restored(&new_folder.folder, &config, &restored)?;
     new_folder.keep();
     println!("{}", summary(&config, &restored, files));
-    if restored.expired {
-        eprintln!(
-            "quorun: finished jobs that are over their retention will be removed half a minute after the start; --retention-s S keeps all of them for S seconds from {}",
-            time(&restored)
-        );
+    if restored.expired != Expired::default() {
+        eprintln!("quorun: {}", expiry_warning(&restored));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn expiry_warning(restored: &Restored) -> String {
+    const DAY_S: u64 = 86_400;
+    let Expired {
+        jobs,
+        sessions,
+        files,
+    } = restored.expired;
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    // Whole days, so that all nodes print the same value.
+    let days = now.as_secs().saturating_sub(restored.time_ms / 1000) / DAY_S + 2;
+    format!(
+        "{jobs} finished jobs, {sessions} sessions and {files} stored files are over their retention, and will be removed half a minute after the start. To keep them for at least another day, empty the folder and restore every node with --retention-s {}, which counts from {}",
+        days * DAY_S,
+        time(restored)
+    )
 }
 
 fn time(restored: &Restored) -> Rfc3339Timestamp {

@@ -19,7 +19,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
-use quorun_ledger::{FileHash, NodeId, StoreError};
+use quorun_ledger::view::Expired;
+use quorun_ledger::{FileHash, NodeId};
 use quorun_proto::v1;
 
 use crate::blocking::blocking;
@@ -57,8 +58,8 @@ pub struct RestoreTarget {
     pub members: BTreeMap<NodeId, Member>,
     /// Data folder to fill. It must be empty.
     pub data_dir: PathBuf,
-    /// Minimum time for which finished jobs are kept, beginning with the time of the last entry; 0
-    /// keeps their own retention. It must be the same for all nodes.
+    /// Minimum time for which finished jobs and files are kept, beginning with the time of the last
+    /// entry; 0 keeps their own retention. It must be the same for all nodes.
     pub retention: Duration,
 }
 
@@ -80,9 +81,8 @@ pub struct Restored {
     pub unfinished: u64,
     /// Time of the last entry, in Unix milliseconds.
     pub time_ms: u64,
-    /// `true` if the retention of any finished job has already ended. The new cluster removes these
-    /// jobs soon after its start.
-    pub expired: bool,
+    /// Records whose retention has already ended. The new cluster removes them soon after its start.
+    pub expired: Expired,
     /// Stored files that the ledger names. Their contents are not part of it.
     pub files: Vec<FileHash>,
 }
@@ -180,7 +180,7 @@ fn begin(
         finished: counters.finished,
         unfinished: counters.queued + counters.running,
         time_ms: counters.time_ms,
-        expired: false,
+        expired: Expired::default(),
         files: Vec::new(),
     };
     while let Some(hash) = view
@@ -194,7 +194,10 @@ fn begin(
         _ => counters.time_ms.saturating_add(retention_ms),
     };
     let begin = ledger.begin_anew(membership(target.members), keep_until_ms)?;
-    restored.expired = has_expired(ledger).map_err(io::Error::other)?;
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+    let expired = ledger.view().expired(now_ms.max(counters.time_ms));
+    restored.expired = expired.map_err(io::Error::other)?;
     Ok((restored, begin))
 }
 
@@ -206,15 +209,6 @@ fn membership(members: BTreeMap<NodeId, Member>) -> Membership {
         configs: vec![v1::VoterSet { nodes }],
         members: members.into_iter().map(member).collect(),
     }
-}
-
-fn has_expired(ledger: &LedgerStore) -> Result<bool, StoreError> {
-    /// Maximum number of jobs to check. Records of purged jobs may precede the first finished job.
-    const LOOKED_AT: usize = 1024;
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    let finished = ledger.view().next_expiries(now_ms, LOOKED_AT)?;
-    Ok(finished.iter().any(|time_ms| *time_ms > 0))
 }
 
 /// Creates a log without entries that begins after `position`. Saves the vote that a follower of

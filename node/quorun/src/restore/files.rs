@@ -149,12 +149,12 @@ pub async fn restore(source: FileSource, folder: &Path, named: &[FileHash]) -> i
     };
     let count = 1 + missing.count();
     let place = if storage.is_empty() {
-        "another node may have it; otherwise store it again".to_owned()
+        "another node or the object storage may have them".to_owned()
     } else {
-        format!("it should be in {storage}")
+        format!("they should be in {storage}, unless they were removed after the backup")
     };
     eprintln!(
-        "quorun: the source lacks the content of {count} stored files, such as {first}: {place}"
+        "quorun: the source lacks the content of {count} stored files, such as {first}: {place}. Jobs, sessions and problems that need a lost file fail until it is stored again"
     );
     Ok(named.len() - count)
 }

@@ -184,8 +184,8 @@ impl LedgerStore {
     /// Verifies the whole ledger and turns it into that of a new cluster with these members.
     /// Returns the id of the entry after which the new cluster's log begins.
     ///
-    /// Finished jobs are kept at least until `keep_until_ms`, in Unix milliseconds. Everything is
-    /// on disk when this returns.
+    /// Finished jobs and files are kept at least until `keep_until_ms`, in Unix milliseconds.
+    /// Everything is on disk when this returns.
     pub(crate) fn begin_anew(&self, members: Membership, keep_until_ms: u64) -> io::Result<LogId> {
         self.flush(0)?;
         let (tables, hash) = self.to_check()?;
