@@ -497,7 +497,7 @@ async fn jobs_refer_to_stored_files() {
         "{items}"
     );
 
-    // A job whose file is removed while it waits says which one.
+    // The file of a job that waits cannot be removed.
     let stop = json!({ "language": "bash", "source": "sleep 100", "limits": { "wall_ms": 60000 } });
     let mut running = Vec::new();
     for _ in &ada {
@@ -507,7 +507,9 @@ async fn jobs_refer_to_stored_files() {
         .request(Method::POST, "/v1/jobs")
         .header("idempotency-key", "sum");
     let waiting = ada[0].send(request.json(&job)).await.expect(202);
-    assert_eq!(ada[0].delete(&path(numbers.as_bytes())).await.status, 204);
+    let refused = ada[0].delete(&path(numbers.as_bytes())).await;
+    let needed_by = json!([{ "id": waiting["id"], "kind": "job" }]);
+    assert_eq!(refused.problem(409, "file-needed")["needed_by"], needed_by);
     for id in running {
         let id = id.as_str().expect("an id");
         ada[0].delete(&format!("/v1/jobs/{id}")).await;
@@ -517,12 +519,8 @@ async fn jobs_refer_to_stored_files() {
         .get(&format!("/v1/jobs/{id}?wait=60"))
         .await
         .expect(200);
-    assert_eq!(done["verdict"], "internal_error", "{done}");
-    let message = done["message"].as_str().expect("a message");
-    assert!(
-        message.contains(&hash(numbers.as_bytes())) && message.contains("files[1].sha256"),
-        "{message}"
-    );
+    assert_eq!(done["verdict"], "accepted", "{done}");
+    assert_eq!(ada[0].delete(&path(numbers.as_bytes())).await.status, 204);
     // A repeated request still finds its job.
     let request = ada[1]
         .request(Method::POST, "/v1/jobs")

@@ -1,7 +1,10 @@
 //! Stored files.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use uuid::Uuid;
 
 /// A stored file.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
@@ -9,9 +12,18 @@ pub struct StoredFile {
     /// Time of the owner's first upload.
     #[schema(format = DateTime)]
     pub created_at: String,
-    /// Time until which the file is kept. Every use extends it.
+    /// Time until which the file is kept at least. Every use extends it, and the file does not expire
+    /// while it is needed.
     #[schema(format = DateTime)]
     pub expires_at: String,
+    /// What needs the file, up to 10 entries. Unless it is empty, the file cannot be removed.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub needed_by: Vec<FileUser>,
+    /// True if `needed_by` is incomplete.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub needed_by_more: bool,
     /// Owner of the file; null if it was uploaded without a token.
     #[schema(required = true)]
     pub owner: Option<String>,
@@ -19,6 +31,56 @@ pub struct StoredFile {
     pub sha256: String,
     /// Size in bytes.
     pub size: u64,
+}
+
+/// Something that needs a stored file.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
+pub struct FileUser {
+    /// Name of the problem, or id of the job, session or rejudging.
+    pub id: String,
+    /// For a session, the job of the run that needs the file. Purging an earlier run releases its
+    /// files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub job: Option<Uuid>,
+    pub kind: FileUserKind,
+}
+
+/// Kind of what needs a stored file.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FileUserKind {
+    Job,
+    Problem,
+    Rejudging,
+    Session,
+}
+
+impl fmt::Display for FileUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            FileUserKind::Job => "job",
+            FileUserKind::Problem => "problem",
+            FileUserKind::Rejudging => "rejudging",
+            FileUserKind::Session => "session",
+        };
+        write!(f, "{kind} {}", self.id)
+    }
+}
+
+/// Names the users of a file in one line, each session once. `more` says that there are others.
+#[must_use]
+pub fn describe_users(users: &[FileUser], more: bool) -> String {
+    let mut names = Vec::new();
+    for name in users.iter().map(ToString::to_string) {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    if more {
+        names.push("more".to_owned());
+    }
+    names.join(", ")
 }
 
 /// A page of a list of files.

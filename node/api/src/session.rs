@@ -32,7 +32,7 @@ pub struct SessionRequest {
     /// Environment variables of each run.
     #[schema(schema_with = env)]
     pub env: BoundedMap<String, MAX_ENV>,
-    /// Time for which the session is kept after its last run, in seconds.
+    /// Time for which the session is kept after its last run, in seconds. Less than 30 counts as 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_s: Option<u64>,
     /// Time for which its interpreter stays in memory after a run if a part of the variables cannot be
@@ -117,11 +117,19 @@ pub struct Session {
     /// Job of the last run.
     pub job: Uuid,
     pub language: String,
+    /// Owner of the session; null if it was created without a token.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub owner: Option<String>,
     /// Number of the last run.
     pub run: u32,
+    /// Time for which it is kept after its last run, in seconds.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub ttl_s: u64,
 }
 
-/// Sessions of the caller.
+/// Sessions that the caller can see.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct SessionList {
     /// The newest first, at most 100.

@@ -9,7 +9,7 @@ use clap::Subcommand;
 use futures::future::LocalBoxFuture;
 use http::Method;
 use http_body_util::BodyExt as _;
-use quorun_api::file::FileList;
+use quorun_api::file::{FileList, describe_users};
 use quorun_client::error::{problem, usage};
 use quorun_client::target::Target;
 use quorun_client::{Client, success_body};
@@ -54,7 +54,7 @@ pub enum FilesCommand {
         #[command(flatten)]
         target: Target,
     },
-    /// Remove stored files
+    /// Remove stored files, unless a job, session, problem or rejudging needs them
     Delete {
         /// SHA-256 of each file
         #[arg(required = true, value_name = "SHA256")]
@@ -174,15 +174,22 @@ async fn list(target: &Target) -> anyhow::Result<ExitCode> {
         println!("{:#}", json!({ "files": files }));
         return Ok(ExitCode::SUCCESS);
     }
-    let head = ["sha256", "size", "owner", "created", "expires"];
+    let head = ["sha256", "size", "owner", "created", "expires", "needed by"];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
     rows.extend(files.into_iter().map(|file| {
+        let (expires, users) = if file.needed_by.is_empty() {
+            (file.expires_at, "-".to_owned())
+        } else {
+            let users = describe_users(&file.needed_by, file.needed_by_more);
+            ("-".to_owned(), users)
+        };
         vec![
             file.sha256,
             file.size.to_string(),
             file.owner.unwrap_or_else(|| "-".to_owned()),
             file.created_at,
-            file.expires_at,
+            expires,
+            users,
         ]
     }));
     print!("{}", table(&rows));

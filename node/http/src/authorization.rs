@@ -70,7 +70,7 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         // The handlers look only for files of the caller's owner.
         Some("/v1/files" | "/v1/files/{sha256}") if looks => Role::Read,
         Some("/v1/files" | "/v1/files/{sha256}") => Role::Submit,
-        // The handlers look only for problems of the caller's owner.
+        // The handlers look only for problems that the caller reaches.
         Some("/v1/problems" | "/v1/problems/{name}") if looks => Role::Read,
         Some("/v1/problems/{name}") => Role::Submit,
         // The handlers look only for rejudgings and jobs of the caller's owner.
@@ -85,7 +85,7 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         // Attaching can send input to the program.
         Some("/v1/jobs/{id}/attach") => Role::Submit,
         Some("/mcp") => Role::Submit,
-        // The handlers look only for sessions of the caller's owner.
+        // The handlers look only for sessions that the caller reaches.
         Some(route) if route.starts_with("/v1/sessions") && looks => Role::Read,
         Some(route) if route.starts_with("/v1/sessions") => Role::Submit,
         // The messages of this WebSocket run programs.

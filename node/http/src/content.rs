@@ -5,6 +5,7 @@ use quorun_ledger::{Content, IdempotencyKey, JobSpec, StoredContent};
 
 use super::access::Caller;
 use super::app::App;
+use super::inherited;
 use super::problem::{ErrorType, Problem};
 use super::rules::text_or_base64;
 use super::values::Encoding;
@@ -60,9 +61,8 @@ pub async fn find_files(
     caller: &Caller,
     stored: Vec<(String, &mut StoredContent)>,
 ) -> Result<(), Problem> {
-    let owner = caller.owner().map(|owner| owner.name).unwrap_or_default();
     for (field, stored) in stored {
-        let found = app.files.get(Some(&owner), stored.hash).await;
+        let found = inherited::own_file(app, caller, stored.hash).await;
         let found = found.map_err(|error| match error {
             files::Error::NotFound(_) => Problem::from(error).with("field", field.as_str()),
             error => error.into(),

@@ -462,12 +462,19 @@ error_types! {
         member "sha256" "the SHA-256 of the body"
         example r#"{"detail": "the body has the SHA-256 e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855, not the one in the path; nothing was stored", "field": "body", "sha256": "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#
 
+    FileNeeded "file-needed" CONFLICT "The file is needed"
+        means "A job that has not finished, a session, a problem or a rejudging needs the file."
+        remedy "Wait for the job or the rejudging, or remove the session or the problem. Purging an earlier run of a session releases its files."
+        member "sha256" "the hash"
+        member "needed_by" "up to 10 of those that need it"
+        example r#"{"detail": "the file is needed by problem sum", "needed_by": [{"id": "sum", "kind": "problem"}], "sha256": "5891b5b522d5df086d0ff0b110fbd9d21bb4fc7163af34d08286a2e846f6be03"}"#
+
     FileQuota "file-quota" CONFLICT "The owner's files are too large together"
-        means "With this file, all files of the token's owner would be larger than the cluster allows."
-        remedy "Remove unused files, or ask the operator to raise `--files-per-owner-mb`."
-        member "value" "size of all files with this one, bytes"
+        means "The owner's files and the last runs of its sessions are larger than the cluster allows, or would be with this file."
+        remedy "Remove unused files or sessions, or ask the operator to raise `--files-per-owner-mb`."
+        member "value" "their size, with this file, bytes"
         member "limit" "how large they may be, bytes"
-        example r#"{"detail": "the files of this owner hold 1048000 bytes; with 1000 more it would be more than 1048576", "limit": 1048576, "value": 1049000}"#
+        example r#"{"detail": "the files and sessions of this owner hold 1048000 bytes; with 1000 more it would be more than 1048576", "limit": 1048576, "value": 1049000}"#
 
     FileNotStored "file-not-stored" SERVICE_UNAVAILABLE "The file was not stored"
         means "Neither a majority of the voters nor the object storage has confirmed the file."

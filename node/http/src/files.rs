@@ -11,9 +11,10 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use quorun_api::file::{FileList, StoredFile};
+use quorun_api::file::{FileList, StoredFile, describe_users};
 use quorun_engine::admission::{Client, Resource};
 use quorun_engine::files::{Content, OwnedFile};
+use quorun_ledger::view::FileUsers;
 use quorun_ledger::{self as ledger, FileFilter, FileHash};
 use utoipa::ToSchema;
 
@@ -23,7 +24,7 @@ use super::json::Json;
 use super::path_parameters::path;
 use super::problem::{ErrorType, Problem, quoted};
 use super::query::{Parameters, RawQuery, allows_stale};
-use super::{body, cursor, etag, list as lists, schemas, values};
+use super::{body, cursor, etag, file_users, inherited, list as lists, schemas, values};
 use crate::access::Caller;
 
 /// Memory that an upload takes, in bytes: two pieces for the disk, and what the connection has read.
@@ -34,6 +35,7 @@ const PAGE: usize = 50;
 const MAX_PAGE: usize = 500;
 const CREATED_AT: HeaderName = HeaderName::from_static("quorun-created-at");
 const EXPIRES_AT: HeaderName = HeaderName::from_static("quorun-expires-at");
+const NEEDED_BY: HeaderName = HeaderName::from_static("quorun-needed-by");
 
 /// Content of a file.
 #[derive(ToSchema)]
@@ -120,7 +122,8 @@ async fn store(
         StatusCode::OK
     };
     let location = [(header::LOCATION, format!("/v1/files/{hash}"))];
-    Ok((status, location, Json(show(owner, hash, &file))).into_response())
+    let users = app.files.users(owner.clone(), hash).await?;
+    Ok((status, location, Json(show(owner, hash, &file, &users))).into_response())
 }
 
 /// Writes a body to this node's disk. Returns its hash and its size.
@@ -168,7 +171,7 @@ pub async fn receive(
     ),
     responses(
         (status = 200, description = "The content", body = FileContent, content_type = "application/octet-stream",
-            headers(("ETag" = String, description = "The SHA-256, in quotes"), ("Quorun-Created-At" = String, description = "Time of the first upload"), ("Quorun-Expires-At" = String, description = "Time until which the file is kept"))),
+            headers(("ETag" = String, description = "The SHA-256, in quotes"), ("Quorun-Created-At" = String, description = "Time of the first upload"), ("Quorun-Expires-At" = String, description = "Time until which the file is kept at least"), ("Quorun-Needed-By" = String, description = "What needs the file, if anything does"))),
         (status = 206, description = "The part", body = FileContent, content_type = "application/octet-stream",
             headers(("Content-Range" = String, description = "The part, and the size of the file"))),
         (status = 304, description = "The client has it"),
@@ -183,17 +186,23 @@ pub async fn get(
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let hash = file_hash(hash)?;
-    let OwnedFile { file, .. } = app.files.get(caller.only(), hash).await?;
+    let OwnedFile { owner, file, .. } = inherited::file(&app, &caller, hash).await?;
+    let users = app.files.users(owner, hash).await?;
     let tag = format!("\"{hash}\"");
     let about = [
         (header::ETAG, tag.clone()),
         (header::ACCEPT_RANGES, "bytes".to_owned()),
         (CREATED_AT, values::time(file.created_ms)),
-        (EXPIRES_AT, values::time(file.expires_ms)),
+        (
+            EXPIRES_AT,
+            values::time(file_users::kept_until(&file, &users)),
+        ),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
     ];
+    let needed_by = describe_users(&file_users::show(&users), users.more);
+    let needed_by = (!needed_by.is_empty()).then_some([(NEEDED_BY, needed_by)]);
     if etag::is_known(&tag, &headers) {
-        return Ok((StatusCode::NOT_MODIFIED, about).into_response());
+        return Ok((StatusCode::NOT_MODIFIED, about, needed_by, ()).into_response());
     }
     let range = ByteRange::of(&headers, &tag, file.size);
     let (status, from, to) = match range {
@@ -218,7 +227,7 @@ pub async fn get(
             next(content, at, to)
         }))
     };
-    let mut response = (status, about, content).into_response();
+    let mut response = (status, about, needed_by, content).into_response();
     let headers = response.headers_mut();
     headers.insert(
         header::CONTENT_TYPE,
@@ -254,10 +263,10 @@ async fn next(
 /// Remove a file
 #[utoipa::path(
     delete, path = "/v1/files/{sha256}", operation_id = "remove_file", tag = "files",
-    description = "Other owners who have stored the same content keep it. An admin removes it for all owners.",
+    description = "Other owners who have stored the same content keep it. An admin removes it for all owners. A file that is needed stays.",
     params(("sha256" = String, Path, description = "SHA-256 of the content")),
     responses((status = 204, description = "Removed")),
-    extensions(("x-problems" = json!(["unknown-file", "no-quorum", "unconfirmed", "node-failing"]))),
+    extensions(("x-problems" = json!(["unknown-file", "file-needed", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn remove(
     State(app): State<App>,
@@ -304,7 +313,7 @@ pub async fn list(
     let files = page.files.into_iter();
     Ok(Json(FileList {
         files: files
-            .map(|listed| show(listed.owner, listed.hash, &listed.file))
+            .map(|listed| show(listed.owner, listed.hash, &listed.file, &listed.users))
             .collect(),
         next_cursor: page
             .next
@@ -340,10 +349,12 @@ fn file_hash(part: Result<Path<String>, PathRejection>) -> Result<FileHash, Prob
     })
 }
 
-fn show(owner: String, hash: FileHash, file: &ledger::StoredFile) -> StoredFile {
+fn show(owner: String, hash: FileHash, file: &ledger::StoredFile, users: &FileUsers) -> StoredFile {
     StoredFile {
         created_at: values::time(file.created_ms),
-        expires_at: values::time(file.expires_ms),
+        expires_at: values::time(file_users::kept_until(file, users)),
+        needed_by: file_users::show(users),
+        needed_by_more: users.more,
         owner: Some(owner).filter(|owner| !owner.is_empty()),
         sha256: hash.to_string(),
         size: file.size,
@@ -356,7 +367,12 @@ fn example() -> StoredFile {
         created_ms: 1_767_225_600_000,
         expires_ms: 1_769_817_600_000,
     };
-    show("judge".to_owned(), FileHash::new([0xab; 32]), &file)
+    show(
+        "judge".to_owned(),
+        FileHash::new([0xab; 32]),
+        &file,
+        &FileUsers::default(),
+    )
 }
 
 #[cfg(test)]

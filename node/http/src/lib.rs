@@ -42,6 +42,7 @@ mod etag;
 mod events;
 mod federated_clusters;
 pub mod federation;
+mod file_users;
 mod files;
 #[cfg(test)]
 mod fuzz;
@@ -52,6 +53,7 @@ mod history;
 mod idempotency;
 mod include;
 mod index;
+mod inherited;
 mod interactive;
 #[cfg(test)]
 mod invalid_submissions;

@@ -15,7 +15,7 @@ use super::problem::{ErrorType, Problem, quoted};
 use super::problem_content::DEFAULT;
 use super::rules::{NamedProblems, Rules, not_printable};
 use super::source_files::data_files;
-use super::{problems, requirements};
+use super::{inherited, requirements};
 use crate::access::Caller;
 
 /// Language of submissions that are answers.
@@ -31,10 +31,9 @@ pub async fn find(
     caller: &Caller,
     names: BTreeSet<String>,
 ) -> Result<NamedProblems, Problem> {
-    let owner = problems::owner(caller);
     let mut found = BTreeMap::new();
     for name in names {
-        match app.problems.get(&owner, &name).await {
+        match inherited::own_problem(app, caller, &name).await {
             Ok(problem) => {
                 let manifest = app.problems.manifest(problem.content.manifest).await?;
                 found.insert(name, (problem, manifest));

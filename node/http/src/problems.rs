@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use quorun_api::problems::{self as api, ProblemList, ProblemRequest};
 use quorun_engine::admission::{Client, Resource};
+use quorun_engine::files::Error;
 use quorun_ledger::{self as ledger, ListedProblem};
 use serde_json::json;
 use utoipa::ToSchema;
@@ -15,10 +16,10 @@ use utoipa::ToSchema;
 use super::app::App;
 use super::json::Json;
 use super::path_parameters::path;
-use super::problem::{Problem, quoted};
+use super::problem::{ErrorType, Problem, quoted};
 use super::query::{Parameters, RawQuery, allows_stale};
 use super::rules::JSON_SETTINGS;
-use super::{body, content, cursor, list as lists, problem_content, schemas, values};
+use super::{body, content, cursor, inherited, list as lists, problem_content, schemas, values};
 use crate::access::Caller;
 
 /// Default number of problems on a page.
@@ -88,6 +89,7 @@ pub async fn put(
     params(
         ("name" = String, Path, description = "Name of the problem"),
         ("include" = Option<Part>, Query, description = "`content` adds what was stored, with the test cases"),
+        ("owner" = Option<String>, Query, description = "For admins: owner of the problem, if it is not that of the token; empty for none"),
     ),
     responses((status = 200, description = "The problem", body = api::Problem, example = json!(example()))),
     extensions(("x-problems" = json!(["unknown-problem", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
@@ -98,11 +100,12 @@ pub async fn get(
     name: Result<Path<String>, PathRejection>,
     query: RawQuery,
 ) -> Result<Json<api::Problem>, Problem> {
-    let parts = Parameters::new(query)?.set("include", "content", |word| {
+    let parameters = Parameters::new(query)?;
+    let parts = parameters.set("include", "content", |word| {
         (word == "content").then_some(())
     })?;
-    let (owner, name) = (owner(&caller), path(name)?);
-    let problem = app.problems.get(&owner, &name).await?;
+    let name = path(name)?;
+    let (owner, problem) = find(&app, &caller, &name, &parameters).await?;
     let mut content = None;
     if !parts.is_empty() {
         let manifest = app.problems.manifest(problem.content.manifest).await?;
@@ -113,6 +116,30 @@ pub async fn get(
         content,
         ..show(owner, name, problem)
     }))
+}
+
+/// Returns the problem that a request names, with its owner. Each owner has its own names, so an admin
+/// has to name the owner of another's problem.
+async fn find(
+    app: &App,
+    caller: &Caller,
+    name: &str,
+    parameters: &Parameters,
+) -> Result<(String, ledger::Problem), Problem> {
+    match parameters.one("owner")? {
+        // The byte 0 separates the parts of the ledger's keys.
+        Some(owner) if caller.reaches(owner) && !owner.contains('\0') => {
+            Ok((owner.to_owned(), app.problems.get(owner, name).await?))
+        }
+        Some(_) => Err(Error::NoProblem(name.to_owned()).into()),
+        None => match inherited::problem(app, caller, name).await {
+            Err(error @ Error::NoProblem(_)) if caller.inherits() && caller.only().is_none() => {
+                let detail = format!("{error}; for that of another owner, add ?owner=NAME");
+                Err(Problem::new(ErrorType::UnknownProblem, detail).with("problem", name))
+            }
+            found => Ok(found?),
+        },
+    }
 }
 
 /// Optional part of a problem.
@@ -127,7 +154,10 @@ pub enum Part {
 #[utoipa::path(
     delete, path = "/v1/problems/{name}", operation_id = "remove_problem", tag = "problems",
     description = "Jobs that were accepted before are still judged by it. Its files are kept for a time, as all files.",
-    params(("name" = String, Path, description = "Name of the problem")),
+    params(
+        ("name" = String, Path, description = "Name of the problem"),
+        ("owner" = Option<String>, Query, description = "For admins: owner of the problem, if it is not that of the token; empty for none"),
+    ),
     responses((status = 204, description = "Removed")),
     extensions(("x-problems" = json!(["unknown-problem", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
@@ -135,8 +165,11 @@ pub async fn remove(
     State(app): State<App>,
     Extension(caller): Extension<Caller>,
     name: Result<Path<String>, PathRejection>,
+    query: RawQuery,
 ) -> Result<StatusCode, Problem> {
-    app.problems.remove(&owner(&caller), &path(name)?).await?;
+    let name = path(name)?;
+    let (owner, _) = find(&app, &caller, &name, &Parameters::new(query)?).await?;
+    app.problems.remove(&owner, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

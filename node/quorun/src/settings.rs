@@ -287,7 +287,7 @@ pub struct Settings {
     /// Maximum size of a stored file, MiB
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 1024)]
     pub max_stored_file_mb: u64,
-    /// Maximum size of all stored files of an owner, MiB
+    /// Maximum size of an owner's stored files and of the last runs of its sessions, MiB
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 10_240)]
     pub files_per_owner_mb: u64,
     /// Time for which a stored file is kept after its last use, seconds

@@ -61,6 +61,10 @@ pub struct NewToken {
     /// Highest priority of the owner's jobs [default: high]
     #[arg(long, value_name = "PRIORITY", value_parser = ["high", "normal", "low"])]
     max_priority: Option<String>,
+    /// Let the owner use the sessions, problems and files from before the cluster had tokens, as
+    /// admins can
+    #[arg(long)]
+    inherits: bool,
     /// File of tokens to which the entry is added; then only the token is printed
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
@@ -177,6 +181,7 @@ fn create(command: NewToken) -> anyhow::Result<()> {
         max_jobs,
         queue_percent,
         max_priority,
+        inherits,
         file,
     } = command;
     let new = tokens::generate()?;
@@ -198,6 +203,9 @@ fn create(command: NewToken) -> anyhow::Result<()> {
     }
     if let Some(priority) = max_priority {
         entry += &format!("max_priority = \"{priority}\"\n");
+    }
+    if inherits {
+        entry += "inherits = true\n";
     }
     // Reject what a node would reject. Check the name separately, because it could contain more
     // TOML than a name.

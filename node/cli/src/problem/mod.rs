@@ -60,6 +60,9 @@ pub enum ProblemCommand {
         /// Names of the problems
         #[arg(required = true, value_name = "NAME")]
         problems: Vec<String>,
+        /// Owner of the problems, for admins [default: that of the token]
+        #[arg(long, value_name = "NAME")]
+        owner: Option<String>,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
@@ -107,10 +110,14 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 verify::verify(&package, &name, &target).await
             }
             ProblemCommand::List { target } => list(&target).await,
-            ProblemCommand::Delete { problems, target } => {
+            ProblemCommand::Delete {
+                problems,
+                owner,
+                target,
+            } => {
                 let client = target.client()?;
                 for name in &problems {
-                    delete(&client, name).await?;
+                    delete(&client, name, owner.as_deref()).await?;
                 }
                 Ok(ExitCode::SUCCESS)
             }
@@ -134,8 +141,13 @@ fn path(name: &str) -> anyhow::Result<String> {
     Ok(format!("/v1/problems/{name}"))
 }
 
-async fn delete(client: &Client, name: &str) -> anyhow::Result<()> {
-    let answer = client.send(Method::DELETE, &path(name)?, None).await?;
+async fn delete(client: &Client, name: &str, owner: Option<&str>) -> anyhow::Result<()> {
+    let mut path = path(name)?;
+    if let Some(owner) = owner {
+        path.push_str("?owner=");
+        path.extend(owner.bytes().map(|byte| format!("%{byte:02X}")));
+    }
+    let answer = client.send(Method::DELETE, &path, None).await?;
     if !answer.status().is_success() {
         let (status, body) = read(answer).await?;
         return Err(quorun_client::error::ErrorResponse::new(status, body).into());

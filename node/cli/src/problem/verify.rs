@@ -83,7 +83,7 @@ pub async fn slowest(
     let unfinished = UnfinishedJobs::default();
     let judged = judge(package, &name, client, &unfinished, fast);
     let judged = until_interrupted(client, &unfinished, true, judged).await;
-    delete(client, &name).await?;
+    delete(client, &name, None).await?;
     let judged = match judged? {
         Ok(judged) => judged?,
         Err(_) => anyhow::bail!("interrupted"),

@@ -326,7 +326,7 @@ async fn list(target: &Target) -> anyhow::Result<ExitCode> {
         println!("{:#}", json!(all));
         return Ok(ExitCode::SUCCESS);
     }
-    let head = ["id", "language", "runs", "created", "expires"];
+    let head = ["id", "language", "runs", "created", "expires", "owner"];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
     rows.extend(all.sessions.into_iter().map(|session| {
         vec![
@@ -335,6 +335,7 @@ async fn list(target: &Target) -> anyhow::Result<ExitCode> {
             session.run.to_string(),
             session.created_at,
             cell(session.expires_at),
+            cell(session.owner),
         ]
     }));
     print!("{}", table(&rows));

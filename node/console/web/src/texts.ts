@@ -384,12 +384,13 @@ export const texts = {
       expires: "Expires",
       actions: "Actions",
     },
+    needed: "in use",
     remove: {
       action: "Delete",
       title: (name: string) => `Delete ${name}?`,
-      about: "Jobs and problems that need this file fail from now on.",
+      about: "Jobs that name this file can no longer be submitted or rejudged.",
       aboutAll:
-        "The file is deleted for all its owners. Jobs and problems that need it fail from now on.",
+        "The file is deleted for all its owners. Jobs that name it can no longer be submitted or rejudged.",
     },
   },
   cluster: {

@@ -4,6 +4,7 @@ use std::io;
 
 use quorun_files::UploadError;
 use quorun_ledger::FileHash;
+use quorun_ledger::view::FileUsers;
 
 use crate::jobs;
 use crate::ledger::ReadFailed;
@@ -14,17 +15,27 @@ pub enum Error {
     /// The owner does not have the file.
     #[error("there is no file {0}; it may have expired")]
     NotFound(FileHash),
+    /// The file cannot be removed.
+    #[error("file {hash} is needed")]
+    Needed {
+        /// Hash of the file.
+        hash: FileHash,
+        /// The owner who needs it.
+        owner: String,
+        /// What needs it.
+        users: FileUsers,
+    },
     /// The content has another hash than expected.
     #[error("the content has the SHA-256 {0}")]
     WrongHash(FileHash),
     /// The owner's files would exceed their maximum total size.
     #[error(
-        "the files of this owner hold {bytes} bytes; with {size} more it would be more than {limit}"
+        "the files and sessions of this owner hold {bytes} bytes; with {size} more it would be more than {limit}"
     )]
     Quota {
         /// Size of the new file, in bytes.
         size: u64,
-        /// Total size of the owner's files, in bytes.
+        /// Total size of the owner's files and of the last runs of its sessions, in bytes.
         bytes: u64,
         /// Maximum total size, in bytes.
         limit: u64,

@@ -12,6 +12,8 @@
 //! `copies` and `voting` implement this. `outputs` stores the output files of jobs, and `backup`
 //! collects what a backup contains. `service` answers the other nodes. `problems` keeps the problems
 //! that refer to files. `outage` lets jobs wait while the storage fails.
+//! `removal` protects the files that are needed, and `owners` passes files and problems on to other
+//! owners.
 
 mod backup;
 mod cache;
@@ -20,7 +22,9 @@ mod error;
 mod objects;
 mod outage;
 mod outputs;
+mod owners;
 mod problems;
+mod removal;
 mod service;
 mod voting;
 
@@ -356,30 +360,6 @@ impl Files {
         opened.ok_or(Error::Unavailable(hash))
     }
 
-    /// Removes a file of one owner, or of all owners.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such file, or the cluster did not confirm.
-    pub fn remove(&self, only: Option<String>, hash: FileHash) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move {
-            let inner = &self.inner;
-            inner.linearize().await?;
-            // Older nodes would stop at the command. They have no files either.
-            if inner.find(only.as_deref(), hash).await?.is_none() {
-                return Err(Error::NotFound(hash));
-            }
-            match inner.propose(Command::RemoveFile { only, hash }).await? {
-                Reply::FileRemoved => {
-                    // This node's ledger may be behind, and would still show the file.
-                    let _ = inner.linearize().await;
-                    Ok(())
-                }
-                Reply::Rejected(Rejection::UnknownFile) => Err(Error::NotFound(hash)),
-                _ => Err(Error::Unconfirmed),
-            }
-        })
-    }
-
     /// Lists files, starting behind the position `behind` of an earlier page. The read is
     /// linearizable unless `stale` is set.
     ///
@@ -426,7 +406,7 @@ impl Inner {
                 Some(hash) => view.file(&owner, hash)?.is_some(),
                 None => false,
             };
-            Ok((known, view.files_of(&owner)?.bytes))
+            Ok((known, view.bytes_of(&owner)?))
         })
         .await?;
         let limit = self.limits.owner_bytes;

@@ -20,7 +20,7 @@ const KEPT: usize = 32;
 /// The cluster's problems, accessed through this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Problems {
-    files: Files,
+    pub(super) files: Files,
     manifests: Arc<Mutex<Manifests>>,
 }
 

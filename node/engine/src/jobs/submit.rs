@@ -55,6 +55,11 @@ impl SubmissionPermit {
         spec.priority = spec.priority.max(self.max_priority);
     }
 
+    /// Makes the job belong to another owner than the client's.
+    pub fn act_for(&mut self, owner: Option<Owner>) {
+        self.owner = owner;
+    }
+
     /// Sets the actual size of the body, in bytes, once the body has been read.
     pub fn set_body_size(&mut self, bytes: usize) {
         self.body.shrink(bytes as u64);

@@ -403,7 +403,7 @@ impl Shown {
         page.by(
             ("quorun_ledger_bytes", "What jobs in the ledger weigh: sources and inputs, and of finished ones the output", MetricType::Gauge),
             "state",
-            [("queued", figures.queued_bytes()), ("finished", figures.finished_bytes())],
+            [("queued", figures.queued_bytes()), ("finished", figures.finished_bytes()), ("last_run", figures.session_bytes())],
         )?;
         page.counter(
             "quorun_ledger_fenced",

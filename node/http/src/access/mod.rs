@@ -36,10 +36,21 @@ impl Caller {
     /// exist.
     #[must_use]
     pub fn sees(&self, job: &Job) -> bool {
-        match self.only() {
-            None => true,
-            Some(owner) => job.owner.as_deref() == Some(owner),
-        }
+        self.reaches(job.owner.as_deref().unwrap_or_default())
+    }
+
+    /// Returns whether the caller has access to what belongs to an owner. The name is empty for what
+    /// has no owner.
+    #[must_use]
+    pub fn reaches(&self, owner: &str) -> bool {
+        self.only().is_none_or(|own| own == owner) || owner.is_empty() && self.inherits()
+    }
+
+    /// Returns whether the caller has a token that can use what has no owner, because it was stored
+    /// before the cluster had tokens.
+    #[must_use]
+    pub fn inherits(&self) -> bool {
+        matches!(self, Self::Bearer(token) if token.inherits || token.role == Role::Admin)
     }
 
     /// Returns the owner whose jobs are the only ones that this caller sees, or `None` if it sees

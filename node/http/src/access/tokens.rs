@@ -69,6 +69,8 @@ pub struct Token {
     pub queue_percent: Option<u8>,
     /// Highest priority of the owner's jobs, whatever they request.
     pub max_priority: Option<Priority>,
+    /// True if the token can use what was stored before the cluster had tokens.
+    pub inherits: bool,
     /// Rate limit of the token at this node.
     pub requests: Option<Arc<Bucket>>,
     hash: [u8; 32],
@@ -92,6 +94,8 @@ struct Entry {
     max_jobs: Option<u64>,
     queue_percent: Option<u8>,
     max_priority: Option<Priority>,
+    #[serde(default)]
+    inherits: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -179,7 +183,7 @@ fn without_source(error: &toml::de::Error) -> anyhow::Error {
     let message = error.message().split('`').next().unwrap_or_default();
     let named = match error.message().strip_prefix("unknown field `") {
         Some(rest) => format!(
-            "unknown key {}; there are name, role, sha256, requests_per_s, burst, max_jobs, queue_percent and max_priority",
+            "unknown key {}; there are name, role, sha256, requests_per_s, burst, max_jobs, queue_percent, max_priority and inherits",
             rest.split('`').next().unwrap_or_default()
         ),
         None if error.message().starts_with("missing field `") => error.message().to_owned(),
@@ -233,6 +237,7 @@ impl Token {
             max_jobs: entry.max_jobs,
             queue_percent: entry.queue_percent,
             max_priority: entry.max_priority,
+            inherits: entry.inherits,
             requests,
             hash,
         })

@@ -26,6 +26,7 @@ use super::languages::{LANGUAGES, version};
 use super::{Answer, Api, Refusal};
 use crate::access::Caller;
 use crate::guest::{Guest, Program};
+use crate::inherited;
 
 /// Maximum time to wait for a program.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -130,11 +131,8 @@ async fn has_file(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Answer {
-    let owner = caller.owner().map(|owner| owner.name).unwrap_or_default();
     let found = match file_name(&id) {
-        Some(name) => app
-            .files
-            .named(&owner, &name)
+        Some(name) => inherited::named_file(&app, &caller, &name)
             .await
             .map_err(Problem::from)?,
         None => None,
@@ -183,9 +181,7 @@ async fn run(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
             .and_then(file_name)
             .zip(part(1).filter(|name| is_name(name)));
         let (id, name) = named.ok_or_else(|| bad(format!("Invalid file specifier: {file}")))?;
-        let found = app
-            .files
-            .named(&guest.owner(), &id)
+        let found = inherited::named_file(app, &guest.caller, &id)
             .await
             .map_err(Problem::from)?;
         let missing = "One or more of the specified files is missing/unavailable";

@@ -102,14 +102,14 @@ pub async fn find(guest: &Guest, id: &str, path: &str) -> Result<(Archive, Entry
 /// Write a file of a session
 #[utoipa::path(
     put, path = "/v1/sessions/{id}/files/{path}", operation_id = "put_session_file", tag = "sessions",
-    description = "After the run that is under way.",
+    description = "After the run that is under way. The content can be as large as a JSON body, 20 MiB by default. For a larger one, store a file and name its `sha256` in the `files` of a run.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path of the file"),
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses((status = 204, description = "Written")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn put_file(
     guest: Guest,
@@ -154,7 +154,7 @@ pub async fn write_file(
         ("path" = String, Path, description = "Path of the file"),
     ),
     responses((status = 204, description = "It is not there any more")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn remove_file(guest: Guest, of: Parts) -> Result<StatusCode, Problem> {
     let (id, path) = parts(of)?;

@@ -4,6 +4,7 @@ pub mod archive;
 pub mod chain;
 pub mod download;
 pub mod files;
+mod quota;
 pub mod run;
 pub mod state;
 
@@ -94,7 +95,9 @@ async fn session(guest: &Guest, head: Head) -> Result<Session, Problem> {
         id: head.session,
         job: view::id(head.job),
         language: run::settings(guest, &spec).await?.language,
+        owner: details.job.owner,
         run: head.run,
+        ttl_s: details.job.retention_ms / 1000,
     })
 }
 
@@ -105,7 +108,9 @@ fn example() -> Session {
         id: uuid!("01900000-0000-7000-8000-000000000001"),
         job: uuid!("01900000-0000-7000-8000-000000000000"),
         language: "python".to_owned(),
+        owner: Some("agent".to_owned()),
         run: 0,
+        ttl_s: 86_400,
     }
 }
 
@@ -130,7 +135,7 @@ fn example_of_run() -> SessionRun {
     ),
     request_body(content = Option<SessionRequest>, example = json!({ "language": "python", "files": [{ "name": "data.csv", "content": "a,b\n1,2\n" }] })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-file", "too-many-sessions", "older-nodes", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-file", "too-many-sessions", "older-nodes", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Response, Problem> {
     let request: SessionRequest = read(&guest, &headers, body).await?;
@@ -184,7 +189,7 @@ async fn created(guest: &Guest, head: Head) -> Result<Response, Problem> {
 #[utoipa::path(
     get, path = "/v1/sessions", operation_id = "list_sessions", tag = "sessions",
     params(("cursor" = Option<String>, Query, format = Uuid, description = "`next_cursor` of the page before")),
-    responses((status = 200, description = "The sessions of the caller", body = SessionList, example = json!({ "sessions": [example()], "next_cursor": null }))),
+    responses((status = 200, description = "The sessions of the caller; for an admin, those of all owners", body = SessionList, example = json!({ "sessions": [example()], "next_cursor": null }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
 pub async fn list(guest: Guest, query: RawQuery) -> Result<Json<SessionList>, Problem> {
@@ -321,7 +326,7 @@ pub async fn interrupt(
         (status = 202, description = "The time is up, and the run goes on", body = SessionRun, example = json!(example_of_run())),
     ),
     extensions(("x-problems" = json!([
-        "unknown-session", "session-busy", "idempotency-conflict", "unknown-file", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "unknown-session", "session-busy", "idempotency-conflict", "unknown-file", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn run_code(
@@ -504,7 +509,7 @@ pub async fn state_of(guest: &Guest, job: JobId) -> Result<Vec<SourceFile>, Prob
     ),
     request_body(content = Option<PointRequest>, example = json!({ "run": 1 })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "too-many-sessions", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "too-many-sessions", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn fork(
     guest: Guest,
@@ -546,7 +551,7 @@ pub async fn fork(
     ),
     request_body(content = RewindRequest, example = json!({ "to": 0 })),
     responses((status = 200, description = "The session", body = Session, example = json!(example()))),
-    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "session-busy", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["unknown-session", "idempotency-conflict", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn rewind(
     guest: Guest,

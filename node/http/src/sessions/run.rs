@@ -14,7 +14,7 @@ use quorun_api::submission::{FilesRequest, LimitsRequest};
 use quorun_engine::jobs::{Details, Error};
 use quorun_executor::kernel::{self, PARTS, REQUEST, RESULT, STATE, STDIN};
 use quorun_ledger::session::{InSession, Interpreter};
-use quorun_ledger::{Commands, IdempotencyKey, JobId, JobSpec, SourceFile};
+use quorun_ledger::{Commands, IdempotencyKey, JobId, JobSpec, Owner, SourceFile};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -23,6 +23,7 @@ use super::super::admission::{self, Admission};
 use super::super::problem::{ErrorType, Problem};
 use super::super::{languages, submission, view};
 use super::chain::{self, Head, NO_SESSION};
+use super::quota;
 use super::state::{self, Report};
 use crate::guest::{Guest, Program, read_content};
 
@@ -141,7 +142,15 @@ pub async fn create(guest: &Guest, settings: Settings, step: Step) -> Result<Hea
     }
     let session = Uuid::now_v7();
     let state = step.from.clone().unwrap_or_default();
-    let job = submit(guest, (session, 0, None), settings, step, (state, None)).await?;
+    let owner = guest.caller.owner();
+    let job = submit(
+        guest,
+        (session, 0, None, owner),
+        settings,
+        step,
+        (state, None),
+    )
+    .await?;
     match job {
         Ok(job) => Ok(Head {
             session,
@@ -176,6 +185,11 @@ pub async fn advance(
             return Ok(first);
         }
         let before = finished(guest, head.job, deadline).await?;
+        // A session keeps its owner, whoever continues it.
+        let owner = match guest.caller.owner() {
+            Some(own) if spec.owner_name() == Some(own.name.as_str()) => Some(own),
+            _ => spec.owner.clone(),
+        };
         let state = match &step.from {
             Some(state) => (state.clone(), None),
             None => state::after(guest, &before, spec).await?,
@@ -183,7 +197,7 @@ pub async fn advance(
         let run = head.run + 1;
         match submit(
             guest,
-            (head.session, run, Some(head.job)),
+            (head.session, run, Some(head.job), owner),
             settings,
             step,
             state,
@@ -202,7 +216,7 @@ pub async fn advance(
 
 async fn submit(
     guest: &Guest,
-    (session, run, after): (Uuid, u32, Option<JobId>),
+    (session, run, after, owner): (Uuid, u32, Option<JobId>, Option<Owner>),
     settings: Settings,
     step: Step,
     (state, interpreter): (Vec<SourceFile>, Option<Interpreter>),
@@ -258,6 +272,8 @@ async fn submit(
         network: settings.network,
         ..Program::default()
     };
+    let name = owner.as_ref().map_or("", |owner| &owner.name);
+    let max_bytes = quota::check(&guest.app, name, after).await?;
     let mut spec = guest.job(program).await?;
     let scope = if run == 0 { NO_SESSION } else { session };
     let key = step.key.map(|key| chain::request_key(scope, &key));
@@ -266,15 +282,23 @@ async fn submit(
         after,
         interpreter,
         key,
+        max_bytes,
     }));
+    let is_fork = run == 0 && !state.is_empty();
     spec.files.extend(state);
+    // The client's files, or the state of the original, may be those of another owner.
+    if is_fork || name != guest.owner() {
+        let files = spec.stored_files().map(|stored| stored.hash).collect();
+        guest.app.files.share_with(name, files).await?;
+    }
     if step.once {
         spec.max_attempts = 1;
     }
     let client = (guest.client, &guest.caller);
     let headers = HeaderMap::new();
     let admitted = admission::admit(&guest.app, client, &headers, Body::empty(), 0, false).await?;
-    let (Admission { place, .. }, _) = admitted;
+    let (Admission { mut place, .. }, _) = admitted;
+    place.act_for(owner);
     let key = IdempotencyKey {
         key: chain::run_key(session, run),
         // Every submission is another one.

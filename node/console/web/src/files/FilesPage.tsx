@@ -178,7 +178,14 @@ function FileTable({ files, onRemove }: FileTableProps) {
           {
             title: columns.expires,
             class: "number wide",
-            show: ({ expires_at: at }) => <span title={fullTime(at)}>{ahead(at, now)}</span>,
+            show: ({ expires_at: at, needed_by: users }) =>
+              users.length > 0 ? (
+                <span title={[...new Set(users.map(({ kind, id }) => `${kind} ${id}`))].join("\n")}>
+                  {texts.storage.needed}
+                </span>
+              ) : (
+                <span title={fullTime(at)}>{ahead(at, now)}</span>
+              ),
           },
           {
             title: <span class="unseen">{columns.actions}</span>,

@@ -3,9 +3,9 @@ import { useState } from "preact/hooks";
 
 import { api, ApiError, data, type ProblemContent, type StoredProblem } from "../api/client";
 import { titleOf } from "../api/languages";
-import { maySubmit } from "../api/session";
+import { isOwner, maySubmit } from "../api/session";
 import { amount, duration, fullTime, size, visible } from "../format";
-import { go } from "../route";
+import { go, route } from "../route";
 import { change } from "../run/program";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
@@ -22,11 +22,12 @@ type Test = ProblemContent["tests"][number];
 type Groups = NonNullable<ProblemContent["groups"]>;
 
 export function ProblemPage({ name }: { name: string }) {
+  const owner = route.value.query.get("owner") ?? undefined;
   const read = (signal: AbortSignal): Promise<StoredProblem> => {
-    const params = { path: { name }, query: { include: "content" as const } };
+    const params = { path: { name }, query: { include: "content" as const, owner } };
     return data(api.GET("/v1/problems/{name}", { params, signal }));
   };
-  const { value: problem, error } = usePoll(read, REFRESH, name);
+  const { value: problem, error } = usePoll(read, REFRESH, `${name} ${owner}`);
   return (
     <main class="page" id="content">
       <a class="back" href="#/problems">
@@ -54,15 +55,17 @@ function Details({ problem }: { problem: StoredProblem }) {
         </div>
         {maySubmit.value && (
           <div class="row">
-            <Button
-              kind="primary"
-              icon="play"
-              label={names.submit}
-              onClick={() => {
-                change({ mode: "tests", problem: name });
-                go("#/run");
-              }}
-            />
+            {(isOwner(problem.owner) || problem.owner === null) && (
+              <Button
+                kind="primary"
+                icon="play"
+                label={names.submit}
+                onClick={() => {
+                  change({ mode: "tests", problem: name });
+                  go("#/run");
+                }}
+              />
+            )}
             <Button kind="danger" label={names.remove.action} onClick={() => setRemoving(true)} />
           </div>
         )}
@@ -83,7 +86,8 @@ function Details({ problem }: { problem: StoredProblem }) {
           action={names.remove.action}
           isDangerous
           onConfirm={async () => {
-            await data(api.DELETE("/v1/problems/{name}", { params: { path: { name } } }));
+            const query = isOwner(problem.owner) ? {} : { owner: problem.owner ?? "" };
+            await data(api.DELETE("/v1/problems/{name}", { params: { path: { name }, query } }));
             go("#/problems");
           }}
           onClose={() => setRemoving(false)}

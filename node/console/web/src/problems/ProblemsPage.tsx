@@ -69,6 +69,12 @@ export function ProblemsPage() {
   );
 }
 
+/** Returns the link to a problem. The owner is empty for a problem that has none. */
+function linkOf(name: string, owner: string | null): string {
+  const query = isOwner(owner) ? "" : `?owner=${encodeURIComponent(owner ?? "")}`;
+  return href(`problems/${name}`) + query;
+}
+
 function ProblemTable({ problems }: { problems: StoredProblem[] }) {
   const names = texts.problems.columns;
   const now = Date.now();
@@ -83,14 +89,11 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
         {
           title: names.name,
           class: "clip",
-          show: (problem) =>
-            isOwner(problem.owner) ? (
-              <a class="cover" href={href(`problems/${problem.name}`)}>
-                {problem.name}
-              </a>
-            ) : (
-              problem.name
-            ),
+          show: ({ name, owner }) => (
+            <a class="cover" href={linkOf(name, owner)}>
+              {name}
+            </a>
+          ),
         },
         {
           title: names.title,
