@@ -2,6 +2,7 @@
 
 TEST_PROJECT=
 TEST_IMAGE=
+TIMED_TESTS=tests/timed.txt
 
 first_jobs() {
     local node
@@ -185,33 +186,63 @@ run_program() ( # FOLDER COMMAND...
     "$@"
 )
 
-# Runs the test programs of some folders, and writes down which tests fail. run_again decides about them.
-run_programs() { # PATTERN: of the folders  NICENESS
-    local folder program broken=0 log
-    log=$(mktemp -p "$WORK")
-    while IFS=$'\t' read -r folder program <&3; do
-        printf '\n    Running %s\n' "${program##*/}"
-        run_program "$folder" nice -n "$2" "$program" | tee "$log" && continue
-        # without this line it ended before its tests
-        grep -q '^test result: FAILED' "$log" || broken=$((broken + 1))
-        sed -nE "s|^test (.*[^ ]) +\.\.\. FAILED\$|$folder\t$program\t\1|p" "$log" >> "$WORK/failed-tests"
-    done 3< <(grep -E "$1" "$WORK/test-programs")
-    ((broken == 0)) || die "$broken test programs ended before their tests"
+# Prints the folder and the name of each test that measures time.
+timed_tests() {
+    sed -E '/^(#|$)/d' "$TIMED_TESTS"
 }
 
-# Runs the tests that failed once more, one after the other. On a busy machine a test may run out of time beside the others.
-# One that passes alone is listed as unsteady.
-run_again() {
+# Fails if the list of tests that measure time names a test that does not exist, or gives no reason for one.
+check_timed_tests() {
+    local folder program unknown
+    awk '/^[^#]/ && last !~ /^#/ { print "no reason above: " $0; bad = 1 } { last = $0 } END { exit bad }' "$TIMED_TESTS" \
+        || die "each test in $TIMED_TESTS needs its reason"
+    while IFS=$'\t' read -r folder program <&3; do
+        run_program "$folder" "$program" --list | sed -nE "s|^(.*): test\$|$folder \1|p"
+    done 3< "$WORK/test-programs" > "$WORK/all-tests"
+    unknown=$(timed_tests | grep -vxFf "$WORK/all-tests" || true)
+    [[ -z $unknown ]] || die "$TIMED_TESTS names tests that do not exist: $unknown"
+}
+
+# Runs the test programs of some folders. Fails if a test fails, unless it measures time: those are left to run_timed_alone.
+run_programs() { # PATTERN: of the folders  NICENESS
+    local folder program name names count log failures
+    log=$(mktemp -p "$WORK")
+    failures=$(mktemp -p "$WORK")
+    while IFS=$'\t' read -r folder program <&3; do
+        printf '\n    Running %s\n' "${program##*/}"
+        run_program "$folder" nice -n "$2" "$program" 2> >(tee "$log.errors" >&2) | tee "$log" && continue
+        # the names stand between the last line "failures:" and the result
+        mapfile -t names < <(tac "$log" | sed -nE '/^failures:$/q; s/^    ([^ ]+)$/\1/p')
+        count=$(sed -nE 's/^test result: FAILED.* ([0-9]+) failed;.*/\1/p' "$log" | tail -n 1)
+        if [[ $count != "${#names[@]}" ]]; then
+            echo "FAILED: ${program##*/} ended before its tests" >> "$failures"
+            continue
+        fi
+        for name in "${names[@]}"; do
+            if grep -qxF "$folder $name" <(timed_tests); then
+                printf '%s\t%s\t%s\n' "$folder" "$program" "$name" >> "$WORK/failed-timed-tests"
+            else
+                echo "FAILED: $name in ${program##*/}" >> "$failures"
+                grep -h -m 1 -A 5 "^thread '$name'.* panicked" "$log" "$log.errors" | cut -c 1-500 >> "$failures" || true
+            fi
+        done
+    done 3< <(grep -E "$1" "$WORK/test-programs")
+    # at the end, because CI may keep only the end of the output
+    cat "$failures"
+    [[ ! -s $failures ]] || die "failures: $(grep -c '^FAILED: ' "$failures")"
+}
+
+# Runs the tests that measure time and have failed beside the others once more, one after the other.
+run_timed_alone() {
     local folder program name failed=0
-    (($(wc -l < "$WORK/failed-tests") <= 10)) || die "too many tests failed for the machine to be the reason"
     while IFS=$'\t' read -r folder program name <&3; do
         if run_program "$folder" "$program" --exact "$name" | tee "$WORK/again" && grep -q '^test result: ok. 1 passed' "$WORK/again"; then
-            echo "$name" >> "$WORK/unsteady"
+            echo "$name" >> "$WORK/passed-alone"
         else
             failed=$((failed + 1))
         fi
-    done 3< "$WORK/failed-tests"
-    ((failed == 0)) || die "$failed tests failed again"
+    done 3< "$WORK/failed-timed-tests"
+    ((failed == 0)) || die "$failed tests failed alone as well"
 }
 
 run_tests() {
@@ -249,12 +280,13 @@ run_tests() {
         skipped "package, chart, monitoring and proxies"
     fi
     step "tests and lints are built" build_tests
+    step "list of tests that measure time" check_timed_tests
     finish "scripts and links"
     if [[ $TEST_PROJECT ]]; then
         finish "console"
         finish "deployment"
         ((! STEP_OK)) || TEST_PROJECT=
-        # alone, because it uses apt and has no second try
+        # alone, because it uses apt
         step "package, chart, monitoring and proxies" deploy/check.sh "$(cat "$WORK/program")"
     fi
     beside "settings of deploy.sh" tests/scripts/deploy_settings.sh
@@ -263,10 +295,10 @@ run_tests() {
     step "tests with whole nodes" run_programs ^tests 0
     finish "tests of the crates"
     finish "settings of deploy.sh"
-    [[ ! -s $WORK/failed-tests ]] || step "tests that failed, alone" run_again
+    [[ ! -s $WORK/failed-timed-tests ]] || step "tests that measure time, alone" run_timed_alone
 
     summarize
-    [[ ! -s $WORK/unsteady ]] || sed 's/^/unsteady         /' "$WORK/unsteady"
+    [[ ! -s $WORK/passed-alone ]] || sed 's/^/passed alone     /' "$WORK/passed-alone"
     printf '\n%d s in all\n' "$SECONDS"
     RESULT="$PASSED passed, $FAILED failed"
 }
