@@ -8,6 +8,7 @@
 //! - A client that does not read its response loses the connection after [`UNREAD`].
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -36,10 +37,18 @@ pub const UNREAD: Duration = Duration::from_secs(60);
 /// Maximum number of rejected connections that get a response at one time. Others are closed
 /// without one.
 const TURNED_AWAY: usize = 256;
+/// Maximum number of waiting connections that are accepted at shutdown, so that a flood of new ones
+/// cannot delay it. Linux keeps no more by default.
+const BACKLOG: usize = 4096;
 
 /// Accepts client connections within the limits of the node.
 pub struct Clients {
     listener: TcpListener,
+    gate: Gate,
+}
+
+/// Admission of connections.
+struct Gate {
     admission: AdmissionControl,
     metrics: Metrics,
     /// True if clients use TLS. A rejected connection then gets no response.
@@ -55,44 +64,68 @@ impl Clients {
         metrics: Metrics,
         secure: bool,
     ) -> Self {
-        Self {
-            listener,
+        let gate = Gate {
             admission,
             metrics,
             secure,
             turned_away: Arc::new(Semaphore::new(TURNED_AWAY)),
-        }
+        };
+        Self { listener, gate }
     }
-}
 
-impl Clients {
     /// Returns the next connection that is within the limits.
     pub async fn accept(&mut self) -> (Connection, Client) {
         loop {
             // axum's `accept` logs errors, and waits if there are no file descriptors left.
             let listener = &mut self.listener;
             let (stream, address) = axum::serve::Listener::accept(listener).await;
-            // Otherwise a small response would wait for the acknowledgement of the previous one.
-            let _ = stream.set_nodelay(true);
-            let client = Client::from(address);
-            match self.admission.acquire(client, Resource::Connections, 1) {
-                Ok(held) => return (Connection::new(stream, held), client),
-                Err(full) => {
-                    self.metrics.refused(&full);
-                    debug!(%address, ?full, "a connection was turned away");
-                    if !self.secure
-                        && let Ok(permit) = Arc::clone(&self.turned_away).try_acquire_owned()
-                    {
-                        tokio::spawn(async move {
-                            // The connection is closed whether or not the client has received the
-                            // response.
-                            let _ = turn_away(stream, full).await;
-                            drop(permit);
-                        });
-                    }
-                }
+            if let Some(admitted) = self.gate.admit(stream, address) {
+                return admitted;
             }
         }
+    }
+
+    /// Stops listening. Returns the connections that the kernel has established already. It would
+    /// reset them otherwise, although their clients may have sent a request.
+    pub fn close(self) -> Vec<(Connection, Client)> {
+        // The runtime may not know yet of the latest connections, so this asks the kernel. The
+        // listener does not block.
+        let waiting: Vec<_> = match self.listener.into_std() {
+            Ok(listener) => std::iter::from_fn(|| listener.accept().ok())
+                .take(BACKLOG)
+                .collect(),
+            Err(_) => Vec::new(),
+        };
+        let admit = |(stream, address): (std::net::TcpStream, SocketAddr)| {
+            stream.set_nonblocking(true).ok()?;
+            self.gate.admit(TcpStream::from_std(stream).ok()?, address)
+        };
+        waiting.into_iter().filter_map(admit).collect()
+    }
+}
+
+impl Gate {
+    /// Returns a connection if it is within the limits, and turns it away otherwise.
+    fn admit(&self, stream: TcpStream, address: SocketAddr) -> Option<(Connection, Client)> {
+        // Otherwise a small response would wait for the acknowledgement of the previous one.
+        let _ = stream.set_nodelay(true);
+        let client = Client::from(address);
+        let full = match self.admission.acquire(client, Resource::Connections, 1) {
+            Ok(held) => return Some((Connection::new(stream, held), client)),
+            Err(full) => full,
+        };
+        self.metrics.refused(&full);
+        debug!(%address, ?full, "a connection was turned away");
+        if !self.secure
+            && let Ok(permit) = Arc::clone(&self.turned_away).try_acquire_owned()
+        {
+            tokio::spawn(async move {
+                // The connection is closed whether or not the client has received the response.
+                let _ = turn_away(stream, full).await;
+                drop(permit);
+            });
+        }
+        None
     }
 }
 
@@ -150,7 +183,7 @@ enum Closing {
 }
 
 impl Connection {
-    pub(super) const fn new(stream: TcpStream, held: Permit) -> Self {
+    const fn new(stream: TcpStream, held: Permit) -> Self {
         Self {
             stream,
             closing: Closing::Open,

@@ -14,6 +14,16 @@
 //! With HTTP/2, a client can start much work with few bytes. This module therefore limits the
 //! number of concurrent requests, the size of a head, and the number of streams that are reset
 //! before they were answered. A client that exceeds these limits loses its connection.
+//!
+//! # Shutdown
+//!
+//! A client whose connection is closed under its request cannot know whether the request was
+//! carried out. So a node that shuts down lets its clients know first:
+//!
+//! - It serves the connections that the kernel has already established, and refuses new ones.
+//! - HTTP/2 connections get a `GOAWAY`, which names the last request that is served.
+//! - HTTP/1.1 can announce the end only in a response, with `Connection: close`. A connection
+//!   therefore waits for one more request, until it has been idle for [`LAST_REQUEST`].
 
 use std::borrow::Cow;
 use std::convert::Infallible;
@@ -52,10 +62,8 @@ use crate::access::tls::Certificate;
 const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Maximum time for a connection to end after it was told to.
 const GRACE: Duration = Duration::from_secs(3);
-/// Time for which a node that shuts down keeps a connection open for a request that may be on its
-/// way. Without it, a client that reuses the connection at that moment could not know whether its
-/// request was carried out.
-const LAST_REQUEST: Duration = Duration::from_millis(100);
+/// Time for which a node that shuts down keeps an idle HTTP/1.1 connection open.
+const LAST_REQUEST: Duration = Duration::from_secs(2);
 /// Approximate maximum size of a request's head (request line and headers), in bytes.
 const HEAD_BYTES: usize = 64 << 10;
 /// Maximum number of headers in an HTTP/1.1 request.
@@ -88,11 +96,7 @@ impl Server {
         Box::pin(async move {
             let builder = builder(self.idle);
             let connections = TaskTracker::new();
-            loop {
-                let (connection, client) = tokio::select! {
-                    accepted = self.clients.accept() => accepted,
-                    () = closing.cancelled() => break,
-                };
+            let serve = |(connection, client)| {
                 let serving = Serving {
                     client,
                     builder: builder.clone(),
@@ -114,8 +118,14 @@ impl Server {
                         }
                     }
                 });
+            };
+            loop {
+                tokio::select! {
+                    accepted = self.clients.accept() => serve(accepted),
+                    () = closing.cancelled() => break,
+                }
             }
-            drop(self.clients);
+            self.clients.close().into_iter().for_each(serve);
             connections.close();
             connections.wait().await;
         })
@@ -183,6 +193,7 @@ type Stream = Either<Connection, tokio_rustls::server::TlsStream<Connection>>;
 impl Serving {
     async fn run(self, stream: Stream) {
         let activity = Activity::default();
+        let is_http2 = Notify::new();
         let service = service_fn(|request: Request<Incoming>| {
             let under_way = activity.begins();
             let mut request = request.map(Body::new);
@@ -190,6 +201,9 @@ impl Serving {
             normalize(request.uri_mut());
             let mut router = self.router.clone();
             let may_be_last = request.version() < Version::HTTP_2;
+            if !may_be_last {
+                is_http2.notify_one();
+            }
             let closing = self.closing.clone();
             async move {
                 let mut response = router.call(request).await?;
@@ -213,9 +227,16 @@ impl Serving {
             .builder
             .serve_connection_with_upgrades(TokioIo::new(stream), service);
         tokio::pin!(connection);
+        let shuts_down = async {
+            self.closing.cancelled().await;
+            tokio::select! {
+                () = is_http2.notified() => {}
+                () = activity.idle_for(LAST_REQUEST) => {}
+            }
+        };
         let ended = tokio::select! {
             ended = connection.as_mut() => Some(ended),
-            () = self.closing.cancelled() => timeout(LAST_REQUEST, connection.as_mut()).await.ok(),
+            () = shuts_down => None,
             () = activity.idle_for(self.idle) => None,
         };
         let ended = match ended {
@@ -335,11 +356,14 @@ impl http_body::Body for TrackedBody {
 
 #[cfg(test)]
 mod tests {
+    use std::net::SocketAddr;
+
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
-    use quorun_engine::admission::{AdmissionControl, Bounds, Resource};
+    use quorun_engine::admission::{AdmissionControl, Bounds};
+    use quorun_engine::metrics::Metrics;
 
     #[test]
     fn paths_are_normalized() {
@@ -363,44 +387,79 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn shutdown_answers_last_request() {
+    const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: a\r\n\r\n";
+
+    /// Returns a server that answers "here", and its address.
+    async fn server() -> (Server, SocketAddr) {
         const BOUNDS: Bounds = Bounds {
-            connections: 1,
-            client_connections: 1,
+            connections: 100,
+            client_connections: 100,
             waiting: 1,
             client_waiting: 1,
             body_bytes: 1,
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let (mut client, (stream, from)) = (client.unwrap(), accepted.unwrap());
-        let from = Client::from(from);
-        let held = AdmissionControl::new(BOUNDS)
-            .acquire(from, Resource::Connections, 1)
-            .unwrap();
-        let closing = CancellationToken::new();
-        let serving = Serving {
-            client: from,
-            builder: builder(GRACE),
+        let admission = AdmissionControl::new(BOUNDS);
+        let server = Server {
+            clients: Clients::new(listener, admission, Metrics::default(), false),
             router: Router::new().route("/", axum::routing::get(|| async { "here" })),
-            idle: GRACE,
-            closing: closing.clone(),
+            certificate: None,
+            idle: Duration::from_secs(600),
         };
-        let serving = tokio::spawn(serving.run(Either::Left(Connection::new(stream, held))));
-        let request = b"GET / HTTP/1.1\r\nhost: a\r\n\r\n";
-        client.write_all(request).await.unwrap();
-        let mut first = [0; 12];
-        client.read_exact(&mut first).await.unwrap();
-        assert_eq!(&first, b"HTTP/1.1 200");
-        closing.cancel();
-        client.write_all(request).await.unwrap();
-        let mut rest = String::new();
-        client.read_to_string(&mut rest).await.unwrap();
-        let (_, last) = rest.split_once("HTTP/1.1 200").expect("a second answer");
+        (server, address)
+    }
+
+    /// Returns a connection on which one request was answered.
+    async fn used_connection(address: SocketAddr) -> TcpStream {
+        let mut client = TcpStream::connect(address).await.unwrap();
+        client.write_all(REQUEST).await.unwrap();
+        let mut response = Vec::new();
+        while !response.ends_with(b"here") {
+            response.push(client.read_u8().await.unwrap());
+        }
+        client
+    }
+
+    async fn assert_last_response(mut client: TcpStream) {
+        let mut last = String::new();
+        client.read_to_string(&mut last).await.unwrap();
         assert!(last.contains("connection: close\r\n"), "{last}");
         assert!(last.ends_with("here"), "{last}");
+    }
+
+    #[tokio::test]
+    async fn shutdown_answers_late_request_and_closes_idle_connection() {
+        let (server, address) = server().await;
+        let closing = CancellationToken::new();
+        let serving = tokio::spawn(server.run(closing.clone()));
+        let mut late = used_connection(address).await;
+        let mut idle = used_connection(address).await;
+        closing.cancel();
+        // The client is held up.
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        late.write_all(REQUEST).await.unwrap();
+        assert_last_response(late).await;
+        assert_eq!(idle.read(&mut [0]).await.unwrap(), 0);
+        drop(idle);
+        serving.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn shutdown_serves_connections_that_wait_to_be_accepted() {
+        let (server, address) = server().await;
+        let mut clients = Vec::new();
+        for _ in 0..40 {
+            let mut client = TcpStream::connect(address).await.unwrap();
+            client.write_all(REQUEST).await.unwrap();
+            clients.push(client);
+        }
+        let closing = CancellationToken::new();
+        closing.cancel();
+        let serving = tokio::spawn(server.run(closing));
+        for client in clients {
+            assert_last_response(client).await;
+        }
         serving.await.unwrap();
     }
 
