@@ -253,12 +253,8 @@ async fn files_survive_lost_nodes_and_reach_new_ones() {
 
     // A new node takes the place of the dead one, then another node is lost too.
     let new = cluster.join().await;
-    // A new leader refuses until it has heard from a majority.
-    eventually("the dead node is removed", async || {
-        let removed = cluster.client(2).delete("/v1/cluster/nodes/1").await;
-        (removed.status == 200).then_some(()).ok_or(removed.text())
-    })
-    .await;
+    let removed = cluster.client(2).delete("/v1/cluster/nodes/1").await;
+    removed.expect(200);
     cluster.forget(1);
     members(&cluster, &[2, 3, new], &[]).await;
     copies(&cluster, &[2, 3, new], 12).await;

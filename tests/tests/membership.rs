@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use quorun_harness::ignore;
-use quorun_tests::{Client, Cluster, ExecutionRecorder, Plan, Tokens, eventually, say};
+use quorun_tests::{Client, Cluster, ExecutionRecorder, Node, Plan, Tokens, eventually, say};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
@@ -115,6 +115,7 @@ async fn removed_node_hands_over_and_stays_out() {
     let gone = follower(&cluster, leader);
     let (mut jobs, mut held) = (Vec::new(), false);
     while !held {
+        assert!(jobs.len() < 8, "node {gone} gets no job");
         let name = format!("job-{}", jobs.len());
         let id = cluster.client(leader).submit(&recorder.gated(&name)).await;
         recorder.began(&name, 1).await;
@@ -197,6 +198,22 @@ async fn no_removal_takes_the_majority_away() {
     ] {
         assert_eq!(client.delete(path).await.status, status, "{path}");
     }
+}
+
+#[test]
+async fn dead_leader_is_removed_at_once() {
+    let mut cluster = Cluster::of_processes().await;
+    let leader = cluster.leader().await;
+    // After a restart, a node knows of no other one until a new leader has heard them.
+    cluster.kill_all();
+    cluster.forget(leader);
+    cluster.nodes().for_each(Node::start);
+    let path = format!("/v1/cluster/nodes/{leader}");
+    let removed = eventually("a node answers", async || {
+        Client::try_send(cluster.any().request(Method::DELETE, &path)).await
+    });
+    removed.await.expect(200);
+    members(&cluster, &cluster.ids(), &[]).await;
 }
 
 #[test]
@@ -483,8 +500,8 @@ struct Load {
     /// Pauses the clients while it is locked for writing.
     pause: RwLock<()>,
     done: AtomicUsize,
-    /// Node of an older version that is being stopped, or 0. It closes its idle connections at
-    /// once, even if a request is on its way.
+    /// Node of an older version that is being stopped, or 0. It closes its idle connections
+    /// within 100 ms, even if a request is on its way.
     old_and_ending: AtomicU64,
     /// Requests that have met such a connection.
     broken: AtomicUsize,

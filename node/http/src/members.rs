@@ -124,14 +124,6 @@ async fn until(app: &App, condition: impl FnMut(&Status) -> bool) -> bool {
     matches!(waited, Ok(Ok(_)))
 }
 
-async fn alive(app: &App) -> BTreeSet<NodeId> {
-    let peers = app.membership.peers().await;
-    let heard = peers.into_iter().filter(|peer| peer.alive);
-    let mut alive: BTreeSet<_> = heard.filter_map(|peer| Some(peer.report?.id)).collect();
-    alive.insert(app.options.id);
-    alive
-}
-
 /// Admit a node
 #[utoipa::path(
     post, path = "/v1/cluster/nodes", operation_id = "admit_node", tag = "cluster",
@@ -225,8 +217,11 @@ fn unexpected(reply: &Reply) -> Problem {
 
 async fn remove_node(app: &App, id: NodeId, status: &Status) -> Result<u32, Problem> {
     let staying: BTreeSet<_> = status.voters.iter().copied().filter(|v| *v != id).collect();
-    let alive = alive(app).await;
-    if status.voters.contains(&id) && !has_majority(&staying, |id| alive.contains(&id)) {
+    let is_safe = |alive: &BTreeSet<NodeId>| {
+        !status.voters.contains(&id) || has_majority(&staying, |id| alive.contains(&id))
+    };
+    let alive = app.membership.alive(is_safe).await;
+    if !is_safe(&alive) {
         let living = staying.iter().filter(|id| alive.contains(id)).count();
         return Err(Problem::new(ErrorType::NoMajorityLeft,
             format!(

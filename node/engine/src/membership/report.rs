@@ -1,8 +1,10 @@
 //! One report of this node to the leader, and the leader's answer.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
+use quorun_ledger::NodeId;
 use quorun_proto::v1::{HeartbeatRequest, PeerReport};
 use tonic::Code;
 use tracing::debug;
@@ -11,6 +13,10 @@ use super::Membership;
 
 /// Time for which a client waits for the reports of the executor nodes.
 const ALL_REPORTS: Duration = Duration::from_millis(500);
+/// Maximum time for which a client waits until enough nodes have reported.
+const MAX_WAIT_FOR_REPORTS: Duration = Duration::from_secs(10);
+/// Interval at which the reports are checked meanwhile.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 impl Membership {
     /// Sends one report to the current leader.
@@ -28,6 +34,23 @@ impl Membership {
             }
             self.inner.liveness.peers()
         })
+    }
+
+    /// Returns the nodes that are known to be alive, as soon as they are `enough`. A new leader has
+    /// heard from nobody yet, so too few are returned only after the time for an election and for
+    /// every node's report.
+    pub async fn alive(&self, enough: impl Fn(&BTreeSet<NodeId>) -> bool) -> BTreeSet<NodeId> {
+        let timeout = self.inner.options.node_timeout;
+        let deadline = Instant::now() + (2 * timeout).min(MAX_WAIT_FOR_REPORTS);
+        loop {
+            let heard = self.peers().await.into_iter().filter(|peer| peer.alive);
+            let others = heard.filter_map(|peer| Some(peer.report?.id));
+            let alive = others.chain([self.id()]).collect();
+            if enough(&alive) || Instant::now() >= deadline {
+                return alive;
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
     }
 
     /// Returns the reports in the answer, if another node leads and has answered.
