@@ -115,7 +115,7 @@ impl Engine {
         }
     }
 
-    /// Removes all remaining sandboxes of this node and incarnation.
+    /// Removes all remaining sandboxes of this node, up to this incarnation.
     pub(crate) async fn remove_all(&self) {
         match self {
             Self::Docker(docker) => docker.remove_all().await,

@@ -27,6 +27,9 @@ use crate::slots::Slots;
 
 /// Interval between checks of the engine.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// Longest pause between two searches for the sandboxes of earlier incarnations. One search is not
+/// enough: the engine may still be creating a container that a killed process has asked for.
+const MAX_SWEEP_PAUSE: Duration = Duration::from_secs(600);
 
 /// Reason why an executor cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -169,7 +172,7 @@ fn pool_config(engine: &Engine, options: &Options) -> PoolConfig {
 impl Executor {
     async fn run(self) {
         let Sandboxes { pool, health, .. } = &self.sandboxes;
-        let mut first = true;
+        let (mut next_sweep, mut sweep_pause) = (Instant::now(), CHECK_EVERY);
         let mut tick = tokio::time::interval(CHECK_EVERY);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -186,9 +189,10 @@ impl Executor {
                         Err(reason) => Health::NotReady { reason },
                     };
                     let ready = found == Health::Ready;
-                    if ready && first {
-                        first = false;
+                    if ready && Instant::now() >= next_sweep {
                         pool.engine().remove_orphans().await;
+                        sweep_pause = (2 * sweep_pause).min(MAX_SWEEP_PAUSE);
+                        next_sweep = Instant::now() + sweep_pause;
                     }
                     if health.set(found) && ready {
                         pool.reset_backoff();

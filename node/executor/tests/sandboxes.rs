@@ -168,6 +168,35 @@ fn empty_files_do_not_exhaust_memory() {
     );
 }
 
+/// The engine completes a creation that a killed node has asked for, however late.
+#[test]
+fn orphan_that_appears_after_the_start_is_removed() {
+    with_labels(
+        |_| {},
+        |_executor, own| async move {
+            let late = || {
+                let labels = [
+                    format!("--label=quorun.cluster={}", own.cluster),
+                    format!("--label=quorun.node={}", own.node),
+                    format!("--label=quorun.incarnation={}", own.incarnation - 1),
+                ];
+                let labels = labels.each_ref().map(String::as_str);
+                docker(&[&["create"][..], &labels, &[common::IMAGE, "true"]].concat())
+            };
+            let orphan = late();
+            let removed = async {
+                while containers(&own).contains(&orphan) {
+                    tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+                }
+            };
+            let removed = tokio::time::timeout(common::PATIENCE, removed).await;
+            removed.expect("the orphan is removed");
+            // The shutdown removes this one.
+            late();
+        },
+    );
+}
+
 #[test]
 fn orphans_of_lost_peer_are_removed() {
     with_labels(

@@ -73,7 +73,7 @@ impl Docker {
 
     pub(crate) async fn remove_all(&self) {
         let own = self.labels.incarnation;
-        self.remove_where(self.labels.node, |incarnation| incarnation == own)
+        self.remove_where(self.labels.node, |incarnation| incarnation <= own)
             .await;
     }
 
