@@ -1,9 +1,37 @@
 //! Tests of writing the memtable as an SSTable.
 
+use std::thread::{Scope, ScopedJoinHandle};
+use std::time::{Duration, Instant};
+
 use super::super::flush::{FLUSH_BYTES, MAX_UNFLUSHED};
 use super::super::memtable::Memtable;
 use super::super::verify::MemtableVerifier;
 use super::*;
+
+/// Starts work on a thread, and returns when it waits for a lock.
+///
+/// # Panics
+/// Panics if the work ends without waiting.
+fn spawn_until_blocked<'scope, T: Send + 'scope>(
+    scope: &'scope Scope<'scope, '_>,
+    work: impl FnOnce() -> T + Send + 'scope,
+) -> ScopedJoinHandle<'scope, T> {
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let thread = scope.spawn(move || {
+        let own = fs::canonicalize("/proc/thread-self").unwrap();
+        sender.send(own.join("stat")).unwrap();
+        work()
+    });
+    let stat = receiver.recv().unwrap();
+    let deadline = Instant::now() + Duration::from_secs(120);
+    // A thread that computes or waits for a processor or a disk has another state.
+    while !fs::read_to_string(&stat).is_ok_and(|stat| stat.contains(") S ")) {
+        assert!(!thread.is_finished(), "the work was not blocked");
+        assert!(Instant::now() < deadline, "the work neither waits nor ends");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    thread
+}
 
 #[test]
 fn flush_rejects_damaged_memtable() {
@@ -88,9 +116,10 @@ fn full_memtable_blocks_writes_until_flush() {
     let enough = (MAX_UNFLUSHED * FLUSH_BYTES) >> 20;
     large(1, enough).unwrap();
     std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| large(2, 1));
+        // Dropped here even after a panic, or the scope would wait for ever.
+        let only_one = only_one;
+        let waiting = spawn_until_blocked(scope, || large(2, 1));
         assert_eq!(store.state().0, Some(id(1)));
-        assert!(!waiting.is_finished());
         store.write_sstable(frozen).unwrap();
         drop(only_one);
         waiting.join().unwrap().unwrap();
@@ -116,17 +145,28 @@ fn close_aborts_flush() {
         let commands = (0..300).map(|n| submit(index * 1_000 + n, 5_000)).collect();
         store.apply(vec![entry(index, commands)]).unwrap();
         if index == 0 {
-            store.flush(0).unwrap();
+            // Unlike `flush`, this starts no compaction, which would compete for the locks.
+            store.flush_locked(FlushReason::Memtable).unwrap();
         }
     }
-    let making = store.clone();
-    let made = std::thread::spawn(move || making.flush(0));
-    store.close();
-    let made = made.join().unwrap();
+    let files = || fs::read_dir(dir.path().join("ledger")).unwrap().count();
+    let before = files();
+    std::thread::scope(|scope| {
+        // The flush needs the manifest just before it writes its first pair.
+        let manifest = store.inner.manifest.lock();
+        let flush = spawn_until_blocked(scope, || store.flush(0));
+        assert_eq!(
+            store.layers_of(|layers| layers.frozen.is_some()),
+            Some(true)
+        );
+        spawn_until_blocked(scope, || store.close());
+        assert!(store.is_closed());
+        drop(manifest);
+        flush.join().unwrap().unwrap_err();
+    });
+    assert_eq!(files(), before, "the SSTable was written to its end");
     let left = open(dir.path());
-    let expected = u64::from(made.is_ok());
-    // The SSTable may have been completed before the shutdown, or not begun.
-    assert!(left.state().0.unwrap().index >= expected, "{made:?}");
+    assert_eq!(left.state().0, Some(id(0)));
     assert!(left.check().unwrap());
     left.close();
 }

@@ -68,6 +68,8 @@ fn snapshot_is_consistent_during_writes() {
     let fill: Vec<_> = (0..2_000).map(|number| submit(number, 300)).collect();
     from.apply(vec![entry(0, fill)]).unwrap();
     let writing = from.clone();
+    // Each snapshot begins within its own stretch of the writes, whichever thread is faster.
+    let (begin_snapshot, snapshots) = std::sync::mpsc::sync_channel(0);
     let states = std::thread::spawn(move || {
         let mut states = BTreeMap::new();
         for index in 1..400 {
@@ -83,18 +85,15 @@ fn snapshot_is_consistent_during_writes() {
             ];
             writing.apply(vec![entry(index, commands)]).unwrap();
             states.insert(index, writing.state().1);
+            if index % 25 == 1 {
+                begin_snapshot.send(()).unwrap();
+            }
         }
         states
     });
-    let mut built = Vec::new();
-    while !states.is_finished() {
-        built.push(from.build().unwrap());
-    }
+    let built: Vec<_> = snapshots.iter().map(|()| from.build().unwrap()).collect();
     let states = states.join().unwrap();
-    let between = built
-        .iter()
-        .filter(|snapshot| (1..399).contains(&snapshot.meta.applied.unwrap().index));
-    assert!(between.count() > 0, "nothing was built meanwhile");
+    assert_eq!(built.len(), 16);
     for snapshot in built {
         let meta = snapshot.meta.clone();
         let index = meta.applied.unwrap().index;
@@ -106,9 +105,7 @@ fn snapshot_is_consistent_during_writes() {
         let (applied, hash) = to.state();
         assert_eq!(applied, meta.applied);
         assert_eq!(hash_of(&to), hash);
-        if let Some(expected) = states.get(&index) {
-            assert_eq!(hash, *expected);
-        }
+        assert_eq!(hash, states[&index]);
         to.close();
     }
     from.close();
