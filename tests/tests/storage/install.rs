@@ -8,15 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;
 
 use quorun_consensus::{ClusterId, Handle, Member, Options};
-use quorun_tests::shim::Fired;
-use quorun_tests::{LONG, eventually, say};
+use quorun_tests::shim::{Fired, Shim};
+use quorun_tests::{LONG, eventually, ports, say};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::service::Routes;
 
 use super::store::{CLUSTER, SNAPSHOT_AFTER, StoreFixture, StoreOutput, submit};
-use super::trials;
 
 /// Number of large jobs, enough for a snapshot of several chunks.
 const JOBS: u64 = 40;
@@ -96,11 +95,11 @@ impl Sender {
     fn admit(&mut self) -> Receiver {
         self.last += 1;
         // The port is free again at each start of the node.
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr();
+        let port = ports::free(1, &[]);
         let receiver = Receiver {
             place: StoreFixture::new(),
             id: self.last,
-            address: address.unwrap().to_string(),
+            address: format!("127.0.0.1:{port}"),
         };
         let learner = member(&receiver.address);
         let added = self.handle.add_learner(receiver.id, learner);
@@ -152,6 +151,32 @@ impl Sender {
         self.put_out(&receiver);
         calls
     }
+
+    /// Returns a new node that has met a fault in its first run, and the number of that call. The
+    /// fault of each trial comes after another share of the `calls`, and `arm` prepares it.
+    fn strike(
+        &mut self,
+        trial: u64,
+        mut calls: u64,
+        fault: Fired,
+        arm: impl Fn(&Shim, u64),
+    ) -> (Receiver, u64) {
+        loop {
+            let call = 1 + trial * calls / trials();
+            let receiver = self.admit();
+            let shim = &receiver.place.shim;
+            arm(shim, call);
+            let said = self.bring_up(&receiver, true);
+            if shim.fired() == Some(fault) {
+                return (receiver, call);
+            }
+            // The number of calls differs by a fifth between runs, and this one has ended before
+            // its fault. The next one has it earlier, so the loop ends.
+            calls = shim.calls();
+            assert!(said.finished && calls < call, "call {call}: {said:?}");
+            self.put_out(&receiver);
+        }
+    }
 }
 
 impl Drop for Sender {
@@ -160,23 +185,19 @@ impl Drop for Sender {
     }
 }
 
-/// Returns half as many calls as the other tests use, because each trial has three starts.
-fn spread(calls: u64) -> impl Iterator<Item = u64> {
-    let trials = trials().div_ceil(2);
-    (0..trials).map(move |n| 1 + n * calls / trials)
+/// Returns half as many trials as the other tests have, because each one has three starts.
+fn trials() -> u64 {
+    super::trials().div_ceil(2)
 }
 
 #[test]
 fn kill_during_snapshot_install_is_recovered() {
     let mut sender = Sender::new();
     let calls = sender.calls();
-    let (mut killed, mut again) = (0, 0);
-    for call in spread(calls) {
-        let receiver = sender.admit();
+    let mut again = 0;
+    for trial in 0..trials() {
+        let (receiver, call) = sender.strike(trial, calls, Fired::Killed, Shim::kill_at);
         let shim = &receiver.place.shim;
-        shim.kill_at(call);
-        sender.bring_up(&receiver, true);
-        killed += u64::from(shim.fired() == Some(Fired::Killed));
         shim.clear();
         // Crash again during the recovery, which continues with the remaining data.
         shim.kill_at(1 + call % 60);
@@ -187,26 +208,25 @@ fn kill_during_snapshot_install_is_recovered() {
         sender.put_out(&receiver);
     }
     say(&format!(
-        "killed {killed} times at calls spread over the {calls} of a node that installs a snapshot, and again {again} times at the next start: it has the same ledger"
+        "killed {} times at calls spread over the {calls} of a node that installs a snapshot, and again {again} times at the next start: it has the same ledger",
+        trials()
     ));
-    // A busy machine changes the number of calls by a fifth, so some runs end before theirs.
-    assert!(killed * 10 >= 6 * trials().div_ceil(2) && again > 0);
+    assert!(again > 0);
 }
 
 #[test]
 fn power_loss_during_snapshot_install_is_recovered() {
     let mut sender = Sender::new();
     let calls = sender.calls();
-    let (mut failures, mut undone) = (0, 0);
-    for (seed, call) in spread(calls).enumerate() {
-        let receiver = sender.admit();
-        let shim = &receiver.place.shim;
-        shim.track(true);
+    let mut undone = 0;
+    for trial in 0..trials() {
         // Every third time all unsynced data is lost, otherwise a random part.
-        let seed = if seed % 3 == 0 { 0 } else { seed as u64 };
-        shim.power_loss_at(call, seed);
-        sender.bring_up(&receiver, true);
-        failures += u64::from(shim.fired() == Some(Fired::PowerLost));
+        let seed = if trial % 3 == 0 { 0 } else { trial };
+        let (receiver, call) = sender.strike(trial, calls, Fired::PowerLost, |shim, call| {
+            shim.track(true);
+            shim.power_loss_at(call, seed);
+        });
+        let shim = &receiver.place.shim;
         undone += shim.undone();
         shim.clear();
         sender.whole(
@@ -216,7 +236,8 @@ fn power_loss_during_snapshot_install_is_recovered() {
         sender.put_out(&receiver);
     }
     say(&format!(
-        "{failures} power failures at calls spread over the {calls} of a node that installs a snapshot, {undone} sectors and names taken back: it has the same ledger"
+        "{} power failures at calls spread over the {calls} of a node that installs a snapshot, {undone} sectors and names taken back: it has the same ledger",
+        trials()
     ));
-    assert!(failures * 10 >= 6 * trials().div_ceil(2) && undone > 0);
+    assert!(undone > 0);
 }
