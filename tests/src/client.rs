@@ -115,6 +115,8 @@ impl Client {
     pub fn new(url: &str) -> Self {
         let http = reqwest::Client::builder()
             .no_proxy()
+            // A node closes idle connections after 60 s, even if a request is on its way.
+            .pool_idle_timeout(Duration::from_secs(30))
             .build()
             .expect("an HTTP client");
         Self {

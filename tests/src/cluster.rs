@@ -17,6 +17,10 @@ use crate::{LONG, eventually, ports};
 /// Number of attempts to start a cluster when other processes take its ports.
 const STARTS: u32 = 5;
 
+/// Variable and value of the nodes' election timeout. Many clusters share the machine's cores and
+/// its disk. With the default, their leaders would change in tests that are not about elections.
+pub const ELECTION_MS: (&str, &str) = ("QUORUN_ELECTION_MS", "500");
+
 /// Configuration of a cluster.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -43,11 +47,18 @@ impl Plan {
             slots: 2,
             executor,
             args: Vec::new(),
-            env: Vec::new(),
+            env: vec![(ELECTION_MS.0.to_owned(), ELECTION_MS.1.to_owned())],
             program: None,
             token: None,
             name: format!("test-{}-{now:x}", std::process::id()),
         }
+    }
+
+    /// Uses the default election timeout. The leader may then change at any time.
+    #[must_use]
+    pub fn shipped_timing(mut self) -> Self {
+        self.env.retain(|(name, _)| name != ELECTION_MS.0);
+        self
     }
 
     /// Sets the executor of the nodes.
@@ -143,11 +154,40 @@ impl Cluster {
         Self::start(Plan::new(Executor::Process)).await
     }
 
-    /// Starts a cluster and waits until all nodes are ready.
+    /// Starts a cluster and waits until all nodes are ready. If the harness may read the cluster's
+    /// state, it also waits until the leader knows that, and until the newest rules apply.
     pub async fn start(plan: Plan) -> Self {
         let mut cluster = Self::start_unready(plan).await;
         cluster.ready().await;
+        if cluster.any().get("/v1/cluster").await.status == 200 {
+            cluster.known_to_be_ready().await;
+            cluster.known_rules_apply().await;
+        }
         cluster
+    }
+
+    /// Waits until the leader has heard from every node that it is ready, and so gives it jobs.
+    async fn known_to_be_ready(&self) {
+        eventually("the leader knows that all nodes are ready", async || {
+            let status = self.client(self.leader().await).cluster().await;
+            let nodes = status["nodes"].as_array().expect("nodes");
+            let all = nodes.iter().all(|node| node["ready"] == true);
+            all.then_some(()).ok_or_else(|| status.to_string())
+        })
+        .await;
+    }
+
+    /// Waits until every running node applies the newest rules that it knows.
+    async fn known_rules_apply(&self) {
+        for client in self.clients() {
+            eventually("the newest rules apply", async || {
+                let figures = client.figures().await;
+                let rules = figures.sum("quorun_ledger_rules", &[]);
+                let known = figures.sum("quorun_known_rules", &[]);
+                (rules >= known).then_some(()).ok_or(rules)
+            })
+            .await;
+        }
     }
 
     /// Starts the processes and waits until they listen on their ports, but not until they are
@@ -316,6 +356,10 @@ impl Cluster {
             }
         })
         .await;
+        let is_new = |node: &Node| node.runs() && !node.has_other_program();
+        if self.nodes.values().all(is_new) {
+            self.known_rules_apply().await;
+        }
     }
 
     /// Returns the ids of all nodes.

@@ -169,6 +169,12 @@ impl Node {
         self.child.is_some()
     }
 
+    /// Returns whether the node runs another program than the one under test.
+    #[must_use]
+    pub const fn has_other_program(&self) -> bool {
+        self.settings.program.is_some()
+    }
+
     /// Returns the process id.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {

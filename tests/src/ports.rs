@@ -1,8 +1,11 @@
 //! Free ports for nodes.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::io;
+use std::net::Ipv4Addr;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use tokio::net::TcpSocket;
 
 /// Start of a range from which the kernel does not assign ports to outgoing connections. A
 /// restarted node must find its ports free, so no connection may use them while it is down. `quorun
@@ -32,16 +35,21 @@ pub fn free(count: u16, above: &[u16]) -> u16 {
             continue;
         }
         let first = FIRST + offset;
-        let wanted = (first..first + count)
+        let mut wanted = (first..first + count)
             .flat_map(|port| std::iter::once(port).chain(above.iter().map(move |up| port + up)));
-        let held: Result<Vec<_>, _> = wanted
-            .map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)))
-            .collect();
-        if held.is_ok() {
+        if wanted.all(|port| bind(port).is_ok()) {
             return first;
         }
     }
     panic!("no {count} free ports in a row between {FIRST} and {LAST}");
+}
+
+/// Binds a port for a moment, but does not listen. A child process that another thread starts
+/// meanwhile holds the socket until its `exec`, and a listening one would keep a node off the port.
+fn bind(port: u16) -> io::Result<()> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into())
 }
 
 fn random(below: u16) -> u16 {

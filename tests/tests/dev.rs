@@ -33,6 +33,7 @@ impl Dev {
         command
             .env("PATH", node::PATH)
             .env("TMPDIR", folder.path())
+            .envs([quorun_tests::cluster::ELECTION_MS])
             .args(["dev", "--executor", "process", "--nodes", "3"])
             .args(["--http", &http.to_string()])
             .args(more);

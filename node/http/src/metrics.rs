@@ -47,7 +47,9 @@ pub async fn show(State(app): State<App>) -> Result<Response, Problem> {
     });
     let (node, pending, overdue_s, ledger_files, waiting_for_storage) =
         read.await.map_err(Error::from)?;
+    let counters = ledger::look(&app.consensus, |view| view.counters()).await;
     let shown = Shown {
+        rules: counters.map_err(Error::from)?.rules,
         callbacks_pending: pending as u64,
         callbacks_overdue_s: overdue_s,
         files: app.files.figures(),

@@ -86,7 +86,7 @@ async fn memory(cluster: &Cluster) -> String {
 }
 
 async fn queue(jobs: usize, watched: Duration) {
-    let plan = Plan::new(Executor::Process).slots(1);
+    let plan = Plan::new(Executor::Process).shipped_timing().slots(1);
     // The job that holds the slots must not reach its time limit.
     let plan = plan.arg("--max-wall-ms=3600000");
     let cluster = Cluster::start(plan.arg(format!("--max-queue={}", 2 * jobs))).await;
@@ -171,7 +171,7 @@ async fn queue(jobs: usize, watched: Duration) {
 }
 
 async fn waiting(count: usize) {
-    let cluster = Cluster::of_processes().await;
+    let cluster = Cluster::start(Plan::new(Executor::Process).shipped_timing()).await;
     cluster.all_work().await;
     let client = cluster.any().clone();
     let recorder = ExecutionRecorder::new();
@@ -290,6 +290,7 @@ async fn figures(cluster: &Cluster) -> Vec<Figures> {
 
 async fn beside(lasts: Duration) {
     let plan = Plan::new(Executor::Process)
+        .shipped_timing()
         .slots(4)
         .arg("--max-source-kb=1024");
     let cluster = Cluster::start(plan).await;
@@ -346,7 +347,9 @@ async fn beside(lasts: Duration) {
 async fn overload(lasts: Duration) {
     const FEW: usize = 8;
     const MANY: usize = 10 * FEW;
-    let plan = Plan::new(Executor::Process).arg("--max-queue=50");
+    let plan = Plan::new(Executor::Process)
+        .shipped_timing()
+        .arg("--max-queue=50");
     let cluster = Cluster::start(plan).await;
     cluster.all_work().await;
     let term = cluster.any().cluster().await["term"].clone();

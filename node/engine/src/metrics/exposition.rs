@@ -39,6 +39,8 @@ pub struct Shown {
     pub node: Option<Node>,
     /// Number of jobs of the cluster that wait for the file storage.
     pub waiting_for_storage: u64,
+    /// Number of the rules that the ledger applies.
+    pub rules: u32,
     /// Files on this node's disk.
     pub files: FileFigures,
     /// Files in the ledger.
@@ -414,6 +416,16 @@ impl Shown {
             "quorun_ledger_retries",
             "Second and later attempts that the ledger has shown since this node's start",
             now(&self.metrics.retries),
+        )?;
+        page.gauge(
+            "quorun_ledger_rules",
+            "Number of the rules that the ledger applies; newer ones begin when all nodes know them",
+            u64::from(self.rules),
+        )?;
+        page.gauge(
+            "quorun_known_rules",
+            "Number of the newest rules that this node's program knows",
+            u64::from(quorun_ledger::RULES),
         )?;
         page.gauge(
             "quorun_ledger_applied_index",
