@@ -124,10 +124,9 @@ async fn backup_under_load_begins_a_new_cluster() {
     let follower = if leader == 1 { 2 } else { 1 };
     let (leader, follower) = (cluster.client(leader).clone(), cluster.client(follower));
 
-    // No server listens there, so the delivery stays pending.
+    // Nothing answers there, so the delivery stays pending.
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}/", taken.local_addr().expect("its address"));
-    drop(taken);
     let job = json!({ "language": "bash", "source": "true", "callback": { "url": url } });
     let undelivered = leader.run(&job).await;
     let settings = leader.request(Method::PUT, "/v1/cluster/settings");

@@ -112,8 +112,8 @@ async fn sandboxes_are_listed() {
 async fn sandbox_ends_after_its_time() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
-    let id = create(client, &json!({ "timeout": 6 })).await;
     let kept = create(client, &json!({ "timeout": 6, "autoPause": true })).await;
+    let id = create(client, &json!({ "timeout": 6 })).await;
     let health = async |id: &str| client.send(to(client, id, Method::GET, "/health")).await;
     assert_eq!(health(&id).await.status, 204);
     for id in [&id, &kept] {

@@ -123,6 +123,7 @@ async fn an_engine_fails(how: Way) {
     let mut jobs: Vec<(String, String)> = Vec::new();
     let mut on_victim = None;
     while on_victim.is_none() {
+        assert!(jobs.len() < 100, "no job runs on node {victim}");
         let name = format!("job-{}", jobs.len());
         // The engine fails while it runs.
         let id = client.submit(&job(&format!("sleep 2; echo {name}"))).await;

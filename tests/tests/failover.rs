@@ -71,7 +71,7 @@ fn all_right(ends: &BTreeMap<String, Value>, recorder: &ExecutionRecorder) {
 /// other jobs run until the gate opens.
 async fn on_a_follower(cluster: &Cluster, recorder: &ExecutionRecorder) -> (String, String, u64) {
     let leader = cluster.leader().await;
-    for n in 0.. {
+    for n in 0..cluster.ids().len() {
         let name = format!("gated-{n}");
         let id = cluster.client(leader).submit(&recorder.gated(&name)).await;
         recorder.began(&name, 1).await;
@@ -80,7 +80,7 @@ async fn on_a_follower(cluster: &Cluster, recorder: &ExecutionRecorder) -> (Stri
             return (name, id, node);
         }
     }
-    unreachable!("the loop has no end");
+    panic!("all jobs ran on the leader");
 }
 
 /// Waits until only these executions are alive.
@@ -136,7 +136,7 @@ async fn killed_leader_loses_no_jobs_in_flight() {
 
 #[test]
 async fn leader_killed_twice_under_mixed_load() {
-    let mut cluster = Cluster::of_processes().await;
+    let mut cluster = Cluster::start(Plan::new(Executor::Process).shipped_timing()).await;
     let names: Vec<_> = (0..120).map(|n| format!("mixed-{n}")).collect();
     let jobs = names
         .iter()

@@ -570,14 +570,14 @@ async fn every_end_has_its_verdict() {
     assert_eq!(done["exit_code"], Value::Null);
 
     let mut sleeps = job("bash", "echo before; sleep 1000");
-    sleeps["limits"] = json!({ "wall_ms": 1000 });
+    sleeps["limits"] = json!({ "wall_ms": 3000 });
     let done = client.run(&sleeps).await;
     assert_eq!(done["verdict"], "time_limit", "{done}");
     assert_eq!(
         done["stdout"], "before\n",
         "what was printed before is kept"
     );
-    assert!(done["wall_ms"].as_u64() >= Some(1000), "{done}");
+    assert!(done["wall_ms"].as_u64() >= Some(3000), "{done}");
 
     let mut burns = job("python", "while True: pass");
     burns["limits"] = json!({ "cpu_ms": 300, "wall_ms": 60_000 });

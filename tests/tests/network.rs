@@ -159,8 +159,11 @@ async fn other_hosts_are_refused(cluster: &Cluster, allowed: &Packages, other: &
         (json!(other.port), json!("refused")),
     ];
     assert_eq!(outcomes, expected, "{done}");
+    let request = eventually("the request was written", async || {
+        allowed.requests().pop().ok_or("none")
+    });
+    assert_eq!(request.await, "/ None");
     assert_eq!(other.requests(), [""; 0]);
-    assert_eq!(allowed.requests().last().expect("a request"), "/ None");
     // The next job has no network.
     let none = "import os; print([name for name in os.environ if 'proxy' in name.lower()])";
     let done = client

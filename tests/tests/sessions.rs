@@ -387,7 +387,7 @@ async fn runs_follow_one_another_and_count_once() {
         .send(other)
         .await
         .problem(409, "idempotency-conflict");
-    let slow = json!({ "code": "import time; time.sleep(3)" });
+    let slow = json!({ "code": "import time; time.sleep(50)" });
     let begun = cluster
         .any()
         .post_json(&format!("{session}/runs?wait=0"), &slow)

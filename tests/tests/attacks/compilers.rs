@@ -88,21 +88,18 @@ fn the_environment_of_a_compiler_is_the_languages() {
     large(|sandbox| {
         let source = "fn main() { print!(\"{}\", include_str!(\"/proc/self/environ\").replace('\\0', \"\\n\")); }";
         let result = sandbox.attack(After::Kept, &Job::rust(source));
-        if result.outcome.verdict == Verdict::Accepted {
-            let text = text(&result);
-            let mut names: Vec<&str> = text
-                .lines()
-                .filter_map(|line| Some(line.split_once('=')?.0))
-                .collect();
-            names.sort_unstable();
-            names.dedup();
-            // Variables that the compiler sets for its own subprocesses.
-            names.retain(|name| !["LD_LIBRARY_PATH", "VSLANG", "LC_ALL"].contains(name));
-            let own = ["HOME", "LANG", "LOGNAME", "PATH", "TMPDIR", "USER"];
-            assert_eq!(names, own, "{text}");
-        } else {
-            assert_verdict(&result, Verdict::CompileError);
-        }
+        assert_verdict(&result, Verdict::Accepted);
+        let text = text(&result);
+        let mut names: Vec<&str> = text
+            .lines()
+            .filter_map(|line| Some(line.split_once('=')?.0))
+            .collect();
+        names.sort_unstable();
+        names.dedup();
+        // Variables that the compiler sets for its own subprocesses.
+        names.retain(|name| !["LD_LIBRARY_PATH", "VSLANG", "LC_ALL"].contains(name));
+        let own = ["HOME", "LANG", "LOGNAME", "PATH", "TMPDIR", "USER"];
+        assert_eq!(names, own, "{text}");
     });
 }
 

@@ -279,7 +279,10 @@ async fn idle_connections_are_closed() {
     assert_eq!(statuses(&kept), [200]);
     assert!(began.elapsed() >= IDLE, "closed before its time");
     // A client that waits for an answer is not idle.
-    let job = json!({ "language": "bash", "source": "sleep 4; echo slept" });
+    let mut job = json!({ "language": "bash", "source": "sleep 4; echo slept" });
+    job["limits"] = json!({ "wall_ms": 60_000 });
+    // The node is closing the connection of the first client about now.
+    let client = Client::new(client.url());
     let answer = client.post_json("/v1/jobs?wait=30", &job).await.expect(200);
     assert_eq!(answer["stdout"], "slept\n");
 }
@@ -404,6 +407,8 @@ async fn http2_floods_only_close_their_connection() {
     let mut stray = http2();
     stray.extend(frame(CONTINUATION, END_HEADERS, 1, &get_healthz()));
     until_closed(client, &stray).await;
+    // The node may be closing the idle connection of the first client.
+    let client = &Client::new(client.url());
     let memory = client.figures().await.memory();
     assert!(memory < 300e6, "{memory} bytes");
     unharmed(client).await;

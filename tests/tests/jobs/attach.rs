@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::{SinkExt, StreamExt};
 use quorun_tests::raw::Exchange;
-use quorun_tests::{Client, Cluster, Executor, LONG, Plan, SharedCluster};
+use quorun_tests::{Client, Cluster, Executor, LONG, Plan, SharedCluster, eventually};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
@@ -145,8 +145,11 @@ async fn interactive_job_works_through_every_node() {
     let cluster = SharedCluster::join().await;
     let submitter = cluster.client(1);
     for client in cluster.clients() {
-        // Repeat until a job runs on another node than the one that the client is connected to.
-        while !talk_through(client, submitter).await {}
+        eventually("a job runs on another node than the client's", async || {
+            let elsewhere = talk_through(client, submitter).await;
+            elsewhere.then_some(()).ok_or("it ran on the same node")
+        })
+        .await;
     }
 }
 
@@ -306,25 +309,26 @@ async fn interactive_job_ends_with_its_node() {
     let mut cluster = Cluster::of_processes().await;
     let leader = cluster.leader().await;
     let client = cluster.client(leader).clone();
-    loop {
+    let (mut attached, node) = eventually("a job runs on a follower", async || {
         let id = client.submit(&interactive("python", ECHO)).await;
         let mut attached = Attached::open(&client, &id).await;
         attached.until("ready\n").await;
         let node = client.job(&id).await["node"].as_u64().expect("a node");
-        if node == leader {
-            attached.eof().await;
-            attached.end().await;
-            continue;
+        if node != leader {
+            return Ok((attached, node));
         }
-        cluster.node(node).kill();
-        let (last, code) = attached.end().await;
-        assert_eq!(code, 1011, "{:?}", attached.close);
-        assert_eq!(last["verdict"], "internal_error", "{last}");
-        assert_eq!(last["job"]["attempts"], 1, "{last}");
-        let message = last["message"].as_str().unwrap_or_default();
-        assert!(message.contains("1 of 1 attempts"), "{message}");
-        break;
-    }
+        attached.eof().await;
+        attached.end().await;
+        Err("it ran on the leader")
+    })
+    .await;
+    cluster.node(node).kill();
+    let (last, code) = attached.end().await;
+    assert_eq!(code, 1011, "{:?}", attached.close);
+    assert_eq!(last["verdict"], "internal_error", "{last}");
+    assert_eq!(last["job"]["attempts"], 1, "{last}");
+    let message = last["message"].as_str().unwrap_or_default();
+    assert!(message.contains("1 of 1 attempts"), "{message}");
 }
 
 #[test]

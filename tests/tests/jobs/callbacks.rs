@@ -525,8 +525,8 @@ async fn callback_survives_leader_failure() {
         if count == 3 { Ok(()) } else { Err(count) }
     })
     .await;
-    cluster.node(leader).kill();
     receiver.answer_from_now_on(Answer::Status(200));
+    cluster.node(leader).kill();
     for id in &ids {
         let callback = settled(&client, id).await;
         assert_eq!(callback["state"], "delivered", "{callback}");

@@ -338,8 +338,7 @@ async fn run_fails_over_to_another_node() {
         "--url",
         &urls[1],
     ];
-    // Repeat until a job runs on another node than the one that is asked.
-    loop {
+    let (child, mut printed) = eventually("the job runs on another node", async || {
         let mut child = command(folder.path(), &args).spawn().expect("start");
         let mut printed = BufReader::new(child.stdout.take().expect("its stdout"));
         let mut line = String::new();
@@ -352,25 +351,26 @@ async fn run_fails_over_to_another_node() {
                 .client(other)
                 .delete(&format!("/v1/jobs/{id}"))
                 .await;
-            continue;
+            return Err("it ran on the node that was asked");
         }
-        cluster.node(watched).kill();
-        eventually("the others have a leader", async || {
-            let status = cluster.client(other).cluster().await;
-            let leader = status["leader"].as_u64();
-            leader
-                .filter(|l| *l != watched)
-                .ok_or_else(|| status.to_string())
-        })
-        .await;
-        std::fs::write(&gate, "").expect("open the gate");
-        let mut rest = String::new();
-        printed.read_to_string(&mut rest).await.expect("the rest");
-        assert_eq!(rest, "end\n");
-        let done = child.wait_with_output().await.expect("its end");
-        assert_eq!(done.status.code(), Some(0), "{done:?}");
-        break;
-    }
+        Ok((child, printed))
+    })
+    .await;
+    cluster.node(watched).kill();
+    eventually("the others have a leader", async || {
+        let status = cluster.client(other).cluster().await;
+        let leader = status["leader"].as_u64();
+        leader
+            .filter(|l| *l != watched)
+            .ok_or_else(|| status.to_string())
+    })
+    .await;
+    std::fs::write(&gate, "").expect("open the gate");
+    let mut rest = String::new();
+    printed.read_to_string(&mut rest).await.expect("the rest");
+    assert_eq!(rest, "end\n");
+    let done = child.wait_with_output().await.expect("its end");
+    assert_eq!(done.status.code(), Some(0), "{done:?}");
 }
 
 /// Prints its input and the signals that it receives.

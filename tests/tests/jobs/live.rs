@@ -83,7 +83,7 @@ async fn on_another(
     recorder: &ExecutionRecorder,
     not: u64,
 ) -> (String, String, u64) {
-    for n in 0.. {
+    for n in 0..cluster.ids().len() {
         let name = format!("watched-{n}");
         let id = cluster
             .client(not)
@@ -95,7 +95,7 @@ async fn on_another(
             return (name, id, node);
         }
     }
-    unreachable!("the loop has no end");
+    panic!("all jobs ran on node {not}");
 }
 
 #[test]
@@ -262,6 +262,16 @@ async fn stream_fails_only_if_sent_output_is_void() {
     let recorder = ExecutionRecorder::new();
     let leader = cluster.leader().await;
     let client = cluster.client(leader).clone();
+    // The programs must outlast the loss of a node, and `/lang` takes no limits.
+    let bash = json!({
+        "image": "any:1", "source": "main.sh", "run": ["bash", "{source}"],
+        "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },
+    });
+    let put = client.request(Method::PUT, "/v1/languages/bash?wait=60");
+    assert_eq!(
+        client.send(put.json(&bash)).await.expect(200)["ready"],
+        true
+    );
     let gate = recorder.gate().display().to_string();
     let waits = format!("while [ ! -e {gate} ]; do sleep 0.05; done; echo end");
     let mut streams = Vec::new();

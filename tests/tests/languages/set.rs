@@ -495,9 +495,13 @@ async fn image_becomes_language_on_every_node() {
         .map(|n| n["image_id"].to_string())
         .collect();
     assert_eq!(content.len(), 1, "{set}");
-    let shown = client.get("/v1/languages/shell2").await.expect(200);
-    let version = shown["installed_version"].as_str().unwrap_or_default();
-    assert!(version.starts_with("GNU bash"), "{shown}");
+    // The answer does not wait for long, and the command needs a new sandbox.
+    eventually("the version is known", async || {
+        let shown = client.get("/v1/languages/shell2").await.expect(200);
+        let version = shown["installed_version"].as_str().unwrap_or_default();
+        version.starts_with("GNU bash").then_some(()).ok_or(shown)
+    })
+    .await;
 
     // More concurrent jobs than one node has slots, until each node has had one.
     let version = set["version"].as_u64().unwrap();
@@ -505,7 +509,7 @@ async fn image_becomes_language_on_every_node() {
         sees(client, "shell2", version).await;
     }
     let mut nodes = BTreeSet::new();
-    while nodes.len() < 3 {
+    eventually("every node has run the language", async || {
         let mut ids = Vec::new();
         for _ in 0..6 {
             ids.push(
@@ -519,7 +523,9 @@ async fn image_becomes_language_on_every_node() {
             assert_eq!(done["stdout"], "contained\n", "{done}");
             nodes.insert(done["node"].as_u64().expect("a node"));
         }
-    }
+        (nodes.len() == 3).then_some(()).ok_or(format!("{nodes:?}"))
+    })
+    .await;
     let of_image = async || {
         let all = engine.containers(&id).await;
         let mine = all.into_iter().filter(|c| c.image.as_ref() == Some(&image));
@@ -529,7 +535,11 @@ async fn image_becomes_language_on_every_node() {
 
     // An image that does not exist. The message is the engine's, and no job waits.
     let mut nowhere = shell("nowhere");
-    nowhere["image"] = json!("localhost:1/quorun/there-is-no-such-image:1");
+    // Its registry refuses connections, because the socket does not listen.
+    let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let registry = socket.local_addr().expect("its address").to_string();
+    nowhere["image"] = json!(format!("{registry}/quorun/there-is-no-such-image:1"));
     nowhere["aliases"] = json!([]);
     let set = put(client, "nowhere", &nowhere).await.expect(201);
     assert_eq!(
@@ -541,12 +551,18 @@ async fn image_becomes_language_on_every_node() {
         assert_eq!(node["state"], "failed", "{set}");
         let reason = node["reason"].as_str().unwrap_or_default();
         assert!(
-            reason.contains("pulling it failed") && reason.contains("localhost:1"),
+            reason.contains("pulling it failed") && reason.contains(&registry),
             "{set}"
         );
     }
-    let refused = client.post_json("/v1/jobs", &job("nowhere", "1")).await;
-    refused.problem(422, "language-unavailable");
+    eventually("no node is pulling it again", async || {
+        let refused = client.post_json("/v1/jobs", &job("nowhere", "1")).await;
+        if refused.status == 503 {
+            return Err(refused.problem(503, "language-not-ready"));
+        }
+        Ok(refused.problem(422, "language-unavailable"))
+    })
+    .await;
 
     // A node that returns knows both.
     cluster.node(2).kill();

@@ -3,7 +3,7 @@
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use serde_json::{Value, json};
 
-use super::state::begin;
+use super::state::begin_through;
 use super::{create, run};
 
 async fn figure(client: &Client, name: &str, labels: &[(&str, &str)]) -> f64 {
@@ -91,12 +91,14 @@ async fn early_run_is_followed_interrupted_and_cancelled() {
     let (session, home) = counter(&cluster).await;
     let client = cluster.client(home % 3 + 1);
     let endless = json!({ "code": "import time\nn += 1\nprint('begun')\ntime.sleep(55)", "limits": { "wall_ms": 60_000 } });
-    begin(client, &session, &endless).await;
+    // Another node would submit the run itself if this one were slow.
+    let submitter = cluster.client(home);
+    begin_through(submitter, client, &session, &endless).await;
     assert_eq!(started_early(cluster.client(home)).await, 1.0);
     let ended = client.post(&format!("{session}/interrupt"), "").await;
     assert_eq!(ended.expect(200)["error"]["name"], "KeyboardInterrupt");
     cluster.agree().await;
-    let job = begin(client, &session, &endless).await;
+    let job = begin_through(submitter, client, &session, &endless).await;
     assert_eq!(started_early(cluster.client(home)).await, 2.0);
     let job = format!("/v1/jobs/{}", job["id"].as_str().expect("an id"));
     assert_eq!(client.delete(&job).await.json()["verdict"], "cancelled");

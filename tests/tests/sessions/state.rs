@@ -13,7 +13,17 @@ fn limits() -> Value {
 
 /// Begins a run, and returns its job once it has printed `begun`.
 pub async fn begin(client: &Client, session: &str, request: &Value) -> Value {
-    let begun = client
+    begin_through(client, client, session, request).await
+}
+
+/// Works like [`begin`], but submits the run through another node than the one that follows it.
+pub async fn begin_through(
+    submitter: &Client,
+    client: &Client,
+    session: &str,
+    request: &Value,
+) -> Value {
+    let begun = submitter
         .post_json(&format!("{session}/runs?wait=0"), request)
         .await
         .expect(202);

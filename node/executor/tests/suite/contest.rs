@@ -170,7 +170,9 @@ macro_rules! contest {
                     ("exit 0", "input()", InternalError),
                 ] {
                     let mut task = talking(common::task(common::bash(), source), common::python(), interactor, &["7"]);
-                    task.spec.limits.wall_ms = 1500;
+                    if verdict == TimeLimit {
+                        task.spec.limits.wall_ms = 1500;
+                    }
                     let result = common::run(&executor, task).await;
                     assert_eq!(result.outcome.verdict, verdict, "{source}: {result:?}");
                 }

@@ -4,7 +4,8 @@ if (isMainThread) {
   worker.on('message', (message) => console.log(threadId, message));
   worker.on('exit', (code) => {
     console.log('ended', code);
-    new Worker('throw new TypeError("in a worker")', { eval: true });
+    // Without a listener, Node prints its own stack too, which differs if the worker has exited by then.
+    new Worker('throw new TypeError("in a worker")', { eval: true }).on('error', console.error);
   });
 } else {
   const fibonacci = (n) => (n < 2 ? n : fibonacci(n - 1) + fibonacci(n - 2));
