@@ -272,8 +272,11 @@ pub async fn remove(
     id: Result<Path<String>, PathRejection>,
 ) -> Result<(StatusCode, Json<Removed>), Problem> {
     let id = node_id(id)?;
+    let is_known = app.consensus.status().borrow().node(id).is_some();
+    let is_admitted = !is_known && is_admitted(&app, id).await?;
+    // Read after that wait, because a node that has just started knows no members before it.
     let status = app.consensus.status().borrow().clone();
-    if status.node(id).is_none() && !is_admitted(&app, id).await? {
+    if status.node(id).is_none() && !is_admitted {
         return Err(unknown_node(id, &status));
     }
     let requeued = remove_node(&app, id, &status).await?;
