@@ -1,6 +1,6 @@
 //! Test data: cases and the groups that they are in.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
 
@@ -215,7 +215,7 @@ impl Reader<'_> {
             secret,
             "no test cases: data/secret has no files that end with .in"
         );
-        let mut names = Vec::new();
+        let mut names = BTreeSet::new();
         groups
             .iter()
             .try_for_each(|group| check_required(group, &mut names))?;
@@ -224,7 +224,17 @@ impl Reader<'_> {
 
     fn keys(&self, file: &PackageFile) -> anyhow::Result<Keys> {
         let text = self.files.text(&file.path)?;
-        Keys::parse(&file.path, &self.settings.expand(text))
+        let text = self.settings.expand(self.files, &file.path, text)?;
+        self.files.budget.parse(&file.path, &text)
+    }
+
+    /// Returns a copy of the settings for the group or case `name`.
+    fn copy(&self, name: &str, inherited: &Inherited) -> anyhow::Result<Inherited> {
+        let args = inherited.args.iter().chain(&inherited.validator_args);
+        self.files
+            .budget
+            .spend_on_texts(&format!("data/{name}"), args)?;
+        Ok(inherited.clone())
     }
 
     fn group(
@@ -281,9 +291,8 @@ impl Reader<'_> {
         for (name, inner) in folder.folders {
             let path = format!("{prefix}/{name}");
             if self.settings.is_legacy || inner.settings.is_some() {
-                group
-                    .groups
-                    .push(self.group(&path, inner, inherited.clone())?);
+                let inherited = self.copy(&path, inherited)?;
+                group.groups.push(self.group(&path, inner, inherited)?);
                 continue;
             }
             let mut part = empty(&path);
@@ -302,7 +311,6 @@ impl Reader<'_> {
         inherited: &Inherited,
     ) -> anyhow::Result<Option<Test>> {
         let (input, answer) = (files.remove("in"), files.remove("ans"));
-        let mut inherited = inherited.clone();
         if input.is_none() && answer.is_none() {
             // Notes and pictures may lie beside the cases.
             let known = |extension: &String| DESCRIPTION.contains(&extension.as_str());
@@ -319,6 +327,7 @@ impl Reader<'_> {
             (None, Some(output)) if self.settings.is_legacy => output,
             _ => bail!("data/{name}.in has no answer: data/{name}.ans is missing"),
         };
+        let mut inherited = self.copy(&name, inherited)?;
         if let Some(file) = files.remove("yaml") {
             let keys = self.keys(&file)?;
             self.inherit(keys, &mut inherited, &mut empty(""))?;
@@ -412,8 +421,11 @@ fn has_tests(group: &Group) -> bool {
 }
 
 /// Checks that groups require only groups before them. `names` has those.
-fn check_required(group: &Group, names: &mut Vec<String>) -> anyhow::Result<()> {
-    let unknown = group.require_pass.iter().find(|name| !names.contains(name));
+fn check_required(group: &Group, names: &mut BTreeSet<String>) -> anyhow::Result<()> {
+    let unknown = group
+        .require_pass
+        .iter()
+        .find(|name| !names.contains(*name));
     if let Some(unknown) = unknown {
         let name = &group.name;
         bail!("data/{name}/test_group.yaml: require_pass: no group {unknown} is before this one");
@@ -422,7 +434,7 @@ fn check_required(group: &Group, names: &mut Vec<String>) -> anyhow::Result<()> 
     inner
         .clone()
         .try_for_each(|group| check_required(group, names))?;
-    names.push(group.name.clone());
+    names.insert(group.name.clone());
     Ok(())
 }
 

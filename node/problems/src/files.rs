@@ -13,14 +13,19 @@ use parking_lot::Mutex;
 use quorun_text::unix;
 use zip::ZipArchive;
 
+use crate::budget::Budget;
 use crate::lines::UnixLines;
 
 /// Maximum number of files in a package.
 const MAX_FILES: usize = 100_000;
-/// Maximum size of all files of a package together, unpacked.
+/// Maximum size of all files of a package together, unpacked and with a copy for each link.
 const MAX_TOTAL: u64 = 16 << 30;
-/// Maximum size of a file that is read into memory: settings, sources, targets of links.
-const MAX_TEXT: u64 = 4 << 20;
+/// Maximum size of a file that is read into memory: settings and sources.
+pub const MAX_TEXT: u64 = 4 << 20;
+/// Maximum length of a path, and of the target of a link, in bytes.
+const MAX_PATH: usize = 1024;
+/// Maximum number of folders in a path.
+const MAX_DEPTH: usize = 64;
 /// Maximum number of links from a name to its file.
 const MAX_LINKS: usize = 16;
 
@@ -52,6 +57,7 @@ pub struct PackageFile {
 pub struct Files {
     archive: Option<Mutex<ZipArchive<File>>>,
     entries: BTreeMap<String, Entry>,
+    pub(crate) budget: Budget,
     /// Name of the folder or archive, without its extension.
     pub name: String,
     /// Names that were skipped although they look like parts of the package.
@@ -103,6 +109,7 @@ impl Files {
         let mut files = Self {
             archive,
             entries: BTreeMap::new(),
+            budget: Budget::default(),
             name: top.or(own).unwrap_or_default(),
             warnings: Vec::new(),
         };
@@ -113,7 +120,6 @@ impl Files {
     /// Adds the files below the package's folder, and resolves links between them.
     fn add(&mut self, root: &str, found: BTreeMap<String, Found>) -> anyhow::Result<()> {
         let mut links = BTreeMap::new();
-        let mut total = 0_u64;
         for (path, found) in found {
             let Some(path) = path.strip_prefix(root) else {
                 continue;
@@ -127,12 +133,6 @@ impl Files {
             }
             match found {
                 Found::File(entry) => {
-                    total = total.saturating_add(entry.size);
-                    ensure!(
-                        total <= MAX_TOTAL,
-                        "the package is larger than {} GiB; the files up to {path} exceed it",
-                        MAX_TOTAL >> 30
-                    );
                     self.entries.insert(path.to_owned(), entry);
                 }
                 Found::Link(target) => {
@@ -140,20 +140,48 @@ impl Files {
                 }
             }
         }
-        // A linked folder may have links in it, which are files after a further round.
-        let mut before = None;
-        while before != Some(self.entries.len()) {
-            before = Some(self.entries.len());
-            for path in links.keys().filter(|path| is_part(path)) {
-                self.link(path, &follow(path, &links)?)?;
-            }
-        }
+        self.resolve(&links)?;
         self.entries.retain(|path, _| is_part(path));
+        let mut total = 0_u64;
+        for (path, entry) in &self.entries {
+            total = total.saturating_add(entry.size);
+            ensure!(
+                total <= MAX_TOTAL,
+                "the package is larger than {} GiB; the files up to {path} exceed it",
+                MAX_TOTAL >> 30
+            );
+        }
         Ok(())
     }
 
+    /// Adds the targets of all links. A linked folder may have links in it, which are files after a
+    /// further round.
+    fn resolve(&mut self, links: &BTreeMap<String, String>) -> anyhow::Result<()> {
+        let mut growing = "";
+        for _ in 0..=MAX_LINKS {
+            let (before, mut missing) = (self.entries.len(), None);
+            for path in links.keys().filter(|path| is_part(path)) {
+                let (target, known) = (follow(path, links)?, self.entries.len());
+                if !self.link(path, &target)? {
+                    missing.get_or_insert((path, target));
+                } else if self.entries.len() > known {
+                    growing = path;
+                }
+            }
+            if self.entries.len() > before {
+                continue;
+            }
+            let Some((path, target)) = missing else {
+                return Ok(());
+            };
+            bail!("{path} is a link to {target}, which is not in the package");
+        }
+        bail!("{growing} is a link that leads in a circle")
+    }
+
     /// Adds the target of a link, a file or the files of a folder, under the path of the link.
-    fn link(&mut self, path: &str, target: &str) -> anyhow::Result<()> {
+    /// Returns whether there is any.
+    fn link(&mut self, path: &str, target: &str) -> anyhow::Result<bool> {
         let file = self.entries.get(target).cloned();
         let mut linked: Vec<_> = file
             .map(|entry| (path.to_owned(), entry))
@@ -167,14 +195,14 @@ impl Files {
         );
         let inside = self.below(&folder);
         linked.extend(inside.map(|(rest, entry)| (format!("{path}/{rest}"), entry.clone())));
-        let missing = linked.is_empty();
-        ensure!(
-            !missing,
-            "{path} is a link to {target}, which is not in the package"
-        );
-        self.entries.extend(linked);
+        let is_there = !linked.is_empty();
+        for (linked, entry) in linked {
+            check_path(&linked)?;
+            self.budget.spend_on_texts(path, [&linked])?;
+            self.entries.insert(linked, entry);
+        }
         ensure!(self.entries.len() <= MAX_FILES, too_many());
-        Ok(())
+        Ok(is_there)
     }
 
     fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a Entry)> {
@@ -239,19 +267,40 @@ impl Files {
     /// # Errors
     /// Returns an error that names the file if it is not text, or too long for a text.
     pub fn text(&self, path: &str) -> anyhow::Result<String> {
+        self.text_or_reason(path)?
+            .map_err(|reason| anyhow::anyhow!("{path} {reason}"))
+    }
+
+    /// Returns the content of a file as text with Unix line ends, or the reason why it is none.
+    pub(crate) fn text_or_reason(&self, path: &str) -> anyhow::Result<Result<String, String>> {
         let size = self.entries.get(path).map_or(0, |entry| entry.size);
-        ensure!(
-            size <= MAX_TEXT,
-            "{path} is larger than {} MiB, too much for a text",
-            MAX_TEXT >> 20
-        );
+        if size > MAX_TEXT {
+            let most = MAX_TEXT >> 20;
+            return Ok(Err(format!(
+                "is larger than {most} MiB, too much for a text"
+            )));
+        }
+        self.budget.spend(path, usize::try_from(size)?)?;
         let mut bytes = Vec::new();
         self.raw(path, &mut bytes)
             .with_context(|| path.to_owned())?;
-        let text = quorun_text::decode(&bytes, None);
-        let text = text.map_err(|error| anyhow::anyhow!("{path} {error}"))?;
-        Ok(unix(text.into_owned()))
+        let text = quorun_text::decode(&bytes, None).map_err(|error| error.to_string());
+        Ok(text.map(|text| unix(text.into_owned())))
     }
+}
+
+/// Checks the length and the depth of a path.
+fn check_path(path: &str) -> anyhow::Result<()> {
+    let start = &path[..path.floor_char_boundary(60)];
+    ensure!(
+        path.matches('/').count() <= MAX_DEPTH,
+        "{start}… is more than {MAX_DEPTH} folders deep"
+    );
+    ensure!(
+        path.len() <= MAX_PATH,
+        "{start}… is a path of more than {MAX_PATH} bytes"
+    );
+    Ok(())
 }
 
 fn too_many() -> String {
@@ -320,6 +369,7 @@ fn folder(path: &Path) -> anyhow::Result<BTreeMap<String, Found>> {
                 continue;
             }
             let (path, relative) = (entry.path(), format!("{prefix}{name}"));
+            check_path(&relative)?;
             let kind = entry.metadata().with_context(|| relative.clone())?;
             let one = if kind.is_dir() {
                 folders.push((path, format!("{relative}/")));
@@ -358,10 +408,14 @@ fn members(path: &Path) -> anyhow::Result<(ZipArchive<File>, BTreeMap<String, Fo
         if member.is_dir() || path.split('/').any(is_litter) {
             continue;
         }
+        check_path(&path)?;
         ensure!(!member.encrypted(), "{path} is encrypted");
         let (size, linked) = (member.size(), member.is_symlink());
         let one = if linked {
-            ensure!(size <= MAX_TEXT, "{path} is a link with {size} bytes");
+            ensure!(
+                size <= MAX_PATH as u64,
+                "{path} is a link with {size} bytes"
+            );
             let mut target = String::new();
             let read = archive
                 .by_index(index)?

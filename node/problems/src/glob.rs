@@ -1,42 +1,47 @@
 //! Patterns of `submissions.yaml`: `*` within a name, and `{one,other}`.
 
-/// Returns whether a pattern matches a path.
-pub fn matches(pattern: &str, path: &str) -> bool {
-    expand(pattern)
-        .iter()
-        .any(|pattern| is_match(pattern.as_bytes(), path.as_bytes()))
-}
+use anyhow::ensure;
 
-/// Returns whether a pattern matches a path or a folder that it is in.
-pub fn covers(pattern: &str, path: &str) -> bool {
-    let patterns = expand(pattern);
-    let ends = path.match_indices('/').map(|(end, _)| end);
-    let mut paths = ends.chain([path.len()]).map(|end| &path.as_bytes()[..end]);
-    paths.any(|path| {
-        patterns
-            .iter()
-            .any(|pattern| is_match(pattern.as_bytes(), path))
-    })
-}
+/// Maximum number of patterns that one with braces stands for, with those on the way that still
+/// have braces.
+const MAX_PATTERNS: usize = 2000;
 
-/// Maximum number of patterns that one with braces stands for.
-const MAX_PATTERNS: usize = 1000;
+/// A pattern, as the patterns without braces that it stands for.
+pub struct Glob(pub Vec<String>);
 
-/// Returns the patterns without braces that a pattern stands for.
-fn expand(pattern: &str) -> Vec<String> {
-    let mut expanded = vec![pattern.to_owned()];
-    while let Some(place) = expanded
-        .iter()
-        .position(|pattern| braces(pattern).is_some())
-    {
-        let own = expanded.swap_remove(place);
-        if let Some((start, end)) = braces(&own).filter(|_| expanded.len() < MAX_PATTERNS) {
-            let words = own[start + 1..end].split(',');
-            expanded
-                .extend(words.map(|word| format!("{}{word}{}", &own[..start], &own[end + 1..])));
+impl Glob {
+    /// Expands the braces of a pattern.
+    pub fn new(pattern: &str) -> anyhow::Result<Self> {
+        let (mut open, mut expanded, mut count) = (vec![pattern.to_owned()], Vec::new(), 0);
+        while let Some(own) = open.pop() {
+            let Some((start, end)) = braces(&own) else {
+                expanded.push(own);
+                continue;
+            };
+            for word in own[start + 1..end].split(',') {
+                count += 1;
+                ensure!(
+                    count <= MAX_PATTERNS,
+                    "{pattern} has more than {MAX_PATTERNS} alternatives"
+                );
+                open.push(format!("{}{word}{}", &own[..start], &own[end + 1..]));
+            }
         }
+        Ok(Self(expanded))
     }
-    expanded
+
+    /// Returns whether the pattern matches a path.
+    pub fn matches(&self, path: &str) -> bool {
+        let mut patterns = self.0.iter();
+        patterns.any(|pattern| is_match(pattern.as_bytes(), path.as_bytes()))
+    }
+
+    /// Returns whether the pattern matches a path or a folder that it is in.
+    pub fn covers(&self, path: &str) -> bool {
+        let ends = path.match_indices('/').map(|(end, _)| end);
+        ends.chain([path.len()])
+            .any(|end| self.matches(&path[..end]))
+    }
 }
 
 /// Returns the places of the innermost braces that come first.
@@ -73,6 +78,8 @@ mod tests {
 
     #[test]
     fn patterns_match_names_and_folders() {
+        let matches = |pattern, path| Glob::new(pattern).unwrap().matches(path);
+        let covers = |pattern, path| Glob::new(pattern).unwrap().covers(path);
         for (pattern, path) in [
             ("accepted/*", "accepted/a.py"),
             ("*/a*.{py,cpp}", "accepted/abc.cpp"),

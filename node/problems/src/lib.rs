@@ -9,11 +9,14 @@
 //! Packages come from many hands. What the reader does not use is ignored; a key or file that it
 //! does not know is a warning; what would make the judge wrong is an error that names the file.
 
+mod budget;
 mod data;
 mod files;
 mod glob;
 mod lines;
 mod programs;
+#[cfg(test)]
+mod properties;
 mod settings;
 mod solutions;
 mod timing;
@@ -107,10 +110,13 @@ impl Package {
     }
 
     /// Returns the source of a program or an included file, with the constants of the problem.
+    /// Returns `None` if the file is not text, or too long for a text.
     ///
     /// # Errors
-    /// Returns an error that names the file if it cannot be read.
-    pub fn source(&self, file: &PackageFile) -> anyhow::Result<String> {
-        Ok(self.settings.expand(self.files.text(&file.path)?))
+    /// Returns an error that names the file if it cannot be read, or exceeds a limit.
+    pub fn source(&self, file: &PackageFile) -> anyhow::Result<Option<String>> {
+        let text = self.files.text_or_reason(&file.path)?.ok();
+        let expand = |text| self.settings.expand(&self.files, &file.path, text);
+        text.map(expand).transpose()
     }
 }

@@ -173,8 +173,8 @@ fn entrypoint<'a>(path: &str, sources: impl Iterator<Item = &'a str> + Clone) ->
             return found;
         }
     }
-    let mut sources = sources.filter(|name| !name.ends_with("__init__.py"));
-    sources.next().unwrap_or_default()
+    let first = sources.min_by_key(|name| name.ends_with("__init__.py"));
+    first.unwrap_or_default()
 }
 
 /// Returns the answers of a folder: its files, and its folders with a file for each test case.
@@ -214,12 +214,15 @@ pub fn programs(
         }
     }
     let single = single.into_iter().map(|(name, file)| {
+        let copied = shared.iter().flat_map(|(name, file)| [name, &file.path]);
+        files.budget.spend_on_texts(&file.path, copied)?;
         let mut own = shared.clone();
         own.insert(name.clone(), file);
-        (name, own)
+        Ok((name, own))
     });
+    let single: Vec<_> = single.collect::<anyhow::Result<_>>()?;
     let mut programs = Vec::new();
-    for (name, own) in single.collect::<Vec<_>>().into_iter().chain(folders) {
+    for (name, own) in single.into_iter().chain(folders) {
         let path = format!("{folder}/{name}");
         match Program::new(files, path.clone(), own)? {
             Some(program) => programs.push(program),

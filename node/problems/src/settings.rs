@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, bail, ensure};
 
-use crate::files::{Files, TIME_LIMIT};
+use crate::files::{Files, MAX_TEXT, TIME_LIMIT};
 use crate::timing::Timing;
 use crate::yaml::Keys;
 
@@ -91,7 +91,7 @@ impl Settings {
             .top("problem.yaml")
             .or_else(|| files.top("problem.yml"));
         let mut keys = match &path {
-            Some(path) => Keys::parse(path, &files.text(path)?)?,
+            Some(path) => files.budget.parse(path, &files.text(path)?)?,
             None => Keys::parse("problem.yaml", "")?,
         };
         let version = keys.text("problem_format_version")?;
@@ -181,20 +181,27 @@ impl Settings {
         Ok(())
     }
 
-    /// Replaces `{{name}}` by the constant with this name. Unknown names stay.
-    #[must_use]
-    pub fn expand(&self, text: String) -> String {
+    /// Replaces `{{name}}` by the constant with this name in the text of a file. Unknown names stay.
+    pub(crate) fn expand(&self, files: &Files, path: &str, text: String) -> anyhow::Result<String> {
         if self.constants.is_empty() || !text.contains("{{") {
-            return text;
+            return Ok(text);
         }
         let mut expanded = String::with_capacity(text.len());
         let mut rest = text.as_str();
         while let Some(start) = rest.find("{{") {
             let (before, inside) = rest.split_at(start);
             expanded += before;
-            let name = inside[2..].split_once("}}").map(|(name, _)| name);
+            // A name has no braces, so that no part of the text is searched again and again.
+            let name = inside[2..].split(['{', '}']).next();
+            let name = name.filter(|name| inside[2 + name.len()..].starts_with("}}"));
             let known = name.and_then(|name| Some((name, self.constants.get(name)?)));
             let used = if let Some((name, value)) = known {
+                ensure!(
+                    (expanded.len() + value.len()) as u64 <= MAX_TEXT,
+                    "{path} is larger than {} MiB with its constants",
+                    MAX_TEXT >> 20
+                );
+                files.budget.spend(path, value.len())?;
                 expanded += value;
                 name.len() + 4
             } else {
@@ -203,7 +210,7 @@ impl Settings {
             };
             rest = &inside[used..];
         }
-        expanded + rest
+        Ok(expanded + rest)
     }
 }
 

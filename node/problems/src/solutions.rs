@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 
 use crate::files::Files;
-use crate::glob;
+use crate::glob::Glob;
 use crate::programs::{Program, answers, programs};
 use crate::settings::Settings;
 use crate::yaml::Keys;
+
+/// File with the rules of solutions.
+const METADATA: &str = "submissions/submissions.yaml";
 
 /// Result of a test case, as the format tells them apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +95,7 @@ impl Rule {
     /// Returns whether the rule is about a case.
     #[must_use]
     pub fn applies(&self, test: &str) -> bool {
-        self.tests.is_empty() || glob::covers(&self.tests, test)
+        self.tests.is_empty() || Glob::new(&self.tests).is_ok_and(|glob| glob.covers(test))
     }
 
     /// Returns whether the times of its cases are lower bounds of the time limit.
@@ -155,7 +158,7 @@ impl Rule {
             let named = if self.tests.is_empty() {
                 group.is_empty()
             } else {
-                glob::matches(&self.tests, group)
+                Glob::new(&self.tests).is_ok_and(|glob| glob.matches(group))
             };
             named && !(least - 1e-6..=most + 1e-6).contains(*score)
         });
@@ -238,16 +241,20 @@ fn outcomes(keys: &mut Keys, name: &str) -> anyhow::Result<Option<Vec<Outcome>>>
             .find(|outcome| outcome.code().eq_ignore_ascii_case(word));
         known.ok_or_else(|| keys.error(format!("{name}: {word} is not AC, WA, TLE or RTE")))
     };
-    words
-        .iter()
-        .map(outcome)
-        .collect::<anyhow::Result<_>>()
-        .map(Some)
+    let mut outcomes = Vec::new();
+    for word in &words {
+        let outcome = outcome(word)?;
+        if !outcomes.contains(&outcome) {
+            outcomes.push(outcome);
+        }
+    }
+    Ok(Some(outcomes))
 }
 
 /// An entry of `submissions.yaml`.
 struct Metadata {
     pattern: String,
+    glob: Glob,
     language: Option<String>,
     entrypoint: Option<String>,
     rules: Vec<Rule>,
@@ -273,6 +280,7 @@ impl Metadata {
         }
         let pattern = pattern.trim_end_matches('/').to_owned();
         Ok(Self {
+            glob: Glob::new(&pattern).map_err(|error| anyhow!("{METADATA}: {error}"))?,
             pattern,
             language,
             entrypoint,
@@ -322,14 +330,20 @@ pub fn solutions(
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Solution>> {
     let is_legacy = settings.is_legacy;
-    let path = "submissions/submissions.yaml";
     let inside = files.folder("submissions");
     let mut metadata = Vec::new();
     if inside.iter().any(|(name, _)| name == "submissions.yaml") {
-        let mut keys = Keys::parse(path, &files.text(path)?)?;
+        let mut keys = files.budget.parse(METADATA, &files.text(METADATA)?)?;
         for pattern in keys.names() {
             let own = keys.keys(&pattern)?;
-            metadata.push(Metadata::read(&pattern, own, is_legacy)?);
+            let own = Metadata::read(&pattern, own, is_legacy)?;
+            files.budget.spend_on_texts(METADATA, &own.glob.0)?;
+            for rule in &own.rules {
+                let glob =
+                    Glob::new(&rule.tests).map_err(|error| anyhow!("{METADATA}: {error}"))?;
+                files.budget.spend_on_texts(METADATA, &glob.0)?;
+            }
+            metadata.push(own);
         }
     }
     let folders = inside
@@ -347,8 +361,19 @@ pub fn solutions(
         };
         for mut program in programs {
             let name = program.path.trim_start_matches("submissions/").to_owned();
-            let named = |own: &&Metadata| glob::covers(&own.pattern, &name);
+            let named = |own: &&Metadata| own.glob.covers(&name);
+            let patterns = metadata.iter().flat_map(|own| &own.glob.0);
+            files.budget.spend_on_texts(METADATA, patterns)?;
             let own: Vec<&Metadata> = metadata.iter().filter(named).collect();
+            for own in &own {
+                let texts = own
+                    .rules
+                    .iter()
+                    .flat_map(|rule| rule.message.iter().chain([&rule.tests]));
+                files
+                    .budget
+                    .spend_on_texts(METADATA, texts.chain(&own.language))?;
+            }
             let language = own.iter().find_map(|own| own.language.clone());
             program.language = language.or(program.language);
             if let Some(entrypoint) = own.iter().find_map(|own| own.entrypoint.as_ref()) {

@@ -3,7 +3,7 @@
 //! Scalars stay as they were written, because arguments of programs such as `1e-6` or `007` are
 //! texts. Whoever takes a value says what it has to be.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::Display;
 use std::str::FromStr;
 
@@ -12,8 +12,12 @@ use saphyr_parser::{Event, Parser, ScalarStyle};
 
 /// Maximum number of values in a file, with each use of an alias counted in full.
 const MAX_VALUES: usize = 20_000;
-/// Maximum depth of nested values.
+/// Maximum length of all texts in a file, in bytes, with each use of an alias counted in full.
+const MAX_BYTES: usize = 4 << 20;
+/// Maximum depth of nested values, also through aliases.
 const MAX_DEPTH: usize = 32;
+/// Maximum length of a key, in bytes.
+const MAX_KEY: usize = 1024;
 
 /// A value with the line that it begins in.
 #[derive(Clone, Debug)]
@@ -30,13 +34,57 @@ enum Value {
     Map(Vec<(Node, Node)>),
 }
 
+/// Size of a value with all values in it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Size {
+    pub values: usize,
+    pub bytes: usize,
+    /// Number of nested collections.
+    depth: usize,
+}
+
+impl Size {
+    /// Adds a value that is in `depth` collections.
+    fn add(&mut self, other: Self, depth: usize) {
+        self.values += other.values;
+        self.bytes += other.bytes;
+        self.depth = self.depth.max(depth + other.depth);
+    }
+
+    fn check(self) -> anyhow::Result<()> {
+        ensure!(self.values <= MAX_VALUES, "more than {MAX_VALUES} values");
+        ensure!(
+            self.bytes <= MAX_BYTES,
+            "more than {} MiB of text, with all uses of aliases",
+            MAX_BYTES >> 20
+        );
+        ensure!(self.depth <= MAX_DEPTH, "more than {MAX_DEPTH} levels");
+        Ok(())
+    }
+}
+
 impl Node {
-    fn size(&self) -> usize {
-        1 + match &self.value {
-            Value::Null | Value::Scalar(_) => 0,
-            Value::List(items) => items.iter().map(Self::size).sum(),
-            Value::Map(members) => members.iter().map(|(k, v)| k.size() + v.size()).sum(),
+    fn size(&self) -> Size {
+        let (bytes, depth) = match &self.value {
+            Value::Null => (0, 0),
+            Value::Scalar(text) => (text.len(), 0),
+            Value::List(_) | Value::Map(_) => (0, 1),
+        };
+        let mut size = Size {
+            values: 1,
+            bytes,
+            depth,
+        };
+        let mut add = |inner: &Self| size.add(inner.size(), 1);
+        match &self.value {
+            Value::Null | Value::Scalar(_) => {}
+            Value::List(items) => items.iter().for_each(add),
+            Value::Map(members) => members.iter().for_each(|(key, value)| {
+                add(key);
+                add(value);
+            }),
         }
+        size
     }
 
     fn describe(&self) -> String {
@@ -60,11 +108,18 @@ struct Open {
 fn parse(text: &str) -> anyhow::Result<Node> {
     let mut anchors: HashMap<usize, Node> = HashMap::new();
     let mut open: Vec<Open> = Vec::new();
-    let mut count = 0;
+    let mut total = Size::default();
     for event in Parser::new_from_str(text) {
         let (event, span) = event?;
         let line = span.start.line();
         let node = |value| Node { line, value };
+        let depth = open.len();
+        let mut count = |node: &Node| {
+            total.add(node.size(), depth);
+            total
+                .check()
+                .map_err(|error| anyhow!("line {line}: {error}"))
+        };
         let (anchor, done) = match event {
             Event::Scalar(text, style, anchor, _) => {
                 let absent = matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
@@ -73,7 +128,9 @@ fn parse(text: &str) -> anyhow::Result<Node> {
                 } else {
                     Value::Scalar(text.into_owned())
                 };
-                (anchor, node(value))
+                let node = node(value);
+                count(&node)?;
+                (anchor, node)
             }
             Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => {
                 let value = if matches!(event, Event::SequenceStart(..)) {
@@ -82,7 +139,7 @@ fn parse(text: &str) -> anyhow::Result<Node> {
                     Value::Map(Vec::new())
                 };
                 let (node, key) = (node(value), None);
-                ensure!(open.len() < MAX_DEPTH, "line {line}: too many levels");
+                count(&node)?;
                 open.push(Open { anchor, node, key });
                 continue;
             }
@@ -94,17 +151,12 @@ fn parse(text: &str) -> anyhow::Result<Node> {
                 let meant = anchors
                     .get(&id)
                     .with_context(|| format!("line {line}: unknown alias"))?;
-                count += meant.size();
+                count(meant)?;
                 (0, meant.clone())
             }
             Event::DocumentEnd | Event::StreamEnd => break,
             Event::Nothing | Event::StreamStart | Event::DocumentStart(_) => continue,
         };
-        count += 1;
-        ensure!(
-            count <= MAX_VALUES,
-            "line {line}: more than {MAX_VALUES} values"
-        );
         if anchor != 0 {
             anchors.insert(anchor, done.clone());
         }
@@ -130,7 +182,16 @@ pub struct Keys {
     file: String,
     /// Names of the outer keys, each with a dot behind it.
     prefix: String,
-    members: Vec<(String, Node)>,
+    /// Members by their [`plain`] names.
+    members: BTreeMap<String, Member>,
+}
+
+#[derive(Debug)]
+struct Member {
+    /// Position in the mapping.
+    place: usize,
+    name: String,
+    node: Node,
 }
 
 impl Keys {
@@ -156,28 +217,49 @@ impl Keys {
         let mut keys = Self {
             file: file.to_owned(),
             prefix,
-            members: Vec::new(),
+            members: BTreeMap::new(),
         };
-        for (key, value) in members {
+        for (place, (key, node)) in members.into_iter().enumerate() {
             let Value::Scalar(name) = key.value else {
                 bail!("{file}, line {}: a key must be a name", key.line);
             };
-            let twice = keys.members.iter().any(|(own, _)| same(own, &name));
             let line = key.line;
+            ensure!(
+                name.len() <= MAX_KEY,
+                "{file}, line {line}: a key is longer than {MAX_KEY} bytes"
+            );
+            let twice = keys.members.contains_key(&plain(&name));
             ensure!(
                 !twice,
                 "{file}, line {line}: {}{name} is there twice",
                 keys.prefix
             );
-            keys.members.push((name, value));
+            keys.members
+                .insert(plain(&name), Member { place, name, node });
         }
         Ok(keys)
     }
 
+    /// Returns the size of the keys and values that have not been taken.
+    pub fn size(&self) -> Size {
+        let mut size = Size::default();
+        for member in self.members.values() {
+            size.add(member.node.size(), 1);
+            size.bytes += member.name.len();
+        }
+        size
+    }
+
+    /// Returns the members that have not been taken, in the order of the file.
+    fn remaining(&self) -> impl Iterator<Item = &Member> {
+        let mut members: Vec<&Member> = self.members.values().collect();
+        members.sort_by_key(|member| member.place);
+        members.into_iter()
+    }
+
     /// Removes a key, whatever its letter case, and returns its value unless that is empty.
     fn take(&mut self, name: &str) -> Option<Node> {
-        let place = self.members.iter().position(|(own, _)| same(own, name))?;
-        let (_, node) = self.members.remove(place);
+        let node = self.members.remove(&plain(name))?.node;
         Some(node).filter(|node| !matches!(node.value, Value::Null))
     }
 
@@ -224,8 +306,8 @@ impl Keys {
     }
 
     fn line(&self, name: &str) -> usize {
-        let own = self.members.iter().find(|(own, _)| same(own, name));
-        own.map_or(0, |(_, node)| node.line)
+        let own = self.members.get(&plain(name));
+        own.map_or(0, |member| member.node.line)
     }
 
     /// Takes a truth value.
@@ -267,8 +349,7 @@ impl Keys {
 
     /// Takes a list of texts, or the words of a text, or a mapping with the key `flags`.
     pub fn flags(&mut self, name: &str) -> anyhow::Result<Option<Vec<String>>> {
-        let place = self.members.iter().find(|(own, _)| same(own, name));
-        if !place.is_some_and(|(_, node)| matches!(node.value, Value::Map(_))) {
+        if !self.is_mapping(name) {
             return self.words(name);
         }
         let mut inner = self.keys(name)?;
@@ -303,28 +384,28 @@ impl Keys {
 
     /// Returns whether the value of a key is a mapping.
     pub fn is_mapping(&self, name: &str) -> bool {
-        let mut members = self.members.iter();
-        members.any(|(own, node)| same(own, name) && matches!(node.value, Value::Map(_)))
+        let own = self.members.get(&plain(name));
+        own.is_some_and(|member| matches!(member.node.value, Value::Map(_)))
     }
 
     /// Returns the names of the keys that have not been taken.
     pub fn names(&self) -> Vec<String> {
-        self.members.iter().map(|(name, _)| name.clone()).collect()
+        self.remaining().map(|member| member.name.clone()).collect()
     }
 
     /// Removes keys that say nothing about judging.
     pub fn skip(&mut self, names: &[&str]) {
-        let skipped = |own: &str| names.iter().any(|name| same(own, name));
-        self.members.retain(|(own, _)| !skipped(own));
+        for name in names {
+            self.members.remove(&plain(name));
+        }
     }
 
     /// Adds a warning for each key that has not been taken.
     pub fn finish(self, warnings: &mut Vec<String>) {
         let (file, prefix) = (&self.file, &self.prefix);
-        let unknown = self
-            .members
-            .iter()
-            .map(|(name, node)| format!("{file}, line {}: unknown key {prefix}{name}", node.line));
+        let unknown = self.remaining().map(|Member { name, node, .. }| {
+            format!("{file}, line {}: unknown key {prefix}{name}", node.line)
+        });
         warnings.extend(unknown);
     }
 
@@ -334,10 +415,9 @@ impl Keys {
     }
 }
 
-/// Returns whether two names of keys mean the same, whatever their letter case and hyphens.
-fn same(one: &str, other: &str) -> bool {
-    let plain = |name: &str| name.trim().to_lowercase().replace('-', "_");
-    one == other || plain(one) == plain(other)
+/// Returns the form in which the names of keys are compared: letter case and hyphens do not matter.
+fn plain(name: &str) -> String {
+    name.trim().to_lowercase().replace('-', "_")
 }
 
 #[cfg(test)]
@@ -403,6 +483,71 @@ mod tests {
             "{}",
             number("a: [")
         );
+    }
+
+    #[test]
+    fn aliases_count_towards_length_and_depth() {
+        let error = |text: &str| keys(text).unwrap_err().to_string();
+        let long = |uses| format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a,".repeat(uses));
+        assert!(keys(&long(40)).is_ok());
+        assert!(error(&long(41)).contains("line 2: more than 4 MiB of text"));
+        let nested = |depth, inner| format!("{}{inner}{}", "[".repeat(depth), "]".repeat(depth));
+        let deep = |depth| format!("a: &a {}\nb: {}", nested(16, "x"), nested(depth, "*a"));
+        assert!(keys(&deep(15)).is_ok());
+        assert!(error(&deep(16)).contains("line 2: more than 32 levels"));
+        let key = format!("? {}\n: 1", "k".repeat(MAX_KEY + 1));
+        assert!(error(&key).contains("a key is longer than 1024 bytes"));
+    }
+
+    /// Takes every key in one of several ways, and returns whether none remains.
+    fn take_all(mut keys: Keys, way: usize) -> bool {
+        for (name, way) in keys.names().into_iter().zip(way..) {
+            let taken = match way % 5 {
+                _ if keys.is_mapping(&name) => {
+                    keys.keys(&name).map(|inner| assert!(take_all(inner, way)))
+                }
+                0 => keys.text(&name).map(drop),
+                1 => keys.flags(&name).map(drop),
+                2 => keys.boolean(&name).map(drop),
+                3 => keys.range(&name).map(drop),
+                _ => keys.number(&name, 0.0).map(|number| {
+                    assert!(number.is_none_or(|number| number.is_finite() && number >= 0.0));
+                }),
+            };
+            if let Err(error) = taken {
+                assert!(error.to_string().starts_with("a.yaml, line "), "{error}");
+            }
+        }
+        keys.names().is_empty()
+    }
+
+    #[test]
+    fn yaml_survives_any_input() {
+        let examples = [
+            "name: {en: Sum, de: \"S\\u00fc\"}\nlimits:\n  time_limit: 1.5\n  on: yes\nrange: -inf 7\n",
+            "a: &a [x, 'y z', ~]\nb: &b [*a, *a, *a]\nc: &c {d: *b, e: [*b, *b]}\nf: [*c, *c]\n",
+            "%YAML 1.2\n---\n? a\n: !!str 1 # note\nb: |\n  one\n  two\nc: >-\n  x\nd:\n- - 1\n- e: 2\n...\n",
+        ];
+        let inputs = quorun_fuzz::Inputs {
+            examples: examples.map(Vec::from).into(),
+            words: &[
+                "&a ", "*a", "*c, ", "[", "]", "{", "}", ": ", "- ", "? ", "\n  ", "---\n", "\"",
+            ],
+            cases: 3000,
+        };
+        inputs.check(|input| {
+            let text = String::from_utf8_lossy(input);
+            let Ok(node) = parse(&text) else { return false };
+            node.size().check().unwrap();
+            let keys = Keys::of("a.yaml", String::new(), node);
+            keys.is_ok_and(|keys| {
+                assert!(
+                    take_all(keys, input.len()),
+                    "a key cannot be taken by its name"
+                );
+                true
+            })
+        });
     }
 
     #[test]

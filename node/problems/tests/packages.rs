@@ -201,6 +201,7 @@ fn arguments_and_files_belong_to_cases() {
     );
     let table = package
         .source(&package.included["python3"]["table.py"])
+        .unwrap()
         .unwrap();
     assert!(table.contains("words.txt"), "{table}");
 }

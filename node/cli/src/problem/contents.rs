@@ -54,10 +54,10 @@ impl<'a> Contents<'a> {
 
     /// Returns a file of a program, with the constants of the problem if it is text.
     pub fn source(&mut self, name: &str, file: &PackageFile) -> anyhow::Result<Value> {
-        match self.package.source(file) {
-            Ok(content) => Ok(json!({ "name": name, "content": content })),
+        match self.package.source(file)? {
+            Some(content) => Ok(json!({ "name": name, "content": content })),
             // A program may read data that is not text.
-            Err(_) => Ok(json!({ "name": name, "sha256": self.store(file)? })),
+            None => Ok(json!({ "name": name, "sha256": self.store(file)? })),
         }
     }
 

@@ -171,11 +171,11 @@ fn limits(package: &Package, cpu_ms: u64) -> Value {
     let own = &package.settings.limits;
     let mut limits = json!({ "cpu_ms": cpu_ms });
     if let Some(memory) = own.memory_mb {
-        limits["memory_kb"] = (memory << 10).into();
+        limits["memory_kb"] = memory.saturating_mul(1024).into();
     }
     if let Some(output) = own.output_mb {
         // A program may print ten times what is kept of its output.
-        limits["output_kb"] = ((output << 10) / 10).max(1).into();
+        limits["output_kb"] = (output.saturating_mul(1024) / 10).max(1).into();
     }
     limits
 }
@@ -237,7 +237,7 @@ impl Judge {
             own.insert("cpu_ms".to_owned(), cpu_ms.into());
         }
         if let Some(memory) = limits.validation_mb {
-            own.insert("memory_kb".to_owned(), (memory << 10).into());
+            own.insert("memory_kb".to_owned(), memory.saturating_mul(1024).into());
         }
         for (name, value) in own {
             program["limits"][name] = value;
