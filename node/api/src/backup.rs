@@ -3,6 +3,7 @@
 //! A backup begins with [`HEAD`]. The rest is a sequence of parts, each with its kind (one byte), the
 //! length of its body (four bytes, big-endian) and the body. A part is either a [`Section`] in JSON,
 //! or data of the section before it. The BLAKE3 hash of everything before it ends the backup.
+//! The ledger is the first section, and there is only one.
 //!
 //! So a backup can be written and verified while it is being produced, with one part in memory.
 
@@ -106,6 +107,8 @@ pub struct Unpacker {
     read: u64,
     hasher: blake3::Hasher,
     section: Option<Section>,
+    /// The file of the section is unavailable, so none of its data may follow.
+    is_unavailable: bool,
 }
 
 impl Unpacker {
@@ -136,12 +139,25 @@ impl Unpacker {
             return Ok(None);
         };
         if kind == DATA {
+            if self.section.is_none() || self.is_unavailable {
+                return Err(self.wrong("it is damaged: data belongs to no section"));
+            }
             let data = body.to_vec();
             self.take(5 + length);
             return Ok(Some(Part::Data(data)));
         }
         let section = serde_json::from_slice(body);
         let section: Section = section.map_err(|_| self.wrong("it is damaged"))?;
+        let is_in_order = match (&self.section, &section) {
+            (before, Section::Ledger(_)) => before.is_none(),
+            (before, Section::Unavailable { .. }) => {
+                matches!(before, Some(Section::File { .. })) && !self.is_unavailable
+            }
+            (before, _) => before.is_some(),
+        };
+        if !is_in_order {
+            return Err(self.wrong("it is damaged: a section is out of order"));
+        }
         if section == Section::End {
             let Some(checksum) = rest.get(length..length + CHECKSUM) else {
                 return Ok(None);
@@ -156,7 +172,8 @@ impl Unpacker {
             self.take(5 + length);
         }
         // A statement about a file is no place.
-        if !matches!(section, Section::Unavailable { .. }) {
+        self.is_unavailable = matches!(section, Section::Unavailable { .. });
+        if !self.is_unavailable {
             self.section = Some(section.clone());
         }
         Ok(Some(Part::Section(section)))
@@ -285,5 +302,67 @@ mod tests {
         assert!(cut.to_string().contains(&file), "{cut}");
         let error = unpacked(b"QUORUNBK\x03", 7).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::Unsupported);
+    }
+
+    fn packed(parts: &[Part]) -> Vec<u8> {
+        let mut packer = Packer::default();
+        packer.0.update(&HEAD);
+        let parts = parts.iter().flat_map(|part| match part {
+            Part::Section(Section::End) => packer.end(),
+            Part::Section(section) => packer.section(section),
+            Part::Data(data) => packer.data(data),
+        });
+        HEAD.into_iter().chain(parts).collect()
+    }
+
+    #[test]
+    fn parts_out_of_order_are_rejected() {
+        let (_, parts) = sample();
+        for order in [
+            &[1, 0, 5][..],
+            &[2, 5],
+            &[5],
+            &[0, 0, 5],
+            &[0, 4, 5],
+            &[0, 2, 4, 3, 5],
+            &[0, 2, 4, 4, 5],
+        ] {
+            let parts: Vec<Part> = order.iter().map(|n| parts[*n].clone()).collect();
+            let error = unpacked(&packed(&parts), 7).unwrap_err().to_string();
+            assert!(error.starts_with("it is damaged: "), "{order:?}: {error}");
+        }
+    }
+
+    #[test]
+    fn backup_survives_any_input() {
+        let (bytes, _) = sample();
+        let inputs = quorun_fuzz::Inputs {
+            examples: vec![bytes[..bytes.len() - CHECKSUM].to_vec()],
+            words: &[
+                "\x01\0\0\0\0",
+                "\0\0\0\0\x11{\"section\":\"end\"}",
+                "\"left_out\":",
+                "[",
+                "\\u",
+            ],
+            cases: 5000,
+        };
+        inputs.check(|input| {
+            // With a right checksum, so that changes are not all rejected for the same reason.
+            let bytes = [input, blake3::hash(input).as_bytes()].concat();
+            let parts = unpacked(&bytes, bytes.len()).ok();
+            assert_eq!(unpacked(&bytes, 1 + input.len() % 13).ok(), parts);
+            let Some(parts) = parts else { return false };
+            assert!(matches!(
+                parts[..],
+                [
+                    Part::Section(Section::Ledger(_)),
+                    ..,
+                    Part::Section(Section::End)
+                ]
+            ));
+            assert_eq!(unpacked(&packed(&parts), 64).unwrap(), parts);
+            true
+        });
     }
 }

@@ -50,6 +50,8 @@ pub(crate) mod backup;
 
 const MAGIC: &[u8; 8] = b"QUORUNSN";
 const VERSION: u8 = 3;
+/// Maximum number of SSTables in a snapshot. Compaction keeps a ledger far below it.
+const MAX_TABLES: usize = 10_000;
 
 /// Header of a snapshot. Stored in the first frame, after the magic and the version.
 #[derive(Serialize, Deserialize)]
@@ -84,7 +86,11 @@ impl Header {
             .ok_or_else(|| invalid("it is not one"))?;
         match rest.split_first() {
             Some((&VERSION, rest)) => {
-                let header = codec::decode(rest).map_err(|error| invalid(&error.to_string()))?;
+                let header: Self =
+                    codec::decode(rest).map_err(|error| invalid(&error.to_string()))?;
+                if header.runs.len() > MAX_TABLES {
+                    return Err(invalid(&format!("it has more than {MAX_TABLES} runs")));
+                }
                 Ok((header, frames::length(&body)))
             }
             Some((other, _)) => Err(invalid(&format!(

@@ -20,6 +20,8 @@ use sled::IVec;
 
 /// Maximum size of a chunk in bytes. Larger values are split.
 pub(super) const MAX_CHUNK: usize = 8 * 1024;
+/// Maximum number of chunks for which memory is reserved before they are read.
+const MAX_RESERVED: u32 = 4096;
 
 /// Prefix of the keys of all chunks.
 const CHUNKS: &[u8] = &[keys::END, b'c'];
@@ -155,7 +157,8 @@ pub(super) fn read(
         StoredValue::Split(count) => count,
         StoredValue::Tombstone => return Ok(None),
     };
-    let mut joined = BytesMut::with_capacity(count as usize * MAX_CHUNK);
+    // The count of a restored ledger is not verified yet.
+    let mut joined = BytesMut::with_capacity(count.min(MAX_RESERVED) as usize * MAX_CHUNK);
     for chunk in 0..count {
         let key = chunk_key(key, chunk);
         let piece = get(&key)?.ok_or_else(|| invalid(&key, "missing"))?;

@@ -29,6 +29,8 @@ use crate::files;
 const MAGIC: &[u8; 8] = b"QUORUNBK";
 const VERSION: u8 = 1;
 const CHECKSUM: usize = 32;
+/// Maximum term and index of the last entry. The new cluster counts on from them.
+const MAX_POSITION: u64 = 1 << 62;
 /// Maximum number of jobs that one transaction changes.
 const AT_ONCE: usize = 4096;
 
@@ -148,10 +150,19 @@ pub(crate) fn unpack(backup: impl Read, data_dir: &Path) -> io::Result<Origin> {
         return Err(invalid("something follows its end"));
     }
     let origin = codec::decode(&origin).map_err(|error| invalid(&error.to_string()))?;
+    let meta = LedgerMeta::decode(&header.meta)?;
+    if meta
+        .applied
+        .is_some_and(|id| id.term.max(id.index) > MAX_POSITION)
+    {
+        return Err(invalid(
+            "it is damaged: its position in the log is too high",
+        ));
+    }
     let manifest = Manifest {
         received: true,
         tables,
-        meta: LedgerMeta::decode(&header.meta)?,
+        meta,
         hash: header.hash,
     };
     manifest.write(data_dir)?;
@@ -235,6 +246,9 @@ impl LedgerStore {
 }
 
 #[cfg(test)]
+mod properties;
+
+#[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
@@ -263,7 +277,7 @@ mod tests {
         }
     }
 
-    fn backed_up(data_dir: &Path) -> (Vec<u8>, Origin) {
+    pub(super) fn backed_up(data_dir: &Path) -> (Vec<u8>, Origin) {
         let store = LedgerStore::open(data_dir, None).unwrap();
         store.apply((0..3).map(admit).collect::<Vec<_>>()).unwrap();
         let origin = Origin {
