@@ -144,7 +144,8 @@ impl Decoder {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Collect, File, Limits, Program, Request, Run, Step};
+    use super::super::network::{Message, Traffic};
+    use super::super::{Collect, End, Event, File, Limits, Program, Report, Request, Run, Step};
     use super::*;
 
     fn run() -> Request {
@@ -265,5 +266,76 @@ mod tests {
         decoder.extend(&bytes);
         assert!(decoder.frame::<Request>().unwrap().is_some());
         assert_eq!(decoder.buffer.capacity(), 0);
+    }
+
+    /// Returns the messages up to the first error, and whether all bytes were decoded.
+    fn decoded<T: DeserializeOwned>(bytes: &[u8], piece: usize) -> (Vec<T>, bool) {
+        let (mut decoder, mut messages) = (Decoder::default(), Vec::new());
+        for part in bytes.chunks(piece) {
+            decoder.extend(part);
+            loop {
+                match decoder.frame() {
+                    Ok(Some(message)) => messages.push(message),
+                    Ok(None) => break,
+                    Err(_) => return (messages, false),
+                }
+            }
+            assert!(decoder.buffer.capacity() <= HEADER + MAX_FRAME + 2 * bytes.len());
+        }
+        (messages, decoder.is_empty())
+    }
+
+    fn encoded<T: Serialize>(messages: &[T]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for message in messages {
+            encode(message, &mut bytes).unwrap();
+        }
+        bytes
+    }
+
+    /// Checks that fragmentation does not matter, and that the messages can be sent again.
+    fn accepts<T: Serialize + DeserializeOwned + PartialEq + fmt::Debug>(bytes: &[u8]) -> bool {
+        let whole = decoded::<T>(bytes, usize::MAX);
+        assert_eq!(decoded(bytes, 1 + bytes.len() % 13), whole);
+        assert_eq!(decoded::<T>(&encoded(&whole.0), usize::MAX).0, whole.0);
+        whole.1
+    }
+
+    #[test]
+    fn frame_survives_any_input() {
+        let Request::Run(mut run) = run() else {
+            unreachable!()
+        };
+        run.program = Program::Held;
+        let (name, data) = ("a/b".to_owned(), b"data".to_vec());
+        run.data.push(File {
+            name: name.clone(),
+            content: data.clone(),
+            rest: 1,
+        });
+        let traffic = Traffic {
+            connection: 1,
+            message: Message::Data { data: data.clone() },
+        };
+        let requests = [Request::Run(run), Request::Network(traffic), Request::Kill];
+        let events = [
+            Event::File {
+                index: 0,
+                found: Some(name.clone()),
+                size: Ok(4),
+                data,
+            },
+            Event::Done(End::Ran(Report::default())),
+            Event::Clean {
+                ok: false,
+                left: vec![name],
+            },
+        ];
+        let inputs = quorun_fuzz::Inputs {
+            examples: vec![encoded(&requests), encoded(&events)],
+            words: &["\0\0\0\x01\x02", "\x04\0\0\0", "\x04\0\0\x01"],
+            cases: 5000,
+        };
+        inputs.check(|input| accepts::<Request>(input) | accepts::<Event>(input));
     }
 }
