@@ -2,7 +2,7 @@
 //!
 //! - [`hosts`](crate::hosts) compares hosts with what a job asks for and the operator allows.
 //! - [`addresses`] judges the addresses to which the name of a host leads.
-//! - `proxy` serves the connections of programs.
+//! - `proxy` serves the connections of programs, and `request` reads their requests.
 //! - `secrets` adds headers to requests that programs must not see.
 //! - [`packages`] names the sources of packages, and `cache` keeps those of their files that
 //!   `cache_control` allows.
@@ -13,6 +13,7 @@ mod cache;
 mod cache_control;
 pub mod packages;
 mod proxy;
+mod request;
 pub mod secrets;
 mod tls;
 mod transfers;

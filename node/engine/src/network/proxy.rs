@@ -7,15 +7,13 @@ use std::{io, mem};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt as _, stream};
-use http::header::{self, HeaderMap, HeaderValue};
-use http::uri::{Authority, Scheme};
-use http::{Method, Request, Response, StatusCode, Uri};
+use http::header::{self, HeaderValue};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt as _, Either, Full, StreamBody};
 use hyper::body::{Body as _, Frame, Incoming};
 use hyper::client::conn::http1 as client;
 use hyper::ext::ReasonPhrase;
-use hyper::server::conn::http1 as server;
 use hyper::service::service_fn;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -27,26 +25,10 @@ use tokio::task::JoinSet;
 use super::cache::{CachedFile, Pieces};
 use super::cache_control::allows_cache;
 use super::packages::{self, Source, Sources};
+use super::request::{self, HEAD, remove_hop_by_hop};
 use super::tls::Tls;
 use super::transfers::Counted;
 use super::{JobNetwork, Refusal};
-use crate::hosts::canonical;
-
-/// Maximum size of the head of a request or response, in bytes.
-const HEAD: usize = 64 << 10;
-
-/// Headers that concern a single connection. Those that `Connection` names are others.
-const HOP_BY_HOP: [&str; 9] = [
-    "connection",
-    "keep-alive",
-    "proxy-authenticate",
-    "proxy-authorization",
-    "proxy-connection",
-    "te",
-    "trailer",
-    "transfer-encoding",
-    "upgrade",
-];
 
 /// Headers with which the answer to a request is not for everybody.
 const PERSONAL: [&str; 3] = ["authorization", "cookie", "range"];
@@ -74,8 +56,7 @@ pub(super) async fn serve(network: JobNetwork, stream: DuplexStream) {
         let connection = Arc::clone(&connection);
         async move { Ok::<_, Infallible>(connection.answer(request).await) }
     });
-    let served = server::Builder::new()
-        .max_buf_size(HEAD)
+    let served = request::server()
         .serve_connection(TokioIo::new(stream), service)
         .with_upgrades();
     if served.await.is_err() {
@@ -111,7 +92,7 @@ impl Connection {
     }
 
     async fn open_tunnel(&self, request: Request<Incoming>) -> Result<Answer, Refusal> {
-        let Some((host, Some(port))) = request.uri().authority().and_then(target) else {
+        let Some((host, port)) = request::tunnel(request.uri()) else {
             return Ok(malformed());
         };
         let stream = self.network.connect(&host, port).await?;
@@ -120,26 +101,9 @@ impl Connection {
     }
 
     async fn forward(&self, mut request: Request<Incoming>) -> Result<Answer, Refusal> {
-        let uri = request.uri().clone();
-        let (Some(authority), Some(scheme)) = (uri.authority(), uri.scheme()) else {
+        let Some((host, port)) = request::prepare(&mut request) else {
             return Ok(malformed());
         };
-        let Some((host, port)) = target(authority).filter(|_| *scheme == Scheme::HTTP) else {
-            return Ok(malformed());
-        };
-        let port = port.unwrap_or(80);
-        let path = uri.path_and_query().map_or("/", |path| path.as_str());
-        let (Ok(path), Ok(name)) = (
-            path.parse::<Uri>(),
-            HeaderValue::from_str(authority.as_str()),
-        ) else {
-            return Ok(malformed());
-        };
-        *request.uri_mut() = path;
-        let headers = request.headers_mut();
-        remove_hop_by_hop(headers);
-        // The request goes to the host that was checked, whatever the program calls it.
-        headers.insert(header::HOST, name);
         if let Some(source) = self.network.proxy.rules.packages.of(&host, port) {
             return self.ask_source(source, request).await;
         }
@@ -295,29 +259,6 @@ fn rewritten(sources: Sources, page: Pieces) -> Pieces {
         None => mem::take(&mut pending).into(),
     });
     pieces.boxed()
-}
-
-/// Returns the host and the port of a URI.
-fn target(authority: &Authority) -> Option<(String, Option<u16>)> {
-    let is_user = authority.as_str().contains('@');
-    let host = canonical(authority.host()).filter(|_| !is_user)?;
-    Some((host, authority.port_u16()))
-}
-
-fn remove_hop_by_hop(headers: &mut HeaderMap) {
-    let named: Vec<http::HeaderName> = headers
-        .get_all(header::CONNECTION)
-        .iter()
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|names| names.split(','))
-        .filter_map(|name| name.trim().parse().ok())
-        .collect();
-    for name in named {
-        headers.remove(name);
-    }
-    for name in HOP_BY_HOP {
-        headers.remove(name);
-    }
 }
 
 fn failed(host: &str, error: &dyn std::error::Error) -> Refusal {
