@@ -1,10 +1,12 @@
 //! The files of a session, as its kernel saves them (`sandbox/kernel/saved.py`).
 
+use std::fmt::Display;
+
 use axum::body::Body;
 use bytes::Bytes;
 use quorun_executor::kernel::{PARTS, STATE};
 use quorun_ledger::{Content, SourceFile};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use super::super::app::App;
 use super::super::problem::{ErrorType, Problem};
@@ -35,6 +37,7 @@ pub struct Entry {
     pub mode: u32,
     pub size: u64,
     /// Time of the last change, in Unix nanoseconds.
+    #[serde(deserialize_with = "nearest_time")]
     pub mtime: u64,
     /// Name of the part with the content, unless it is in the state.
     part: Option<String>,
@@ -70,6 +73,12 @@ impl Entry {
     pub const fn is_link(&self) -> bool {
         self.mode & TYPE == LINK
     }
+}
+
+/// Reads a time. A file can have one before 1970 or after 2554, which becomes the nearest in range.
+fn nearest_time<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    let time = i128::deserialize(from)?;
+    Ok(u64::try_from(time.max(0)).unwrap_or(u64::MAX))
 }
 
 /// Returns a name as bytes. Python writes those that are no text as surrogates.
@@ -154,23 +163,34 @@ impl Archive {
     pub async fn entries(&self) -> Result<Vec<Entry>, Problem> {
         let length = self.read(STATE, 0, 8).await?;
         let length = length[..].try_into().map_or(0, u64::from_be_bytes);
-        let index = self.read(STATE, 8, length.min(MAX_INDEX)).await?;
-        let index: Result<Index, _> = serde_json::from_slice(&index);
-        let Index { mut files } = index.map_err(|error| {
-            let text = format!("the files of the session cannot be listed: {error}");
-            Problem::new(ErrorType::Internal, text)
-        })?;
-        let mut offset = length.saturating_add(8);
-        for file in &mut files {
-            file.name = bytes(&file.name);
-            file.path = String::from_utf8_lossy(&file.name).into_owned();
-            if file.part.is_none() {
-                file.offset = offset;
-                offset = offset.saturating_add(file.size);
-            }
+        if length > MAX_INDEX {
+            let most = MAX_INDEX >> 20;
+            return Err(unlisted(format!(
+                "their list is larger than {most} MiB; remove some"
+            )));
         }
-        Ok(files)
+        entries(&self.read(STATE, 8, length).await?)
     }
+}
+
+/// Returns the entries of an index. A program can write any index.
+pub(super) fn entries(index: &[u8]) -> Result<Vec<Entry>, Problem> {
+    let Index { mut files } = serde_json::from_slice(index).map_err(unlisted)?;
+    let mut offset = index.len() as u64 + 8;
+    for file in &mut files {
+        file.name = bytes(&file.name);
+        file.path = String::from_utf8_lossy(&file.name).into_owned();
+        if file.part.is_none() {
+            file.offset = offset;
+            offset = offset.saturating_add(file.size);
+        }
+    }
+    Ok(files)
+}
+
+fn unlisted(reason: impl Display) -> Problem {
+    let text = format!("the files of the session cannot be listed: {reason}");
+    Problem::new(ErrorType::Internal, text)
 }
 
 #[cfg(test)]
@@ -185,5 +205,15 @@ mod tests {
         };
         assert_eq!(entry("a/\\u00e4"), "a/ä".as_bytes());
         assert_eq!(entry("\\udc80\\udcbf\\udcc0\\udcffz"), b"\x80\xbf\xc0\xffz");
+    }
+
+    #[test]
+    fn times_out_of_range_are_read() {
+        for (time, nearest) in [("-1000000000", 0), ("99000000000000000000", u64::MAX)] {
+            let index = format!(
+                r#"{{"files": [{{"path": "a", "mode": 33188, "size": 0, "mtime": {time}}}]}}"#
+            );
+            assert_eq!(entries(index.as_bytes()).unwrap()[0].mtime, nearest);
+        }
     }
 }

@@ -108,7 +108,7 @@ fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
     let path = Path::new(OsStr::from_bytes(&name));
     // A program can write any index.
     let is_below = |part| matches!(part, Component::Normal(_));
-    if !path.components().all(is_below) {
+    if name.contains(&0) || !path.components().all(is_below) {
         return Err(io::Error::other("a file of the session has no valid name"));
     }
     let mut header = Header::new_gnu();
@@ -128,4 +128,62 @@ fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
         builder.append_data(&mut header, path, io::empty())?;
     }
     Ok(mem::take(builder.get_mut()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::archive::entries;
+    use super::*;
+
+    /// Returns whether an entry gets a head. A reader of tar must find the same entry in it.
+    fn accepts(entry: &Entry) -> bool {
+        let Ok(head) = head(entry, entry.is_link().then_some(&entry.name)) else {
+            return false;
+        };
+        assert_eq!(head.len() as u64 % BLOCK, 0);
+        let mut archive = tar::Archive::new(&head[..]);
+        let read = archive.entries().unwrap().next().unwrap().unwrap();
+        let path = read.path().unwrap();
+        assert_eq!(path, Path::new(OsStr::from_bytes(&entry.name)));
+        // Most readers end a name at the first zero.
+        assert!(!read.path_bytes().contains(&0));
+        assert!(
+            path.components()
+                .all(|part| matches!(part, Component::Normal(_)))
+        );
+        assert_eq!(read.size(), if entry.is_file() { entry.size } else { 0 });
+        assert_eq!(read.header().entry_type().is_symlink(), entry.is_link());
+        true
+    }
+
+    #[test]
+    fn long_name_with_zero_is_rejected() {
+        let path = format!("..\\u0000{}", "a".repeat(200));
+        let index = format!(r#"{{"files":[{{"path":"{path}","mode":16877,"size":0,"mtime":0}}]}}"#);
+        assert!(head(&entries(index.as_bytes()).unwrap()[0], None).is_err());
+    }
+
+    #[test]
+    fn session_index_survives_any_input() {
+        let examples = [
+            r#"{"files":[{"path":"a","mode":16877,"size":0,"mtime":1},{"path":"a/\udc80","mode":33188,"size":7,"mtime":2}]}"#.to_owned(),
+            r#"{"parts":{},"files":[{"path":"b","mode":33188,"size":9000000000,"mtime":3,"part":"1","offset":4}]}"#.to_owned(),
+            format!(r#"{{"files":[{{"path":"{}","mode":41471,"size":1,"mtime":0}}]}}"#, "long/name".repeat(12)),
+        ];
+        let inputs = quorun_fuzz::Inputs {
+            examples: examples.map(Vec::from).into(),
+            words: &[
+                "../",
+                "./",
+                "/",
+                "\\u0000",
+                "\\udcff",
+                "18446744073709551615",
+                "-",
+                "[",
+            ],
+            cases: 5000,
+        };
+        inputs.check(|input| entries(input).is_ok_and(|entries| entries.iter().all(accepts)));
+    }
 }

@@ -424,4 +424,38 @@ mod tests {
         let bomb = zip(&[("large".to_owned(), large)]).unwrap();
         assert!(bomb.len() < 1 << 20 && unzip(bomb, &mut files).is_err());
     }
+
+    #[test]
+    fn judge0_zip_survives_any_input() {
+        let files = [
+            ("run", "echo 1"),
+            ("a/b.py", "print(1)\nprint(1)\n"),
+            ("../c", ""),
+        ];
+        let files = files.map(|(name, content)| (name.to_owned(), content.into()));
+        let inputs = quorun_fuzz::Inputs {
+            examples: vec![zip(&files).unwrap()],
+            words: &[
+                "PK\x01\x02",
+                "PK\x03\x04",
+                "PK\x05\x06",
+                "PK\x06\x06",
+                "PK\x06\x07",
+                "../",
+            ],
+            cases: 1000,
+        };
+        inputs.check(|input| {
+            let mut files = Vec::new();
+            let is_read = unzip(input.to_vec(), &mut files).is_ok();
+            let size: usize = files.iter().map(|(_, content)| content.len()).sum();
+            assert!(files.len() <= MAX_FILES && size as u64 <= MAX_EXTRACTED);
+            assert!(
+                files
+                    .iter()
+                    .all(|(name, _)| !name.starts_with('/') && !name.starts_with("../"))
+            );
+            is_read
+        });
+    }
 }
