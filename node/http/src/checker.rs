@@ -2,6 +2,7 @@
 
 use quorun_api::judging::{ArgsRequest, InteractorRequest};
 use quorun_api::submission::{CheckerObject, CheckerRequest, FilesRequest, LimitsRequest};
+use quorun_engine::limits::LEAST;
 use quorun_executor::checker_files;
 use quorun_ledger::{Checker, CheckerProgram, Protocol, Tolerance, Words};
 
@@ -23,9 +24,18 @@ struct ProgramRequest {
     args: ArgsRequest,
 }
 
+/// The runs that a checker or an interactor judges.
+#[derive(Clone, Copy)]
+pub struct Runs {
+    /// Number of test cases.
+    pub cases: usize,
+    /// Maximum wall-clock limit of a checker that requests none, in milliseconds.
+    pub checker_wall_ms: u64,
+}
+
 impl Rules<'_> {
-    /// Validates the checker of a job with this number of test cases.
-    pub fn checker(&self, checker: CheckerRequest, runs: usize) -> Result<Checker, Problem> {
+    /// Validates the checker of a job with these runs.
+    pub fn checker(&self, checker: CheckerRequest, runs: Runs) -> Result<Checker, Problem> {
         let object = match checker {
             CheckerRequest::Name(kind) => CheckerObject {
                 kind,
@@ -139,8 +149,8 @@ impl Rules<'_> {
         }
     }
 
-    /// Validates the interactor of a job with this number of test cases.
-    pub fn interactor(&self, asked: InteractorRequest, runs: usize) -> Result<Checker, Problem> {
+    /// Validates the interactor of a job with these runs.
+    pub fn interactor(&self, asked: InteractorRequest, runs: Runs) -> Result<Checker, Problem> {
         let InteractorRequest {
             language,
             source,
@@ -167,7 +177,7 @@ impl Rules<'_> {
         field: &str,
         asked: ProgramRequest,
         protocol: Protocol,
-        runs: usize,
+        runs: Runs,
     ) -> Result<CheckerProgram, Problem> {
         let Some(name) = asked.language else {
             return Err(Problem::invalid(
@@ -195,11 +205,14 @@ impl Rules<'_> {
             )
             .with("value", files[n].name.as_str()));
         }
-        let limits = asked.limits.unwrap_or_default();
+        let asked_limits = asked.limits.unwrap_or_default();
+        let limits = self.limits(&asked_limits, &language.limits, runs.cases);
+        let mut limits = limits.map_err(within)?;
+        if asked_limits.wall_ms.is_none() {
+            limits.wall_ms = limits.wall_ms.min(runs.checker_wall_ms.max(LEAST.wall_ms));
+        }
         Ok(CheckerProgram {
-            limits: self
-                .limits(&limits, &language.limits, runs)
-                .map_err(within)?,
+            limits,
             language: language.name.clone(),
             files,
             entrypoint,

@@ -7,9 +7,10 @@ use quorun_engine::limits::LEAST;
 use quorun_ledger::{Checker, CheckerProgram, Limits, Protocol, TestCase, TestGroup};
 use quorun_text as text;
 
+use super::checker::Runs;
 use super::content::content;
 use super::groups;
-use super::limits::{MAX_RUNS_WALL, limit};
+use super::limits::limit;
 use super::problem::{ErrorType, Problem, quoted};
 use super::rules::{MAX_NAME, Rules, STDIN_SETTING, not_printable};
 use super::source_files::{data_files, file_name};
@@ -72,10 +73,17 @@ impl Rules<'_> {
             .with("value", outputs.len())
             .with("limit", 0));
         }
+        // A checker may take half the time of a run, or what the program leaves if that is more.
+        let count = tests.len().max(1) as u64 * u64::from(asked.passes.unwrap_or(1).max(1));
+        let share = self.total_wall_ms() / count;
+        let runs = Runs {
+            cases: tests.len(),
+            checker_wall_ms: (share / 2).max(share.saturating_sub(limits.wall_ms)),
+        };
         let checker = match (asked.checker, asked.interactor) {
             (None, None) => Checker::default(),
-            (Some(checker), None) => self.checker(checker, tests.len())?,
-            (None, Some(interactor)) => self.interactor(*interactor, tests.len())?,
+            (Some(checker), None) => self.checker(checker, runs)?,
+            (None, Some(interactor)) => self.interactor(*interactor, runs)?,
             (Some(_), Some(_)) => {
                 return Err(Problem::invalid(
                     "interactor",
@@ -92,7 +100,6 @@ impl Rules<'_> {
         let mut tests = self.tests(tests, &checker, limits)?;
         let groups = groups::groups(asked.groups, &named, &mut tests)?;
         check_args(&tests, &groups, &checker)?;
-        self.check_wall(&tests, &checker, limits, passes)?;
         Ok(Judging {
             tests,
             checker,
@@ -217,6 +224,34 @@ impl Rules<'_> {
         })
     }
 
+    /// Lowers a wall-clock limit that nobody has requested, so that all runs together fit into their
+    /// time. The limit stays if that would take it below the CPU limit.
+    pub fn fit_wall(
+        &self,
+        tests: &[TestCase],
+        checker: &Checker,
+        limits: &mut Limits,
+        passes: Option<u32>,
+    ) {
+        let own = checker
+            .program()
+            .map_or(0, |program| program.limits.wall_ms);
+        let taken: u64 = tests
+            .iter()
+            .map(|test| own + test.wall_ms.unwrap_or(0))
+            .sum();
+        let left =
+            (self.total_wall_ms() / u64::from(passes.unwrap_or(1).max(1))).saturating_sub(taken);
+        let others = tests.iter().filter(|test| test.wall_ms.is_none());
+        let longest = others.clone().map(|test| test.limits(limits).cpu_ms).max();
+        if let Some(longest) = longest {
+            let share = left / others.count() as u64;
+            if share >= longest {
+                limits.wall_ms = limits.wall_ms.min(share);
+            }
+        }
+    }
+
     /// Returns an error if all runs together may take too long: a job occupies its slot until its
     /// last test case has ended.
     pub fn check_wall(
@@ -234,7 +269,7 @@ impl Rules<'_> {
                 .saturating_add(own)
         });
         let asked = asked.saturating_mul(passes.unwrap_or(1).into());
-        let most = self.ceilings.limits.wall_ms.saturating_mul(MAX_RUNS_WALL);
+        let most = self.total_wall_ms();
         if asked <= most {
             return Ok(());
         }

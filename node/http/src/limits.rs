@@ -9,7 +9,7 @@ use super::rules::Rules;
 
 /// Wall-clock time that all runs of a job may take together, as a multiple of the maximum for one
 /// run.
-pub const MAX_RUNS_WALL: u64 = 60;
+const MAX_RUNS_WALL: u64 = 60;
 
 impl Rules<'_> {
     /// Returns the limits of a job with this number of runs: the requested ones, otherwise the
@@ -92,6 +92,11 @@ impl Rules<'_> {
         Ok(limits)
     }
 
+    /// Returns the wall-clock time that all runs of a job may take together, in milliseconds.
+    pub const fn total_wall_ms(&self) -> u64 {
+        self.ceilings.limits.wall_ms.saturating_mul(MAX_RUNS_WALL)
+    }
+
     /// Returns the wall-clock limit, in milliseconds, of a run that requests only a CPU limit.
     ///
     /// It keeps the ratio between the two limits in `usual`, so that the wall-clock limit does not
@@ -99,7 +104,7 @@ impl Rules<'_> {
     /// that all runs may take together, but it is never below the usual limit.
     pub fn wall_for(&self, cpu_ms: u64, usual: &Limits, runs: usize) -> u64 {
         let most = self.ceilings.limits.wall_ms;
-        let share = most.saturating_mul(MAX_RUNS_WALL) / (runs as u64).max(1);
+        let share = self.total_wall_ms() / (runs as u64).max(1);
         let wall_ms = cpu_ms.saturating_mul(usual.wall_ms) / usual.cpu_ms.max(1);
         wall_ms.min(most).min(share).max(usual.wall_ms)
     }

@@ -7,6 +7,7 @@ use quorun_api::bounded::{BoundedMap, BoundedVec};
 use quorun_api::problems::ProblemRequest;
 use quorun_api::submission::{FileRequest, JobRequest, LimitsRequest};
 use quorun_engine::files;
+use quorun_engine::limits::LEAST;
 use quorun_ledger::{JobProblem, JobSpec, Limits, Manifest, ProblemLimits};
 
 use super::app::App;
@@ -75,6 +76,13 @@ impl Rules<'_> {
             passes,
             parallel,
         } = self.judging(judging, &[], &limits)?;
+        // Each submission is checked with its own limits. This rejects what none of them could meet.
+        let least = request.limits.wall_ms.or(request.limits.cpu_ms);
+        let least = Limits {
+            wall_ms: least.unwrap_or(LEAST.wall_ms),
+            ..limits
+        };
+        self.check_wall(&tests, &checker, &least, passes)?;
         let name = |name: &str| match self.languages.find(name) {
             Some(known) => known.language.name.clone(),
             // The cluster may get it later.
@@ -187,7 +195,12 @@ impl Rules<'_> {
         let language = self.language(language).ok()?;
         let mut limits = LimitsRequest::default();
         self.add_limits(&mut limits, &manifest.limits, &language.name);
-        self.limits(&limits, &language.limits, 1).ok()
+        let mut own = self.limits(&limits, &language.limits, 1).ok()?;
+        if limits.wall_ms.is_none() {
+            let judging = &manifest.judging;
+            self.fit_wall(&judging.tests, &judging.checker, &mut own, judging.passes);
+        }
+        Some(own)
     }
 
     /// Adds the limits of a problem to those that a submission sets.
@@ -300,4 +313,65 @@ fn thousandths(field: &str, factor: f64) -> Result<u32, Problem> {
         reason = "checked above"
     )]
     Ok((factor * 1000.0).round() as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorun_ledger::{FileHash, ProblemContent, StoredContent};
+    use serde_json::{Value, json};
+
+    use super::super::fuzz;
+    use super::*;
+
+    /// Stores a problem and submits to it. Returns the wall-clock limits of program and checker.
+    fn walls(cases: usize, mut problem: Value) -> Result<(u64, u64), Problem> {
+        let mut rules = fuzz::rules();
+        problem["tests"] = vec![json!({}); cases].into();
+        let manifest = rules.problem(serde_json::from_value(problem).unwrap())?;
+        let checker = manifest.judging.checker.program();
+        let checker_ms = checker.map_or(0, |program| program.limits.wall_ms);
+        let hash: FileHash = "0".repeat(64).parse().unwrap();
+        let content = ProblemContent {
+            title: None,
+            tests: 1,
+            manifest: StoredContent { hash, size: 1 },
+            files: Vec::new(),
+        };
+        let stored = quorun_ledger::Problem {
+            version: 1,
+            created_ms: 0,
+            changed_ms: 0,
+            content,
+        };
+        let rejudged = rules.limits_by_problem("python", &manifest);
+        rules
+            .problems
+            .insert("p".to_owned(), (stored, Arc::new(manifest)));
+        let job = json!({ "problem": "p", "language": "python", "source": "1" });
+        let job = rules.check(serde_json::from_value(job).unwrap()).unwrap();
+        assert_eq!(rejudged, Some(job.limits));
+        Ok((job.limits.wall_ms, checker_ms))
+    }
+
+    #[test]
+    fn many_cases_share_wall_clock_time() {
+        let limits = json!({ "cpu_ms": 1000 });
+        let plain = json!({ "limits": limits });
+        assert_eq!(walls(61, plain.clone()).unwrap(), (5000, 0));
+        assert_eq!(walls(1000, plain).unwrap(), (3600, 0));
+        assert_eq!(walls(1000, json!({})).unwrap(), (3600, 0));
+        let judge = json!({ "language": "python", "source": "1", "limits": { "cpu_ms": 20_000 } });
+        let interactive = json!({ "limits": limits, "interactor": judge });
+        assert_eq!(walls(10, interactive.clone()).unwrap(), (5000, 50_000));
+        assert_eq!(walls(100, interactive.clone()).unwrap(), (5000, 18_000));
+        assert_eq!(walls(1000, interactive).unwrap(), (1800, 1800));
+    }
+
+    #[test]
+    fn problem_that_takes_too_long_is_rejected() {
+        for limits in [json!({ "cpu_ms": 4000 }), json!({ "wall_ms": 4000 })] {
+            let error = walls(1000, json!({ "limits": limits })).unwrap_err();
+            assert!(error.detail().contains("may take 4000000 ms"), "{error:?}");
+        }
+    }
 }

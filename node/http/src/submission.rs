@@ -102,7 +102,7 @@ impl Rules<'_> {
             .tests
             .as_ref()
             .map_or(1, |BoundedVec(tests)| tests.len());
-        let limits = self.limits(&request.limits, &language.limits, runs)?;
+        let mut limits = self.limits(&request.limits, &language.limits, runs)?;
         let BoundedVec(outputs) = request.outputs;
         let judging = JudgingRequest {
             tests: request.tests,
@@ -132,13 +132,15 @@ impl Rules<'_> {
         }
         let terminal = interactive::terminal(request.interactive, request.terminal.as_ref())?;
         interactive::check(request.interactive, &tests)?;
-        if let Some((_, manifest)) = &named {
-            let judging = &manifest.judging;
-            self.check_wall(&judging.tests, &judging.checker, &limits, judging.passes)?;
+        let (cases, judged_by, repeats) =
+            match named.as_ref().map(|(_, manifest)| &manifest.judging) {
+                Some(judging) => (&judging.tests, &judging.checker, judging.passes),
+                None => (&tests, &checker, passes),
+            };
+        if request.limits.wall_ms.is_none() {
+            self.fit_wall(cases, judged_by, &mut limits, repeats);
         }
-        let judged_by = named
-            .as_ref()
-            .map_or(&checker, |(_, manifest)| &manifest.judging.checker);
+        self.check_wall(cases, judged_by, &limits, repeats)?;
         let requires = self.requirements(&request.requires, language, judged_by)?;
         let network = self.network(&request.network, language, is_problem)?;
         Ok(JobSpec {

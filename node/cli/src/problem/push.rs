@@ -33,6 +33,9 @@ const AT_ONCE: usize = 4;
 const PIECE: usize = 256 << 10;
 /// CPU time with which the reference solutions run while the problem has no limit.
 const TIMING_MS: u64 = 10_000;
+/// Maximum of that time for all runs of a solution together: half of what a cluster with the default
+/// settings permits. The validator may need the other half.
+const ALL_TIMING_MS: u64 = 1_800_000;
 
 /// Settings of a problem that its package does not have.
 #[derive(Debug, clap::Args)]
@@ -75,6 +78,9 @@ pub async fn push(
     }
     upload(&client, &package, &contents.stored).await?;
     if limit.is_none() {
+        let cases = problem["tests"].as_array().map_or(0, Vec::len) as u64;
+        let runs = cases * u64::from(package.settings.passes.unwrap_or(1));
+        problem["limits"]["cpu_ms"] = TIMING_MS.min(ALL_TIMING_MS / runs.max(1)).into();
         let slowest = verify::slowest(&package, name, &client, &problem).await?;
         let seconds = package.settings.timing.infer(slowest);
         eprintln!("time limit: {seconds} s; the slowest accepted solution takes {slowest:.3} s");
