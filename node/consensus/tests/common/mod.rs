@@ -360,6 +360,9 @@ impl Cluster {
 
     pub fn options(&self, id: NodeId) -> Options {
         let mut options = Options::new(id, CLUSTER, self.members.clone(), self.folder(id));
+        // Tests assume that a leader stays until they stop it, even on a busy machine.
+        options.election_min = Duration::from_millis(750);
+        options.election_max = Duration::from_millis(1500);
         options.snapshot_after = self.snapshot_after;
         options.log_kept = self.log_kept;
         options.dial = self.dial.clone();
