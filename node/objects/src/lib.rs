@@ -15,4 +15,4 @@ mod place;
 mod storage;
 
 pub use error::Error;
-pub use storage::ObjectStorage;
+pub use storage::{Claim, ObjectStorage, RemoteReader};

@@ -69,19 +69,22 @@ pub fn find(url: &str) -> anyhow::Result<(Box<dyn ObjectStore>, Path)> {
         )?;
     }
     let connector = Connector::new().context("set up TLS")?;
-    // A client waits for the answer.
+    // A client waits for the answer. The number of attempts is the limit, not their time: on a slow
+    // link, the first one can take minutes.
     let retry = RetryConfig {
         backoff: BackoffConfig {
             max_backoff: Duration::from_secs(2),
             ..BackoffConfig::default()
         },
         max_retries: 5,
-        retry_timeout: Duration::from_secs(20),
+        retry_timeout: Duration::MAX,
     };
     let store: Box<dyn ObjectStore> = match parsed.scheme() {
         "s3" => Box::new(
             AmazonS3Builder::from_env()
                 .with_url(url)
+                // Not every server has bulk requests, and objects are removed singly anyway.
+                .with_disable_bulk_delete(true)
                 .with_retry(retry)
                 .with_http_connector(connector)
                 .build()?,
@@ -112,6 +115,21 @@ pub fn variables(url: &str) -> &'static str {
         Some("gs") => "GOOGLE_APPLICATION_CREDENTIALS",
         Some("az") => "AZURE_STORAGE_ACCOUNT_NAME and AZURE_STORAGE_ACCOUNT_KEY",
         _ => "the permissions of the folder",
+    }
+}
+
+/// Returns whether a variable of the environment is one that other clients of this storage obey, but
+/// this one does not.
+pub fn is_ignored(url: &str, name: &str) -> bool {
+    let prefix = match url.split(':').next() {
+        Some("s3") => "AWS_",
+        Some("gs") => "GOOGLE_",
+        Some("az") => "AZURE_",
+        _ => return false,
+    };
+    match name.strip_prefix(prefix) {
+        Some(key) => key.starts_with("PROXY_") || key == "ALLOW_INVALID_CERTIFICATES",
+        None => ["HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY"].contains(&&*name.to_uppercase()),
     }
 }
 

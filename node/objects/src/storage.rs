@@ -7,21 +7,27 @@
 //!
 //! All other objects are ignored.
 
+mod claim;
+mod remote;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::TryStreamExt as _;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, WriteMultipart};
+use object_store::{GetResult, ObjectMeta, ObjectStore, ObjectStoreExt as _, WriteMultipart};
 use quorun_files::{Reader, Upload, UploadError};
 use quorun_ledger::FileHash;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use uuid::Uuid;
 
+pub use self::claim::Claim;
+pub use self::remote::RemoteReader;
 use crate::error::Error;
 use crate::place;
 
@@ -33,10 +39,10 @@ const PARTS: u64 = 10_000;
 const PARTS_AT_ONCE: usize = 3;
 /// Number of files that are sent at one time.
 const FILES_AT_ONCE: usize = 4;
-/// Maximum time for one step, with all its repetitions.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Name of the object with the cluster's id.
-const OWNER: &str = "quorun-cluster";
+/// Maximum time for one step in a folder.
+const FOLDER_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum time for one step at a server. A request that makes no progress fails much earlier.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 /// An object storage. Cheap to clone.
 #[derive(Clone)]
@@ -50,6 +56,11 @@ struct Inner {
     prefix: Path,
     /// Bounds the memory for parts.
     sending: Semaphore,
+    /// Maximum time for one step.
+    timeout: Duration,
+    errors: AtomicU64,
+    /// Objects that were verified last, the latest first.
+    verified: Mutex<Vec<Arc<remote::Verified>>>,
 }
 
 impl fmt::Debug for ObjectStorage {
@@ -72,6 +83,12 @@ impl ObjectStorage {
                 store,
                 prefix,
                 sending: Semaphore::new(FILES_AT_ONCE),
+                timeout: match url.starts_with("file:") {
+                    true => FOLDER_TIMEOUT,
+                    false => SERVER_TIMEOUT,
+                },
+                errors: AtomicU64::new(0),
+                verified: Mutex::default(),
             }),
         })
     }
@@ -88,47 +105,38 @@ impl ObjectStorage {
         place::variables(&self.inner.url)
     }
 
-    /// Returns the cluster to which the storage belongs, if it belongs to one.
-    ///
-    /// # Errors
-    /// Returns an error if the storage cannot be read.
-    pub async fn owner(&self) -> Result<Option<String>, Error> {
-        // A missing bucket has no objects, but it cannot be listed.
-        self.has(FileHash::new([0; 32])).await?;
-        let path = self.inner.prefix.clone().join(OWNER);
-        let read = async {
-            match self.inner.store.get(&path).await {
-                Ok(found) => Ok(Some(found.bytes().await?)),
-                Err(object_store::Error::NotFound { .. }) => Ok(None),
-                Err(error) => Err(Error::from(error)),
-            }
-        };
-        let owner = timeout(PATIENCE, read).await??;
-        Ok(owner.map(|owner| String::from_utf8_lossy(&owner).trim().to_owned()))
+    /// Returns the names of the variables in the environment that this client does not obey, such as
+    /// those for a proxy.
+    #[must_use]
+    pub fn ignored_variables(&self) -> Vec<String> {
+        let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
+        let names = set.filter_map(|(name, _)| name.into_string().ok());
+        names
+            .filter(|name| place::is_ignored(&self.inner.url, name))
+            .collect()
     }
 
-    /// Makes the storage belong to a cluster, unless it belongs to one.
-    ///
-    /// # Errors
-    /// Returns an error if the storage cannot be written.
-    pub async fn own(&self, cluster: &str) -> Result<(), Error> {
-        use object_store::Error as Cause;
-        let path = self.inner.prefix.clone().join(OWNER);
-        let put = |mode: PutMode| {
-            let content = format!("{cluster}\n").into();
-            self.inner.store.put_opts(&path, content, mode.into())
-        };
-        let write = async {
-            match put(PutMode::Create).await {
-                // Not every server knows conditions.
-                Err(Cause::NotImplemented { .. } | Cause::NotSupported { .. }) => {
-                    put(PutMode::Overwrite).await.map(drop)
-                }
-                Err(Cause::AlreadyExists { .. } | Cause::Precondition { .. }) => Ok(()),
-                written => written.map(drop),
-            }
-        };
-        Ok(timeout(PATIENCE, write).await??)
+    /// Returns the number of requests that have failed after all their repetitions.
+    #[must_use]
+    pub fn errors(&self) -> u64 {
+        self.inner.errors.load(Ordering::Relaxed)
+    }
+
+    fn count(&self, error: Error) -> Error {
+        self.inner.errors.fetch_add(1, Ordering::Relaxed);
+        error
+    }
+
+    /// Waits for one step with all its repetitions, and counts its failure.
+    async fn step<T>(
+        &self,
+        step: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, Error> {
+        match timeout(self.inner.timeout, step).await {
+            Ok(Ok(done)) => Ok(done),
+            Ok(Err(error)) => Err(self.count(error.into())),
+            Err(late) => Err(self.count(late.into())),
+        }
     }
 
     /// Stores the content of a file. Once this returns, the storage has confirmed it.
@@ -148,18 +156,29 @@ impl ObjectStorage {
                 at += piece.len() as u64;
                 whole.push(piece);
             }
-            timeout(PATIENCE, store.put(&path, whole.into_iter().collect())).await??;
+            self.step(store.put(&path, whole.into_iter().collect()))
+                .await?;
             return Ok(());
         }
-        let upload = timeout(PATIENCE, store.put_multipart(&path)).await??;
+        let upload = self.step(store.put_multipart(&path)).await?;
         let part = usize::try_from(PART.max(length.div_ceil(PARTS))).unwrap_or(usize::MAX);
         let mut upload = WriteMultipart::new_with_chunk_size(upload, part);
-        if let Err(error) = send(&mut upload, content).await {
+        if let Err(error) = self.send(&mut upload, content).await {
             // What remains costs space until the storage removes it by its own rules.
-            let _ = timeout(PATIENCE, upload.abort()).await;
+            let _ = self.step(upload.abort()).await;
             return Err(error);
         }
-        timeout(PATIENCE, upload.finish()).await??;
+        self.step(upload.finish()).await.map(drop)
+    }
+
+    async fn send(&self, upload: &mut WriteMultipart, content: &Reader) -> Result<(), Error> {
+        let mut at = 0;
+        while at < content.length() {
+            self.step(upload.wait_for_capacity(PARTS_AT_ONCE)).await?;
+            let piece = content.read(at).await?;
+            at += piece.len() as u64;
+            upload.put(piece);
+        }
         Ok(())
     }
 
@@ -171,12 +190,21 @@ impl ObjectStorage {
         Ok(self.find(hash).await?.is_some())
     }
 
-    async fn find(&self, hash: FileHash) -> Result<Option<Uuid>, Error> {
-        let found = self.names(Some(hash)).await?;
-        Ok(found
-            .into_values()
-            .next()
-            .and_then(|mut all| all.pop_last()))
+    /// Returns the valid object of a file.
+    async fn find(&self, hash: FileHash) -> Result<Option<Path>, Error> {
+        let mut found = self.names(Some(hash)).await?;
+        let last = found.remove(&hash).and_then(|mut all| all.pop_last());
+        Ok(last.map(|object| self.folder(hash).join(object.to_string())))
+    }
+
+    async fn get(&self, path: &Path) -> Result<GetResult, Error> {
+        let get = async {
+            match self.inner.store.get(path).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(None),
+                answer => answer.map(Some),
+            }
+        };
+        self.step(get).await?.ok_or(Error::Missing)
     }
 
     /// Reads the content of a file into `upload`, and verifies it.
@@ -184,18 +212,13 @@ impl ObjectStorage {
     /// # Errors
     /// Returns an error if the storage does not have the content, or if it is damaged.
     pub async fn fetch(&self, hash: FileHash, mut upload: Upload) -> Result<(), Error> {
-        let object = self.find(hash).await?.ok_or(Error::Missing)?;
-        let path = self.folder(hash).join(object.to_string());
-        let answer = match timeout(PATIENCE, self.inner.store.get(&path)).await? {
-            Err(object_store::Error::NotFound { .. }) => return Err(Error::Missing),
-            answer => answer?,
-        };
-        let mut pieces = answer.into_stream();
-        while let Some(piece) = timeout(PATIENCE, pieces.next()).await? {
-            upload.write(piece?).await?;
+        let path = self.find(hash).await?.ok_or(Error::Missing)?;
+        let mut pieces = self.get(&path).await?.into_stream();
+        while let Some(piece) = self.step(pieces.try_next()).await? {
+            upload.write(piece).await?;
         }
         match upload.finish(Some(hash)).await {
-            Err(UploadError::WrongHash(other)) => Err(Error::Damaged(other)),
+            Err(UploadError::WrongHash(other)) => Err(self.count(Error::Damaged(other))),
             finished => Ok(finished.map(drop)?),
         }
     }
@@ -215,7 +238,7 @@ impl ObjectStorage {
         let under = only.map_or_else(|| self.inner.prefix.clone(), |hash| self.folder(hash));
         let mut objects = self.inner.store.list(Some(&under));
         let mut found: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        while let Some(object) = timeout(PATIENCE, objects.try_next()).await?? {
+        while let Some(object) = self.step(objects.try_next()).await? {
             if let Some((hash, object)) = self.parse(&object) {
                 found.entry(hash).or_default().insert(object);
             }
@@ -238,24 +261,16 @@ impl ObjectStorage {
     /// Returns an error if the storage did not confirm.
     pub async fn remove(&self, hash: FileHash, object: Uuid) -> Result<(), Error> {
         let path = self.folder(hash).join(object.to_string());
-        match timeout(PATIENCE, self.inner.store.delete(&path)).await? {
-            Err(object_store::Error::NotFound { .. }) => Ok(()),
-            removed => Ok(removed?),
-        }
+        let remove = async {
+            match self.inner.store.delete(&path).await {
+                Err(object_store::Error::NotFound { .. }) => Ok(()),
+                removed => removed,
+            }
+        };
+        self.step(remove).await
     }
 
     fn folder(&self, hash: FileHash) -> Path {
         self.inner.prefix.clone().join(hash.to_string())
     }
-}
-
-async fn send(upload: &mut WriteMultipart, content: &Reader) -> Result<(), Error> {
-    let mut at = 0;
-    while at < content.length() {
-        timeout(PATIENCE, upload.wait_for_capacity(PARTS_AT_ONCE)).await??;
-        let piece = content.read(at).await?;
-        at += piece.len() as u64;
-        upload.put(piece);
-    }
-    Ok(())
 }

@@ -70,8 +70,46 @@ async fn storage_belongs_to_the_first_cluster() {
     assert_eq!(storage.owner().await.unwrap(), None);
     for cluster in ["first", "second"] {
         storage.own(cluster).await.unwrap();
-        assert_eq!(storage.owner().await.unwrap().as_deref(), Some("first"));
+        let claim = storage.owner().await.unwrap().unwrap();
+        assert_eq!((&*claim.cluster, claim.identity), ("first", None));
     }
+    storage.identify("first", "random").await.unwrap();
+    storage.own("first").await.unwrap();
+    let claim = storage.owner().await.unwrap().unwrap();
+    assert_eq!(claim.identity.as_deref(), Some("random"));
+    assert_eq!(storage.errors(), 0);
+}
+
+#[tokio::test]
+async fn reads_without_a_copy_are_verified() {
+    let (objects, here) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let storage = storage(&objects);
+    let here = FileStore::open(here.path(), 0).unwrap();
+    for length in [0, 1 << 20, (2 << 20) + 7] {
+        let (hash, content) = upload(&here, length).await;
+        assert!(matches!(storage.open(hash).await, Err(Error::Missing)));
+        storage.store(hash, &content).await.unwrap();
+        let folder = objects.path().join(hash.to_string());
+        let object = folder.read_dir().unwrap().next().unwrap().unwrap().path();
+        let mut whole = std::fs::read(&object).unwrap();
+        let remote = storage.open(hash).await.unwrap();
+        for offset in [0, 5, length.saturating_sub(1), length] {
+            let (piece, rest) = (
+                remote.read(offset as u64).await.unwrap(),
+                whole.get(offset..),
+            );
+            assert!(rest.unwrap_or_default().starts_with(&piece), "{offset}");
+            assert_eq!(piece.is_empty(), offset >= length, "{offset} of {length}");
+        }
+        let Some(last) = whole.last_mut() else {
+            continue;
+        };
+        *last ^= 1;
+        std::fs::write(&object, whole).unwrap();
+        remote.read(length as u64 - 1).await.unwrap_err();
+        assert!(matches!(storage.open(hash).await, Err(Error::Damaged(_))));
+    }
+    assert_eq!(storage.errors(), 4);
 }
 
 #[test]

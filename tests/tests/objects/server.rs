@@ -34,6 +34,8 @@ pub enum Fault {
     Silent,
     /// Ends the connection after this number of bytes of an answer.
     CutOff(usize),
+    /// Answers 501 to conditional writes and to bulk removals.
+    Basic,
 }
 
 type Answer = Response<UnsyncBoxBody<Bytes, Box<dyn std::error::Error + Send + Sync>>>;
@@ -127,6 +129,13 @@ async fn serve(listener: TcpListener, service: S3Service, fault: watch::Receiver
     }
 }
 
+fn error(status: StatusCode, code: &str) -> Answer {
+    let body = Full::from(format!("<Error><Code>{code}</Code></Error>"));
+    let mut answer = Response::new(body.map_err(|never| match never {}).boxed_unsync());
+    *answer.status_mut() = status;
+    answer
+}
+
 async fn pass(
     service: &S3Service,
     fault: Fault,
@@ -134,14 +143,16 @@ async fn pass(
 ) -> Result<Answer, s3s::HttpError> {
     match fault {
         Fault::Unavailable => {
-            let body = Full::from("<Error><Code>ServiceUnavailable</Code></Error>");
-            let body = body.map_err(|never| match never {}).boxed_unsync();
-            let mut answer = Response::new(body);
-            *answer.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-            return Ok(answer);
+            return Ok(error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable"));
+        }
+        Fault::Basic
+            if request.headers().contains_key("if-none-match")
+                || matches!(request.uri().query(), Some("delete" | "delete=")) =>
+        {
+            return Ok(error(StatusCode::NOT_IMPLEMENTED, "NotImplemented"));
         }
         Fault::Silent => std::future::pending().await,
-        Fault::None | Fault::CutOff(_) => {}
+        Fault::None | Fault::CutOff(_) | Fault::Basic => {}
     }
     let answer = service.call(request.map(s3s::Body::from)).await?;
     Ok(answer.map(|body| match fault {
