@@ -200,3 +200,41 @@ async fn unfinished_rejudging_cannot_be_applied() {
     let new = listed["jobs"][0]["id"].as_str().expect("an id");
     assert_eq!(client.finished(new).await["verdict"], "cancelled");
 }
+
+#[test]
+async fn rejudgings_leave_room_in_the_queue() {
+    let plan = Plan::new(Executor::Process).nodes(1).arg("--max-queue=4");
+    let cluster = Cluster::start(plan).await;
+    cluster.last_rules().await;
+    let client = cluster.any();
+    let job = json!({ "language": "bash", "source": "true" });
+    let mut ids = Vec::new();
+    for _ in 0..3 {
+        ids.push(client.run(&job).await["id"].clone());
+    }
+    let drain = async |draining: bool| {
+        let body = json!({ "draining": draining });
+        let answer = client.post_json("/v1/cluster/nodes/1/drain", &body).await;
+        answer.expect(200);
+    };
+    drain(true).await;
+    let mut rejudgings = Vec::new();
+    for _ in 0..3 {
+        let body = json!({ "ids": ids });
+        let created = client.post_json("/v1/rejudgings", &body).await.expect(201);
+        rejudgings.push(created["id"].as_str().expect("an id").to_owned());
+    }
+    eventually("the first jobs are queued", async || {
+        let queued = client.cluster().await["queue"]["jobs"].clone();
+        (queued == 2).then_some(()).ok_or(queued)
+    })
+    .await;
+    for _ in 0..2 {
+        client.submit(&job).await;
+    }
+    assert_eq!(client.cluster().await["queue"]["jobs"], 4);
+    drain(false).await;
+    for id in rejudgings {
+        assert_eq!(reaches(&[client], &id, "ready").await["jobs"], 3);
+    }
+}

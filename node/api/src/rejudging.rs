@@ -63,6 +63,10 @@ pub struct Rejudging {
     #[schema(required = true)]
     pub owner: Option<String>,
     pub state: RejudgingState,
+    /// Number of results that were not applied, because those of a later rejudging count already.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub superseded: u32,
     /// Numbers of jobs by old and new verdict.
     pub verdicts: Vec<VerdictChange>,
 }

@@ -149,6 +149,11 @@ pub fn rejudge(command: RejudgeCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 let applied = wait(&client, id, |state| state == RejudgingState::Applied).await?;
                 if target.json {
                     println!("{:#}", json!(applied));
+                } else if applied.superseded > 0 {
+                    println!(
+                        "applied, except for {} of {} jobs: they keep the results of a later rejudging",
+                        applied.superseded, applied.jobs
+                    );
                 } else {
                     println!(
                         "applied: {} of {} jobs change",

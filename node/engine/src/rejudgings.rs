@@ -3,20 +3,23 @@
 //! The loop keeps only a few new jobs unfinished at a time, so that they neither fill the queue nor use up
 //! the limits of their owner. All that it knows is in the ledger, so a new leader continues.
 
+mod selection;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, ProposeError, Records};
+use quorun_consensus::{Handle, ProposeError};
 use quorun_ledger::rejudging::{NewJob, Phase, Rejudging, RejudgingId, Selection};
 use quorun_ledger::{
-    Command, Job, JobId, JobSpec, Limits, Manifest, Problem, RULES_FILES, Rejection, RejudgedPage,
-    Reply, StoreError, View,
+    Command, JobId, JobSpec, Limits, Manifest, QueueBound, RULES_FILES, Rejection, RejudgedPage,
+    Reply,
 };
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use self::selection::{Batch, OpenJobs, select};
 use crate::files::{self, Problems};
 use crate::{jobs, ledger};
 
@@ -26,8 +29,6 @@ const DEADLINE: Duration = Duration::from_secs(5);
 const EVERY: Duration = Duration::from_millis(250);
 /// Pause after a failure.
 const PAUSE: Duration = Duration::from_secs(5);
-/// Maximum number of unfinished new jobs of a rejudging.
-const OPEN: u32 = 200;
 /// Maximum number of records that are examined for one batch.
 const SCANNED: usize = 10_000;
 /// Maximum number of jobs that one command applies or removes.
@@ -49,7 +50,7 @@ pub enum Error {
         /// Number of jobs, as far as they are created.
         jobs: u32,
     },
-    /// The cluster has the maximum number of rejudgings.
+    /// The owner or the cluster has the maximum number of rejudgings.
     #[error("there are {0} rejudgings, which is the most")]
     TooMany(u64),
     /// The cluster cannot be reached, did not confirm, or is not ready for rejudgings, or a problem
@@ -243,7 +244,7 @@ impl Rejudgings {
     }
 
     /// Brings the rejudgings forward while this node leads. Runs until the node shuts down.
-    pub fn run(self, limits: Arc<LimitsOf>) -> BoxFuture<'static, ()> {
+    pub fn run(self, limits: Arc<LimitsOf>, queue: QueueBound) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut status = self.consensus.status();
             loop {
@@ -252,7 +253,7 @@ impl Rejudgings {
                 if status.wait_for(|status| status.leading).await.is_err() {
                     return;
                 }
-                if let Err(error) = self.proceed(&*limits).await {
+                if let Err(error) = self.proceed(&*limits, queue).await {
                     warn!(%error, "a rejudging could not be brought forward");
                     tokio::time::sleep(PAUSE).await;
                 }
@@ -261,36 +262,28 @@ impl Rejudgings {
     }
 
     /// Proposes the next batch of each rejudging that has one. Returns the last error.
-    async fn proceed(&self, limits: &LimitsOf) -> Result<(), Error> {
+    async fn proceed(&self, limits: &LimitsOf, queue: QueueBound) -> Result<(), Error> {
         let mut result = Ok(());
-        for (id, record) in ledger::read(&self.consensus, |view| view.rejudgings()).await? {
-            result = self.proceed_with(id, record, limits).await.and(result);
+        let all = ledger::read(&self.consensus, |view| view.rejudgings()).await?;
+        let mut open = OpenJobs::of(all.iter().map(|(_, record)| record));
+        for (id, record) in all {
+            let age = self.consensus.time_ms().saturating_sub(record.created_ms);
+            let command = match record.phase {
+                Phase::Applying | Phase::Removing => {
+                    let limit = AT_ONCE;
+                    Ok(Some(Command::ContinueRejudging { id, limit }))
+                }
+                _ if age > KEPT_MS => Ok(Some(Command::SettleRejudging { id, apply: false })),
+                Phase::Selecting => self.next_jobs(id, record, limits, queue, &mut open).await,
+                Phase::Judging | Phase::Applied => continue,
+            };
+            let proposed = match command {
+                Ok(Some(command)) => self.propose(id, command).await,
+                other => other.map(drop),
+            };
+            result = proposed.and(result);
         }
         result
-    }
-
-    async fn proceed_with(
-        &self,
-        id: RejudgingId,
-        record: Rejudging,
-        limits: &LimitsOf,
-    ) -> Result<(), Error> {
-        let age = self.consensus.time_ms().saturating_sub(record.created_ms);
-        let command = match record.phase {
-            Phase::Applying | Phase::Removing => {
-                let limit = AT_ONCE;
-                Command::ContinueRejudging { id, limit }
-            }
-            _ if age > KEPT_MS => Command::SettleRejudging { id, apply: false },
-            Phase::Selecting if record.jobs - record.finished <= OPEN / 2 => {
-                match self.next_jobs(id, record, limits).await? {
-                    Some(command) => command,
-                    None => return Ok(()),
-                }
-            }
-            _ => return Ok(()),
-        };
-        self.propose(id, command).await
     }
 
     /// Returns the command that creates the next new jobs, unless there are enough for now.
@@ -299,13 +292,20 @@ impl Rejudgings {
         id: RejudgingId,
         record: Rejudging,
         limits: &LimitsOf,
+        queue: QueueBound,
+        open: &mut OpenJobs,
     ) -> Result<Option<Command>, Error> {
-        let behind = record.behind;
-        let (found, next) =
-            ledger::read(&self.consensus, move |view| select(view, &record)).await?;
-        if next.is_some() && next == behind {
+        if !open.has_room(&record, queue) {
             return Ok(None);
         }
+        let (behind, mut counted) = (record.behind, open.clone());
+        let read = ledger::read(&self.consensus, move |view| {
+            Ok((select(view, &record, queue, &mut counted)?, counted))
+        });
+        let (Some(Batch { found, next }), counted) = read.await? else {
+            return Ok(None);
+        };
+        *open = counted;
         let mut jobs = Vec::with_capacity(found.len());
         for (job, spec, problem) in found {
             let mut new = NewJob {
@@ -336,58 +336,4 @@ impl Rejudgings {
 fn is_visible(rejudging: &Rejudging, only: Option<&str>) -> bool {
     rejudging.phase != Phase::Removing
         && (only.is_none() || rejudging.selection.owner.as_deref() == only)
-}
-
-type Selected = (Job, JobSpec, Option<Problem>);
-
-/// Returns the jobs that a rejudging judges next, with the current versions of their problems, and the
-/// position behind them, unless they are the last ones. Half of the jobs that an owner may have is left
-/// to its submissions.
-fn select(
-    view: &View<Records>,
-    record: &Rejudging,
-) -> Result<(Vec<Selected>, Option<JobId>), StoreError> {
-    let selection = &record.selection;
-    let open = record.jobs - record.finished;
-    let limit = OPEN.saturating_sub(open) as usize;
-    let (candidates, next) = if selection.jobs.is_empty() {
-        let page = view.jobs(&selection.filter(), record.behind, limit, SCANNED)?;
-        (page.jobs, page.next)
-    } else {
-        let behind = |id: &&JobId| record.behind.is_none_or(|behind| **id > behind);
-        let mut left = selection.jobs.iter().filter(behind);
-        let ids: Vec<JobId> = left.by_ref().take(limit).copied().collect();
-        let next = left.next().and(ids.last().copied());
-        let jobs = ids.into_iter().filter_map(|id| view.job(id).transpose());
-        (jobs.collect::<Result<Vec<_>, _>>()?, next)
-    };
-    let mut selected = Vec::new();
-    let mut behind = record.behind;
-    for job in candidates {
-        let id = job.id;
-        // What was said to an interactive program cannot be said again.
-        let spec = match selection.has(&job) {
-            true => view.spec(id)?.filter(|spec| !spec.interactive),
-            false => None,
-        };
-        if let Some(spec) = spec {
-            let most = spec.owner.as_ref().and_then(|owner| owner.max_jobs);
-            let most = most.map_or(u64::MAX, |most| (most / 2).max(1));
-            if u64::from(open) + selected.len() as u64 >= most {
-                // There is a position, because the first job of a rejudging is always selected.
-                return Ok((selected, behind));
-            }
-            let owner = job.owner.as_deref().unwrap_or_default();
-            let problem = match &spec.problem {
-                Some(own) => view.problem(owner, &own.name)?,
-                None => None,
-            };
-            // The job's own version of a removed problem would undo all later corrections.
-            if problem.is_some() || spec.problem.is_none() {
-                selected.push((job, spec, problem));
-            }
-        }
-        behind = Some(id);
-    }
-    Ok((selected, next))
 }

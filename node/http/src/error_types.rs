@@ -450,7 +450,7 @@ error_types! {
         example r#"{"detail": "3 of 12 jobs have finished so far", "value": 3, "limit": 12}"#
 
     TooManyRejudgings "too-many-rejudgings" CONFLICT "There are too many rejudgings"
-        means "The cluster has reached its limit of rejudgings."
+        means "The owner or the cluster has reached its limit of rejudgings."
         remedy "Discard some of them. What was applied stays."
         member "limit" "how many there may be"
         example r#"{"detail": "there are 1000 rejudgings, which is the most", "limit": 1000}"#

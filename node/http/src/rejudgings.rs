@@ -166,7 +166,7 @@ pub async fn jobs(
 /// Apply a rejudging
 #[utoipa::path(
     post, path = "/v1/rejudgings/{id}/apply", operation_id = "apply_rejudging", tag = "rejudgings",
-    description = "Makes the new results count: the old jobs then have `replaced_by`. New jobs that were cancelled or ended with `internal_error` replace none. Repeating the request does no harm.",
+    description = "Makes the new results count: the old jobs then have `replaced_by`. New jobs that were cancelled or ended with `internal_error` replace none. Nor do they replace the results of a later rejudging; `superseded` counts these. Repeating the request does no harm.",
     params(("id" = String, Path, format = Uuid, description = "The rejudging")),
     responses((status = 200, description = "Being applied, or applied already", body = api::Rejudging, example = json!(example()))),
     extensions(("x-problems" = json!([
@@ -287,6 +287,7 @@ fn show(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudging {
             Phase::Applying | Phase::Removing => words::RejudgingState::Applying,
             Phase::Applied => words::RejudgingState::Applied,
         },
+        superseded: rejudging.superseded,
         verdicts: verdicts.collect(),
         owner: rejudging.selection.owner,
     }
@@ -321,6 +322,7 @@ fn example() -> api::Rejudging {
         jobs: 12,
         owner: Some("judge".to_owned()),
         state: words::RejudgingState::Ready,
+        superseded: 0,
         verdicts: vec![
             VerdictChange {
                 after: words::Verdict::Accepted,

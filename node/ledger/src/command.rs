@@ -7,6 +7,7 @@ mod reply;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::callback::DeliveryAttempt;
 use crate::file::FileHash;
@@ -378,6 +379,21 @@ pub enum Command {
         /// Maximum number of jobs.
         limit: u32,
     },
+    /// Gives the cluster its identity, unless it has one. It needs the rules
+    /// [`RULES_KEEPING`](crate::RULES_KEEPING).
+    Identify {
+        /// Random number, drawn by the proposing node.
+        identity: Uuid,
+    },
+    /// Removes the markers of files that are gone, because no object storage has their content. It
+    /// needs the same rules.
+    ForgetFiles {
+        /// Hashes of the files.
+        files: Vec<FileHash>,
+        /// Only markers from this time or earlier, in Unix milliseconds. A file can have been stored
+        /// and removed again.
+        until_ms: u64,
+    },
 }
 
 impl Command {
@@ -434,6 +450,8 @@ impl Command {
             Self::RejudgeJobs { .. } => "rejudge_jobs",
             Self::SettleRejudging { .. } => "settle_rejudging",
             Self::ContinueRejudging { .. } => "continue_rejudging",
+            Self::Identify { .. } => "identify",
+            Self::ForgetFiles { .. } => "forget_files",
         }
     }
 }

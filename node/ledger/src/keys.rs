@@ -41,6 +41,8 @@
 //! | `x` | job | empty; markers of recently purged jobs |
 //! | `y` | owner | [`FileTotals`] of an owner with files |
 //! | `y` | 0 | [`FileTotals`] of all owners, with each file counted once |
+//! | `G` | file hash | time; files that are gone, whose content an object storage may still have |
+//! | `I` | – | random identity of the cluster |
 //! | `R` | rejudging | [`Rejudging`] |
 //! | `S` | rejudging, job | [`RejudgedJob`] |
 //!
@@ -83,6 +85,8 @@ pub const COUNTERS: &[u8] = b"c";
 pub const SETTINGS: &[u8] = b"p";
 /// Key of the number of changes to language entries.
 pub const LANGUAGE_CHANGES: &[u8] = b"g";
+/// Key of the cluster's identity.
+pub const IDENTITY: &[u8] = b"I";
 /// Key of the totals of all files.
 pub const ALL_FILES: &[u8] = b"y\0";
 /// First byte above all keys of the ledger. Keys from here on are reserved for the store itself.
@@ -493,6 +497,24 @@ pub fn rejudged_by(id: RejudgingId) -> Range {
 #[must_use]
 pub fn job_of_rejudged(key: &[u8]) -> Option<JobId> {
     key.get(17..).and_then(JobId::from_slice)
+}
+
+/// Key of the marker of a file that no owner has any more.
+#[must_use]
+pub fn gone_file(hash: FileHash) -> Vec<u8> {
+    key(b'G', &[hash.as_bytes()])
+}
+
+/// Range of the markers of all files that are gone.
+#[must_use]
+pub fn gone_files() -> Range {
+    table(b'G')
+}
+
+/// Returns the hash in a [`gone_file`] key.
+#[must_use]
+pub fn hash_of_gone_file(key: &[u8]) -> Option<FileHash> {
+    FileHash::from_slice(key.get(1..)?)
 }
 
 /// Key of an owner's file.

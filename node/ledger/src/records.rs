@@ -1,5 +1,7 @@
 //! List of the types whose encoding is compiled in this crate. See [`Record`].
 
+use uuid::Uuid;
+
 use crate::callback::Delivery;
 use crate::codec::{DecodeError, Record, decode, encode};
 use crate::command::{Batch, Command, Reply, Submission};
@@ -33,6 +35,7 @@ records! {
     u32,
     u64,
     String,
+    Uuid,
     JobId,
     Admission,
     Batch,

@@ -98,6 +98,14 @@ pub struct Rejudging {
     pub changed: u32,
     /// Numbers of finished jobs by verdict, sorted.
     pub verdicts: Vec<VerdictChange>,
+    /// Number of results that were not applied, because a later one counts already.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub superseded: u32,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref)] // for serde
+const fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 impl Rejudging {

@@ -3,6 +3,7 @@
 mod expired;
 mod file_users;
 mod files;
+mod identity;
 mod list;
 mod problems;
 mod queue;

@@ -381,6 +381,7 @@ fn remove_one<S: Store>(
     count(tx, keys::file_totals(owner), take)?;
     if !tx.view().has_file(hash)? {
         count(tx, keys::ALL_FILES.to_vec(), take)?;
+        super::identity::file_gone(tx, hash)?;
     }
     tx.events.push(Event::FileChanged { hash });
     Ok(())

@@ -8,6 +8,7 @@ mod cancel;
 mod complete;
 mod expire;
 mod files;
+mod identity;
 mod jobs;
 mod languages;
 mod nodes;
@@ -35,7 +36,7 @@ pub use cancel::CANCELLED;
 pub use languages::MAX_ENTRIES as MAX_LANGUAGES;
 pub use problems::MAX_PROBLEMS;
 pub use purge::PURGED_MS;
-pub use rejudge::MAX_REJUDGINGS;
+pub use rejudge::{MAX_REJUDGINGS, MAX_REJUDGINGS_OF_OWNER};
 pub use requirements::MAX_DIFFERENT_NEEDS;
 
 impl<S: Store> Transaction<S> {
@@ -203,8 +204,10 @@ fn apply<S: Store>(
             behind,
             jobs,
             next,
-        } => rejudge::add_jobs(tx, id, behind, jobs, next),
+        } => rejudge::add_jobs(tx, id, behind, jobs, next, queue),
         Command::SettleRejudging { id, apply } => rejudge::settle(tx, id, apply),
         Command::ContinueRejudging { id, limit } => rejudge::proceed(tx, id, limit),
+        Command::Identify { identity } => identity::identify(tx, identity),
+        Command::ForgetFiles { files, until_ms } => identity::forget_files(tx, files, until_ms),
     }
 }

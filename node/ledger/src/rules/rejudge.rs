@@ -1,7 +1,7 @@
 //! Rejudgings, in batches that the leader proposes one after the other.
 
 use crate::callback::DeliveryState;
-use crate::command::{Rejection, Reply};
+use crate::command::{QueueBound, Rejection, Reply};
 use crate::event::Event;
 use crate::job::{Job, JobId, JobState, Verdict};
 use crate::keys;
@@ -14,12 +14,16 @@ use crate::rejudging::{
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
+use crate::versions::RULES_KEEPING;
 use crate::view;
 
 use super::{cancel, expire, submit};
 
 /// Maximum number of rejudgings. It is part of the rules, so it must be the same on all nodes.
 pub const MAX_REJUDGINGS: usize = 1_000;
+/// Maximum number of rejudgings of one owner. As many are reserved for those without an owner. It is
+/// part of the rules as well.
+pub const MAX_REJUDGINGS_OF_OWNER: usize = 100;
 
 /// Creates a rejudging. Jobs that are submitted later do not belong to it.
 pub(super) fn create<S: Store>(
@@ -30,8 +34,8 @@ pub(super) fn create<S: Store>(
     if tx.view().rejudging(id)?.is_some() {
         return Ok(Reply::RejudgingChanged);
     }
-    if tx.view().count_rejudgings()? >= MAX_REJUDGINGS {
-        let limit = MAX_REJUDGINGS as u64;
+    if let Some(limit) = reached_limit(tx, selection.owner.as_deref())? {
+        let limit = limit as u64;
         return Ok(Reply::Rejected(Rejection::TooManyRejudgings { limit }));
     }
     let now = tx.counters.time_ms;
@@ -45,15 +49,33 @@ pub(super) fn create<S: Store>(
     Ok(Reply::RejudgingChanged)
 }
 
+/// Returns the limit that leaves no room for another rejudging of this owner.
+fn reached_limit<S: Store>(
+    tx: &Transaction<S>,
+    owner: Option<&str>,
+) -> Result<Option<usize>, StoreError> {
+    let mut limit = MAX_REJUDGINGS;
+    if owner.is_some() && tx.counters.rules >= RULES_KEEPING {
+        let mut own = tx.view().rejudgings()?;
+        own.retain(|(_, it)| it.selection.owner.as_deref() == owner && it.phase != Phase::Removing);
+        if own.len() >= MAX_REJUDGINGS_OF_OWNER {
+            return Ok(Some(MAX_REJUDGINGS_OF_OWNER));
+        }
+        limit -= MAX_REJUDGINGS_OF_OWNER;
+    }
+    Ok((tx.view().count_rejudgings()? >= limit).then_some(limit))
+}
+
 /// Creates the next new jobs. `behind` is the last job that the previous batch has dealt with, and
 /// `next` the last one of this batch, or `None` if no further one follows. A batch that was proposed
-/// twice has no effect.
+/// twice has no effect. The batch ends early at a job for which the queue or its owner has no room.
 pub(super) fn add_jobs<S: Store>(
     tx: &mut Transaction<S>,
     id: RejudgingId,
     behind: Option<JobId>,
     jobs: Vec<NewJob>,
     next: Option<JobId>,
+    queue: Option<QueueBound>,
 ) -> Result<Reply, StoreError> {
     let Some(mut record) = tx.view().rejudging(id)? else {
         return Ok(Reply::Rejected(Rejection::UnknownRejudging));
@@ -62,7 +84,18 @@ pub(super) fn add_jobs<S: Store>(
         return Ok(Reply::RejudgingChanged);
     }
     for job in jobs {
-        record.jobs += u32::from(add_job(tx, id, &job)?);
+        match add_job(tx, id, &job, queue)? {
+            Added::Created => record.jobs += 1,
+            Added::Skipped => {}
+            Added::NoRoom => {
+                // An event without progress would make the leader try again at once.
+                if record.behind != behind {
+                    write(tx, id, &record)?;
+                }
+                return Ok(Reply::RejudgingChanged);
+            }
+        }
+        record.behind = Some(job.of);
     }
     record.behind = next;
     if next.is_none() {
@@ -72,17 +105,25 @@ pub(super) fn add_jobs<S: Store>(
     Ok(Reply::RejudgingChanged)
 }
 
-/// Creates a new job, unless the old one was removed in the meantime. Returns whether there is a new
-/// one.
+/// What has become of a job of a batch.
+enum Added {
+    Created,
+    /// The old job was removed in the meantime, or the new one exists.
+    Skipped,
+    NoRoom,
+}
+
+/// Creates a new job.
 fn add_job<S: Store>(
     tx: &mut Transaction<S>,
     rejudging: RejudgingId,
     new: &NewJob,
-) -> Result<bool, StoreError> {
+    queue: Option<QueueBound>,
+) -> Result<Added, StoreError> {
     let old = tx.view().job(new.of)?;
     let before = old.as_ref().and_then(Judgement::that_counts);
     let (Some(before), Some(mut spec)) = (before, tx.view().spec(new.of)?) else {
-        return Ok(false);
+        return Ok(Added::Skipped);
     };
     if let (Some(manifest), Some(problem)) = (new.manifest, &mut spec.problem) {
         problem.manifest = manifest;
@@ -99,8 +140,14 @@ fn add_job<S: Store>(
     spec.trace = None;
     let job = new.of;
     spec.rejudge = Some(Rejudge { rejudging, job });
+    if tx.counters.rules >= RULES_KEEPING {
+        let size = stored_size::of_submission(&spec, None);
+        if submit::refuses(tx, &spec, size, queue)?.is_some() {
+            return Ok(Added::NoRoom);
+        }
+    }
     if !submit::accept_new(tx, new.id, &spec)? {
-        return Ok(false);
+        return Ok(Added::Skipped);
     }
     let rejudged = RejudgedJob {
         job: new.id,
@@ -108,7 +155,7 @@ fn add_job<S: Store>(
         after: None,
     };
     tx.put(keys::rejudged(rejudging, new.of), &rejudged)?;
-    Ok(true)
+    Ok(Added::Created)
 }
 
 /// Records the result of a new job, unless its rejudging was discarded.
@@ -207,6 +254,8 @@ pub(super) fn proceed<S: Store>(
             if rejudged.after.is_none() {
                 cancel::cancel(tx, rejudged.job)?;
             }
+        } else if is_superseded(tx, old, &rejudged)? {
+            record.superseded += 1;
         } else {
             replace(tx, old, &rejudged)?;
         }
@@ -225,6 +274,20 @@ fn write<S: Store>(
 ) -> Result<(), StoreError> {
     tx.events.push(Event::RejudgingChanged);
     tx.put(keys::rejudging(id), record)
+}
+
+/// Returns whether the result of a later job counts already. A job is judged by the version of the
+/// problem at its creation, and IDs begin with that time.
+fn is_superseded<S: Store>(
+    tx: &Transaction<S>,
+    old: JobId,
+    rejudged: &RejudgedJob,
+) -> Result<bool, StoreError> {
+    if tx.counters.rules < RULES_KEEPING {
+        return Ok(false);
+    }
+    let counts = tx.view().job(old)?.and_then(|job| job.replaced_by);
+    Ok(counts.is_some_and(|counts| counts.job > rejudged.job))
 }
 
 /// Makes the result of a new job count instead of that of the old one, unless Quorun itself ended the

@@ -47,6 +47,8 @@ impl<S: Store> Transaction<S> {
         for node in self.view().removed()? {
             self.remove(keys::removed(node))?;
         }
+        // The new cluster draws its own, so that two restores of one backup differ.
+        self.remove(keys::IDENTITY.to_vec())?;
         self.events.clear();
         Ok(())
     }

@@ -31,16 +31,7 @@ pub(super) fn submit<S: Store>(
         Err(rejection) => return Ok(Reply::Rejected(rejection)),
     }
     let size = size_of(tx, spec, key.as_ref());
-    let (jobs, bytes) = (tx.counters.queued, tx.counters.queued_bytes);
-    if let Some(rejection) = queue.and_then(|bound| bound.refuses(jobs, bytes, size)) {
-        return Ok(Reply::Rejected(rejection));
-    }
-    if let Some(owner) = &spec.owner
-        && let Some(rejection) = owners::refuses_all(tx, owner, 1, size, queue)?
-    {
-        return Ok(Reply::Rejected(rejection));
-    }
-    if let Some(rejection) = requirements::refuses(tx, [spec])? {
+    if let Some(rejection) = refuses(tx, spec, size, queue)? {
         return Ok(Reply::Rejected(rejection));
     }
     accept(tx, id, spec, key, size)?;
@@ -48,6 +39,25 @@ pub(super) fn submit<S: Store>(
         job: id,
         joined: false,
     })
+}
+
+/// Returns why there is no room for a new job of `size` bytes, or `None` if there is.
+pub(super) fn refuses<S: Store>(
+    tx: &Transaction<S>,
+    spec: &JobSpec,
+    size: u64,
+    queue: Option<QueueBound>,
+) -> Result<Option<Rejection>, StoreError> {
+    let (jobs, bytes) = (tx.counters.queued, tx.counters.queued_bytes);
+    if let Some(rejection) = queue.and_then(|bound| bound.refuses(jobs, bytes, size)) {
+        return Ok(Some(rejection));
+    }
+    if let Some(owner) = &spec.owner
+        && let Some(rejection) = owners::refuses_all(tx, owner, 1, size, queue)?
+    {
+        return Ok(Some(rejection));
+    }
+    requirements::refuses(tx, [spec])
 }
 
 /// Number and total size of the submissions that create new jobs.

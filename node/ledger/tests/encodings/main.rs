@@ -178,6 +178,8 @@ fn all_keys() -> String {
             keys::file_of_problem(file(7), "o", "sum"),
         ),
         ("owned-file", keys::owned_file("o", file(7))),
+        ("gone-file", keys::gone_file(file(7))),
+        ("identity", keys::IDENTITY.to_vec()),
         ("idempotency", keys::idempotency(None, "k")),
         ("idempotency-of-owner", keys::idempotency(Some("o"), "k")),
         ("job", keys::job(id(3))),

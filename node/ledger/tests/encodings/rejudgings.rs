@@ -45,6 +45,11 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
                 after: Verdict::Accepted,
                 jobs: 1,
             }],
+            superseded: 0,
+        }),
+        "superseded-rejudging" => encode(&Rejudging {
+            superseded: 1,
+            ..Rejudging::default()
         }),
         "rejudged-job" => encode(&RejudgedJob {
             job: id(2),

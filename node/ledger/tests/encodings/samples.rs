@@ -35,6 +35,13 @@ pub fn sample(name: &str) -> Result<Vec<u8>, Box<dyn Error>> {
     let ledger = lived();
     let view = ledger.view();
     Ok(match name {
+        "identify" => encode(&Command::Identify {
+            identity: uuid::Uuid::from_u128(7),
+        }),
+        "forget-files" => encode(&Command::ForgetFiles {
+            files: vec![file(7)],
+            until_ms: 1 << 40,
+        }),
         "batch" => encode(&Batch {
             time_ms: 1 << 40,
             eligible: [1, 300].into(),

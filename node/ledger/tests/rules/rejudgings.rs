@@ -2,12 +2,13 @@
 
 use quorun_ledger::rejudging::{NewJob, Phase, Rejudging, RejudgingId, Selection, VerdictChange};
 use quorun_ledger::{
-    Command, JobId, JobProblem, JobResult, JobSpec, Judged, MAX_REJUDGINGS, Outcome, Output,
-    Priority, Rejection, Reply, Score, StoredContent, Submission, Verdict,
+    Command, JobId, JobProblem, JobResult, JobSpec, Judged, MAX_REJUDGINGS,
+    MAX_REJUDGINGS_OF_OWNER, Outcome, Output, Priority, QueueBound, Rejection, Reply, Score,
+    StoredContent, Submission, Verdict,
 };
 
 use crate::common::{Ledger, file, id, node_up, spec};
-use crate::state_of;
+use crate::{owned, state_of};
 
 const REJUDGING: RejudgingId = RejudgingId::from_u128(7);
 
@@ -249,4 +250,95 @@ fn selection_looks_at_the_result_that_counts() {
     // The new job itself is never selected.
     assert_eq!(selected(Verdict::Accepted), [id(1)]);
     assert_eq!(selected(Verdict::WrongAnswer), [id(2), id(3)]);
+}
+
+#[test]
+fn owners_leave_rejudgings_to_others() {
+    let mut ledger = judged();
+    let mut numbers = 0..;
+    let mut create = |owner: Option<usize>, count: usize| {
+        let commands = numbers.by_ref().take(count).map(|number| Command::Rejudge {
+            id: RejudgingId::from_u128(number),
+            selection: Box::new(Selection {
+                owner: owner.map(|owner| owner.to_string()),
+                ..Selection::default()
+            }),
+        });
+        ledger.batch(commands.collect()).replies
+    };
+    let refused = |limit| [Reply::Rejected(Rejection::TooManyRejudgings { limit })];
+    for owner in 0..9 {
+        let replies = create(Some(owner), MAX_REJUDGINGS_OF_OWNER);
+        assert_eq!(replies.last(), Some(&Reply::RejudgingChanged));
+        assert_eq!(create(Some(owner), 1), refused(100));
+    }
+    assert_eq!(create(Some(9), 1), refused(900));
+    assert_eq!(create(None, 1), [Reply::RejudgingChanged]);
+}
+
+#[test]
+fn older_rejudging_does_not_undo_a_newer_one() {
+    let mut ledger = judged();
+    ledger.run(create());
+    ledger.run(add(None, &[1, 2], None));
+    end(&mut ledger, [11, 12], Verdict::WrongAnswer);
+    let newer = RejudgingId::from_u128(8);
+    let again = NewJob {
+        id: id(21),
+        ..new_job(1)
+    };
+    ledger.batch(vec![
+        Command::Rejudge {
+            id: newer,
+            selection: Box::default(),
+        },
+        Command::RejudgeJobs {
+            id: newer,
+            behind: None,
+            jobs: vec![again],
+            next: None,
+        },
+    ]);
+    end(&mut ledger, [21], Verdict::Accepted);
+    for id in [newer, REJUDGING] {
+        ledger.run(Command::SettleRejudging { id, apply: true });
+        ledger.run(Command::ContinueRejudging { id, limit: 9 });
+    }
+    assert_eq!(replaced_by(&ledger, 1), Some((id(21), Verdict::Accepted)));
+    assert_eq!(
+        replaced_by(&ledger, 2),
+        Some((id(12), Verdict::WrongAnswer))
+    );
+    assert_eq!(record(&ledger).superseded, 1);
+}
+
+#[test]
+fn batch_ends_where_the_queue_is_full() {
+    let mut ledger = judged();
+    let (jobs, bytes) = (2, u64::MAX);
+    ledger.queue = Some(QueueBound { jobs, bytes });
+    let nodes = std::mem::take(&mut ledger.eligible);
+    ledger.run(create());
+    ledger.run(add(None, &[1, 2, 3], None));
+    assert_eq!(ledger.run(add(Some(2), &[3], None)).1, []);
+    let Rejudging { phase, behind, .. } = record(&ledger);
+    assert_eq!((phase, behind), (Phase::Selecting, Some(id(2))));
+    assert_eq!(ledger.view().counters().unwrap().queued, 2);
+    ledger.eligible = nodes;
+    ledger.batch(Vec::new());
+    ledger.run(add(Some(2), &[3], None));
+    let Rejudging { phase, jobs, .. } = record(&ledger);
+    assert_eq!((phase, jobs), (Phase::Judging, 3));
+}
+
+#[test]
+fn batch_ends_at_the_limit_of_the_owner() {
+    let mut ledger = judged();
+    ledger.batch([4, 5].map(|n| owned(n, "ada", None)).into());
+    end(&mut ledger, [4, 5], Verdict::Accepted);
+    ledger.batch([6, 7].map(|n| owned(n, "ada", None)).into());
+    ledger.run(create());
+    ledger.run(add(None, &[4, 5], None));
+    assert_eq!(ledger.view().owner_load("ada").unwrap().unfinished, 3);
+    assert_eq!(record(&ledger).behind, Some(id(4)));
 }
