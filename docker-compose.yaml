@@ -93,6 +93,7 @@ x-environment: &environment
   QUORUN_FILES_PER_OWNER_MB:
   QUORUN_FILE_RETENTION_S:
   QUORUN_FILE_STORE:
+  QUORUN_FILE_STORE_PRUNE:
   QUORUN_FILE_CACHE_MB:
   # for QUORUN_FILE_STORE: s3://…, gs://… and az://…; files by their path in /etc/quorun
   AWS_ACCESS_KEY_ID:

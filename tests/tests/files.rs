@@ -567,12 +567,8 @@ async fn uploads_need_room_on_a_majority() {
         }
     })
     .await;
-    // The full node serves the file if it can copy it, and says why it cannot.
-    cluster
-        .client(1)
-        .get(&path(&file))
-        .await
-        .problem(503, "disk-full");
+    // The full node passes the file on.
+    has(cluster.client(1), &file).await;
 }
 
 #[test]

@@ -44,6 +44,7 @@ mod rejudging;
 mod sessions;
 mod settings;
 mod shim;
+mod short_of_disk;
 mod stalls;
 mod storage;
 

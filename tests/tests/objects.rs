@@ -1,6 +1,8 @@
 //! Stored files in an object storage: an S3 server, with its failures.
 
+mod identity;
 mod outage;
+mod requests;
 mod server;
 
 use quorun_tests::{Answer, Client, Cluster, Executor, Node, Plan, eventually};

@@ -14,6 +14,11 @@ pub const MAX_VOTERS: usize = 5;
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct Cluster {
     pub cluster_id: String,
+    /// Random identity, which differs between clusters with the same settings; null while a node has an
+    /// older version.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub identity: Option<String>,
     /// Id of the node that answers.
     pub node: u64,
     /// Id of the leader; null if there is none or this node has lost contact with it.
@@ -94,6 +99,10 @@ pub struct ClusterNode {
     /// Free space on the disk of the data folder, in MiB.
     #[schema(required = true)]
     pub disk_free_mb: Option<u64>,
+    /// True if that disk has too little free space, or no room for a stored file that the node needs.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub disk_short: bool,
     /// Stored files of which the node has an undamaged copy. It should have all files, unless there is an object
     /// storage.
     #[serde(default)]

@@ -317,6 +317,13 @@ fn status(cluster: &Cluster) -> String {
             } else {
                 format!("not ready: {reason}")
             }
+        } else if node.disk_short {
+            notes.push_str(&format!(
+                "node {}: {} MiB of free disk space are too little for a stored file; it passes the file on without keeping it\n",
+                node.id,
+                cell(node.disk_free_mb)
+            ));
+            "ready, short of disk".to_owned()
         } else {
             "ready".to_owned()
         };

@@ -8,9 +8,9 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use tokio::sync::watch;
@@ -18,6 +18,8 @@ use tracing::{info, warn};
 
 /// Interval between two checks.
 const EVERY: Duration = Duration::from_secs(1);
+/// Time for which a disk counts as short of space after a file did not fit, unless it would fit now.
+const SHORT_FOR: Duration = Duration::from_secs(300);
 
 /// Error for a disk with too little free space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -34,6 +36,9 @@ pub struct Low {
 pub struct DiskSpace {
     low: watch::Receiver<Option<Low>>,
     free_mib: Arc<AtomicU64>,
+    reserve_mib: u64,
+    /// Size in bytes of the last file that did not fit, and the time.
+    refused: Arc<Mutex<Option<(u64, Instant)>>>,
 }
 
 impl DiskSpace {
@@ -47,6 +52,36 @@ impl DiskSpace {
     #[must_use]
     pub fn free_mib(&self) -> u64 {
         self.free_mib.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether a file of `size` bytes may be written. If not, the disk counts as
+    /// [short](Self::is_short).
+    #[must_use]
+    pub fn admits(&self, size: u64) -> bool {
+        let fits = self.fits(size);
+        if !fits {
+            *self.refused() = Some((size, Instant::now()));
+        }
+        fits
+    }
+
+    /// Returns whether the free space is too low, or too little for a file that this node needed
+    /// lately.
+    #[must_use]
+    pub fn is_short(&self) -> bool {
+        let refused = self.refused().filter(|(_, at)| at.elapsed() < SHORT_FOR);
+        !self.fits(refused.map_or(0, |(size, _)| size))
+    }
+
+    fn fits(&self, size: u64) -> bool {
+        let free_mib = self.free_mib();
+        let is_known = free_mib > 0;
+        self.low().is_none()
+            && (!is_known || size >> 20 <= free_mib.saturating_sub(self.reserve_mib))
+    }
+
+    fn refused(&self) -> MutexGuard<'_, Option<(u64, Instant)>> {
+        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until the result changes. Never returns if the monitoring has ended.
@@ -92,6 +127,8 @@ impl Guard {
         let space = DiskSpace {
             low: watched,
             free_mib: Arc::clone(&guard.free_mib),
+            reserve_mib,
+            refused: Arc::default(),
         };
         (guard, space)
     }
@@ -99,9 +136,6 @@ impl Guard {
     /// Checks the free space periodically.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            if self.reserve_mib == 0 {
-                return std::future::pending().await;
-            }
             let mut tick = tokio::time::interval(EVERY);
             tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             loop {
@@ -112,9 +146,6 @@ impl Guard {
     }
 
     fn look(&self) {
-        if self.reserve_mib == 0 {
-            return;
-        }
         let left_mib = match self.source.free_mib() {
             Ok(left) => left,
             Err(error) => {
@@ -179,6 +210,20 @@ mod tests {
         std::fs::write(&file, "0").unwrap();
         let (_, off) = Guard::new(folder.path(), 0, Some(&file));
         assert_eq!(off.low(), None);
+    }
+
+    #[test]
+    fn disk_is_short_until_a_refused_file_fits() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("free");
+        std::fs::write(&file, "110").unwrap();
+        let (guard, space) = Guard::new(folder.path(), 100, Some(&file));
+        assert!(space.admits(10 << 20) && !space.is_short());
+        assert!(!space.admits(11 << 20));
+        assert!(space.admits(1) && space.is_short() && space.low().is_none());
+        std::fs::write(&file, "111").unwrap();
+        guard.look();
+        assert!(!space.is_short());
     }
 
     #[test]

@@ -427,6 +427,7 @@ impl Membership {
             version: crate::VERSION.to_owned(),
             applied_index: applied,
             disk_low: low.is_some(),
+            disk_short: inner.disk.is_short(),
             rules: quorun_ledger::RULES,
             states: inner.agreement.states(),
             diverged: diverged.is_some(),

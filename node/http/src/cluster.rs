@@ -24,11 +24,12 @@ const _: () = assert!(quorun_api::cluster::MAX_VOTERS == quorun_engine::reconcil
     description = "The nodes, the leader, the queue, and how far this node's copy of the ledger is.",
     responses((status = 200, description = "The cluster", body = Cluster, example = json!({
         "cluster_id": "01900000-0000-7000-8000-000000000000", "node": 1, "leader": 1, "term": 3, "waits_for": [], "voters_changing": false,
+        "identity": "5f0c2a9e-71d4-4b86-9c35-e2a7d80b6f13",
         "nodes": [{
             "id": 1, "http": "127.0.0.1:8080", "peer": "127.0.0.1:7000", "role": "voter", "alive": true, "ready": true,
             "reason": null, "draining": false, "lost": false, "labels": ["gpu", "memory=64g"], "slots": 2, "busy": 0,
             "sandboxes": { "warm": 2, "busy": 0, "starting": 0, "discarded": 3, "discarded_by": { "worn": 3 } },
-            "disk_free_mb": 51_200, "files": { "files": 3, "bytes": 52_428_800 }, "applied_index": 117, "version": "0.1.0",
+            "disk_free_mb": 51_200, "disk_short": false, "files": { "files": 3, "bytes": 52_428_800 }, "applied_index": 117, "version": "0.1.0",
         }],
         "queue": { "jobs": 0, "bytes": 0 }, "running": 0, "finished": { "jobs": 12, "bytes": 9120 },
         "files": { "files": 3, "bytes": 52_428_800 }, "fenced": 0,
@@ -38,9 +39,14 @@ const _: () = assert!(quorun_api::cluster::MAX_VOTERS == quorun_engine::reconcil
 )]
 pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, Problem> {
     let read = ledger::read(&app.consensus, |view| {
-        Ok((view.nodes()?, view.counters()?, view.all_files()?))
+        Ok((
+            view.nodes()?,
+            view.counters()?,
+            view.all_files()?,
+            view.identity()?,
+        ))
     });
-    let (nodes, counters, files) = read.await.map_err(Error::from)?;
+    let (nodes, counters, files, identity) = read.await.map_err(Error::from)?;
     let consensus = app.consensus.clone();
     let (applied, hash) = tokio::task::spawn_blocking(move || consensus.state())
         .await
@@ -89,6 +95,7 @@ pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, Problem> {
                 busy: node.map(|n| n.busy),
                 sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
                 disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
+                disk_short: report.is_some_and(|r| r.disk_short || r.disk_low),
                 files: report.and_then(|r| r.files.as_ref()).map(|held| FilesHeld {
                     files: held.files,
                     bytes: held.bytes,
@@ -99,6 +106,7 @@ pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, Problem> {
         });
     Ok(Json(Cluster {
         cluster_id: app.options.cluster.to_string(),
+        identity: identity.map(|identity| identity.to_string()),
         node: app.options.id,
         leader: status.leader.filter(|_| app.liveness.in_touch()),
         term: status.term,

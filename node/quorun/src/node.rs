@@ -113,9 +113,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             "whoever reaches the peer port can take part in the cluster: give all nodes a --cluster-secret-file, or --peer-tls-…"
         );
     }
-    if let Some(objects) = &config.objects {
-        file_store::check(&objects.storage, config.cluster, &config.settings.data).await?;
-    }
+    let storage = file_store::check(&config).await?;
     let mut upstreams = None;
     if config.settings.executor_only {
         let (id, cluster) = (config.id, config.cluster);
@@ -343,7 +341,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         images,
         language_reports: Default::default(),
         jobs,
-        files,
+        files: files.clone(),
         problems,
         rejudgings: rejudgings.clone(),
         consensus: consensus.clone(),
@@ -376,13 +374,23 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         let app = app.clone();
         move |spec: &JobSpec, manifest: &Manifest| http::limits_of(&app, spec, manifest)
     };
-    tasks.spawn(rejudgings.run(Arc::new(limits)));
+    tasks.spawn(rejudgings.run(Arc::new(limits), config.ceilings.queue));
     let http_done = serve_http((calls, app), http_listener, closing.clone())?;
 
+    // A node with the object storage of another cluster never becomes ready.
+    let announce = async {
+        if let Some(storage) = &storage {
+            storage.confirm(&files).await?;
+        }
+        tokio::select! {
+            refusal = membership.announce() => anyhow::Result::<()>::Err(refusal.into()),
+            Err(error) = file_store::identify(storage.as_ref(), &files) => Err(error),
+        }
+    };
     let refusal = tokio::select! {
         () = stop.cancelled() => None,
         error = consensus.stopped() => Some(anyhow!(error).context("the consensus has ended")),
-        refusal = membership.announce() => Some(refusal.into()),
+        Err(error) = announce => Some(error),
         refusal = membership.meet_peers(&process) => Some(refusal.into()),
         Err(error) = form(&consensus, forms) => Some(error),
     };

@@ -299,6 +299,11 @@ pub struct Settings {
     /// Set it on all nodes.
     #[arg(long, value_name = "URL")]
     pub file_store: Option<String>,
+    /// Remove objects of --file-store that this cluster has never recorded, such as those of failed uploads
+    ///
+    /// After a restore, these include all files that are newer than the backup. Set it on all nodes.
+    #[arg(long)]
+    pub file_store_prune: bool,
     /// Size of the cache of stored files on this node, MiB; only with --file-store or --executor-only
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 10_240)]
     pub file_cache_mb: u64,

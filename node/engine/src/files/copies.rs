@@ -28,7 +28,7 @@ const UNNAMED: Duration = Duration::from_secs(600);
 /// Interval at which changes that could not be completed are tried again.
 const AGAIN: Duration = Duration::from_secs(5);
 /// Maximum time between two pieces of a file from another node.
-const PIECE: Duration = Duration::from_secs(30);
+pub(super) const PIECE: Duration = Duration::from_secs(30);
 /// Maximum number of files that this node copies or removes at one time in the background.
 pub(super) const AT_ONCE: usize = 4;
 /// Pause between two checks of all files on this node's disk.
@@ -43,7 +43,10 @@ impl Files {
     /// Returns this node's figures.
     #[must_use]
     pub fn figures(&self) -> FileFigures {
+        let objects = self.inner.objects.as_ref();
         FileFigures {
+            storage_errors: objects.map_or(0, |objects| objects.storage.errors()),
+            disk_free_bytes: self.inner.disk.free_mib().saturating_mul(1 << 20),
             here: self.inner.store.totals(),
             is_cache: self.is_cache(),
             copied: self.inner.copied.load(Ordering::Relaxed),
@@ -133,17 +136,27 @@ impl Files {
                 fetched => return fetched,
             }
         }
-        let nodes = {
-            let status = self.inner.consensus.status();
-            let status = status.borrow();
-            // Most voters should have it. A former voter may be the only node that does.
-            let others = status
-                .members
-                .keys()
-                .filter(|id| !status.voters.contains(id));
-            status.voters.iter().chain(others).copied().collect()
-        };
-        self.copy_from(nodes, hash).await
+        self.copy_from(self.members(), hash).await
+    }
+
+    /// Returns the nodes that may have a file. Most voters should have it. A former voter may be the
+    /// only node that does.
+    pub(super) fn members(&self) -> Vec<NodeId> {
+        let status = self.inner.consensus.status();
+        let status = status.borrow();
+        let others = status.members.keys();
+        let others = others.filter(|id| !status.voters.contains(id));
+        status.voters.iter().chain(others).copied().collect()
+    }
+
+    /// Checks whether this node's disk has room for a file. A copy that fails halfway would use up
+    /// the free space for a moment.
+    pub(super) async fn check_disk(&self, hash: FileHash) -> Result<(), Error> {
+        // The record of a new file is written after its copies.
+        let record = self.inner.find(None, hash).await?;
+        let size = record.map_or(0, |(_, file)| file.size);
+        let fits = self.inner.disk.admits(size);
+        fits.then_some(()).ok_or(Error::DiskFull)
     }
 
     /// Copies a file from the first of these nodes that has it, unless this node has it.
@@ -157,9 +170,7 @@ impl Files {
         if inner.store.renew(hash) {
             return Ok(());
         }
-        if inner.disk.low().is_some() {
-            return Err(Error::DiskFull);
-        }
+        self.check_disk(hash).await?;
         let source = inner.source.load(Ordering::Relaxed);
         nodes.sort_by_key(|node| *node != source);
         let mut failed = None;
@@ -244,16 +255,12 @@ impl Files {
     /// the node shuts down.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let objects = async {
-                if let Some(objects) = &self.inner.objects {
-                    self.tend_objects(objects).await;
-                }
-            };
             tokio::join!(
                 self.follow_ledger(),
                 self.check_all(),
                 self.bound_cache(),
-                objects
+                self.sweep_while_leading(),
+                self.draw_identity()
             );
         })
     }

@@ -13,12 +13,15 @@
 //! collects what a backup contains. `service` answers the other nodes. `problems` keeps the problems
 //! that refer to files. `outage` lets jobs wait while the storage fails.
 //! `removal` protects the files that are needed, and `owners` passes files and problems on to other
-//! owners.
+//! owners. `content` reads a file, `sweep` removes objects, and `identity` tells the cluster's
+//! object storage from that of another one.
 
 mod backup;
 mod cache;
+mod content;
 mod copies;
 mod error;
+mod identity;
 mod objects;
 mod outage;
 mod outputs;
@@ -26,6 +29,7 @@ mod owners;
 mod problems;
 mod removal;
 mod service;
+mod sweep;
 mod voting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +37,6 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError, ReadError};
 use quorun_files::{FileStore, Reader, Upload};
@@ -49,6 +52,7 @@ use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
 
 pub use backup::BackedUp;
+pub use content::Content;
 pub use error::Error;
 pub use objects::Objects;
 pub use outage::StorageWatch;
@@ -332,23 +336,7 @@ impl Files {
         });
     }
 
-    /// Opens a file that the ledger has. If this node does not have its bytes, it copies them
-    /// first.
-    ///
-    /// # Errors
-    /// Returns an error if the bytes cannot be copied.
-    pub fn open(&self, hash: FileHash) -> BoxFuture<'_, Result<Content, Error>> {
-        Box::pin(async move {
-            let reader = self.reader(hash).await?;
-            let files = self.clone();
-            Ok(Content {
-                files,
-                hash,
-                reader,
-            })
-        })
-    }
-
+    /// Opens this node's copy of a file, which it makes first if necessary.
     async fn reader(&self, hash: FileHash) -> Result<Reader, Error> {
         match self.inner.store.open_file(hash).await {
             Ok(Some(reader)) => return Ok(reader),
@@ -445,33 +433,6 @@ impl Inner {
         linearized.map_err(|error| match error {
             ReadError::Stopped => jobs::Error::Stopped.into(),
             _ => jobs::Error::NoLeader.into(),
-        })
-    }
-}
-
-/// Content of a file.
-pub struct Content {
-    files: Files,
-    hash: FileHash,
-    reader: Reader,
-}
-
-impl Content {
-    /// Reads from `offset` on. Returns nothing only at the end. If this node's copy is damaged, it
-    /// is first replaced by that of another node.
-    ///
-    /// # Errors
-    /// Returns an error if the copy is damaged, and no other node can be reached that has one.
-    pub fn read(&mut self, offset: u64) -> BoxFuture<'_, Result<Bytes, Error>> {
-        Box::pin(async move {
-            match self.reader.read(offset).await {
-                Ok(piece) => Ok(piece),
-                Err(error) => {
-                    self.files.report_damage(self.hash, &error);
-                    self.reader = self.files.reader(self.hash).await?;
-                    Ok(self.reader.read(offset).await?)
-                }
-            }
         })
     }
 }

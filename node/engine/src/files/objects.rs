@@ -1,26 +1,25 @@
 //! Files in an object storage. The storage has all files, and the disk of each node is a cache.
 //!
 //! - An upload is accepted once the storage has confirmed it.
-//! - The leader removes objects that nothing needs, and stores files that only nodes have, such as
+//! - The leader removes objects that nothing needs (`sweep`), and stores files that only nodes have, such as
 //!   those from the time before the storage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorun_ledger::FileHash;
 use quorun_objects::{Error as StorageError, ObjectStorage};
 use quorun_proto::v1::{PeerReport, StoredFiles};
-use tokio::time::timeout;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 use uuid::Uuid;
 
 use super::{Error, Files};
 use crate::ledger;
 
 /// Objects of a storage, by the file whose content they have.
-type Stored = BTreeMap<FileHash, BTreeSet<Uuid>>;
+pub(super) type Stored = BTreeMap<FileHash, BTreeSet<Uuid>>;
 
 /// Settings of a node with an object storage.
 #[derive(Clone, Debug)]
@@ -30,36 +29,8 @@ pub struct Objects {
     /// Interval between two searches for objects that nothing needs, and the time for which they are
     /// kept at least. An upload must be able to add its record in this time.
     pub sweep: Duration,
-}
-
-/// Objects that nothing needs, with the time since when this is known.
-#[derive(Debug, Default)]
-struct Unneeded(BTreeMap<(FileHash, Uuid), Instant>);
-
-impl Unneeded {
-    /// Compares the objects with the files of the ledger. Returns the objects that nothing has needed
-    /// in any comparison of the last `grace`.
-    fn update(
-        &mut self,
-        named: &BTreeSet<FileHash>,
-        stored: Stored,
-        grace: Duration,
-    ) -> Vec<(FileHash, Uuid)> {
-        let mut now = BTreeMap::new();
-        for (hash, mut objects) in stored {
-            if named.contains(&hash) {
-                // The others are from earlier uploads of the same file.
-                objects.pop_last();
-            }
-            for object in objects {
-                let since = self.0.get(&(hash, object)).copied();
-                now.insert((hash, object), since.unwrap_or_else(Instant::now));
-            }
-        }
-        self.0 = now;
-        let old = self.0.iter().filter(|(_, since)| since.elapsed() >= grace);
-        old.map(|(object, _)| *object).collect()
-    }
+    /// True if objects that the ledger has never recorded are removed as well.
+    pub prune: bool,
 }
 
 #[expect(
@@ -68,6 +39,20 @@ impl Unneeded {
 )]
 pub(super) fn not_stored(error: StorageError) -> Error {
     Error::NotStored(error.to_string())
+}
+
+/// Converts the error of a read. It becomes [`Error::Unavailable`] if the storage does not have the
+/// file.
+pub(super) fn not_read(storage: &ObjectStorage, hash: FileHash, error: StorageError) -> Error {
+    match error {
+        StorageError::Missing => Error::Unavailable(hash),
+        StorageError::Disk(error) => error.into(),
+        error => {
+            warn!(%hash, storage = storage.url(), %error, "a file could not be read");
+            let reason = format!("the object storage: {error}");
+            Error::NotCopied { hash, reason }
+        }
+    }
 }
 
 impl Files {
@@ -131,9 +116,7 @@ impl Files {
         if inner.store.renew(hash) {
             return Ok(());
         }
-        if inner.disk.low().is_some() {
-            return Err(Error::DiskFull);
-        }
+        self.check_disk(hash).await?;
         let upload = inner.store.upload().await?;
         match storage.fetch(hash, upload).await {
             Ok(()) => {
@@ -142,39 +125,8 @@ impl Files {
                 inner.cached.notify_one();
                 Ok(())
             }
-            Err(StorageError::Missing) => Err(Error::Unavailable(hash)),
-            Err(StorageError::Disk(error)) => Err(error.into()),
-            Err(error) => {
-                warn!(%hash, storage = storage.url(), %error, "a file could not be read");
-                let reason = format!("the object storage: {error}");
-                Err(Error::NotCopied { hash, reason })
-            }
+            Err(error) => Err(not_read(storage, hash, error)),
         }
-    }
-
-    /// Keeps the objects as the ledger has the files, while this node leads.
-    pub(super) async fn tend_objects(&self, objects: &Objects) {
-        let mut status = self.inner.consensus.status();
-        while status.wait_for(|now| now.leading).await.is_ok() {
-            let mut unneeded = Unneeded::default();
-            while status.borrow_and_update().leading {
-                if let Err(error) = self.sweep(objects, &mut unneeded).await {
-                    let storage = objects.storage.url();
-                    warn!(storage, %error, "the object storage was not compared with the ledger");
-                }
-                let _ = timeout(objects.sweep, status.wait_for(|now| !now.leading)).await;
-            }
-        }
-    }
-
-    async fn sweep(&self, objects: &Objects, unneeded: &mut Unneeded) -> Result<(), Error> {
-        let Objects { storage, sweep } = objects;
-        let (named, stored) = self.store_all_objects(storage).await?;
-        for (hash, object) in unneeded.update(&named, stored, *sweep) {
-            storage.remove(hash, object).await.map_err(not_stored)?;
-            debug!(%hash, %object, "object removed");
-        }
-        Ok(())
     }
 
     /// Stores all files of the ledger that the storage lacks. Returns the files of the ledger, and
@@ -208,39 +160,5 @@ impl Files {
             info!(moved, "all stored files are in the object storage now");
         }
         Ok((named, stored))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn last_object_of_a_file_is_kept_and_others_after_a_time() {
-        let file = |n| FileHash::new([n; 32]);
-        let object = |n| Uuid::from_u128(n);
-        let named = [file(1), file(2)].into();
-        let stored = || {
-            let all = [
-                (file(1), [object(1), object(2)].into()),
-                (file(2), [object(3)].into()),
-                (file(3), [object(4), object(5)].into()),
-            ];
-            BTreeMap::from(all)
-        };
-        let mut unneeded = Unneeded::default();
-        let hour = Duration::from_secs(3_600);
-        assert_eq!(unneeded.update(&named, stored(), hour), []);
-        let old = [
-            (file(1), object(1)),
-            (file(3), object(4)),
-            (file(3), object(5)),
-        ];
-        assert_eq!(unneeded.update(&named, stored(), Duration::ZERO), old);
-        // A file that has got a record in time starts anew.
-        let all = [file(1), file(2), file(3)].into();
-        unneeded.update(&all, stored(), hour);
-        let since = unneeded.0.keys().copied().collect::<Vec<_>>();
-        assert_eq!(since, [(file(1), object(1)), (file(3), object(4))]);
     }
 }

@@ -3,12 +3,15 @@
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use futures::Stream;
+use quorun_files::Reader;
 use quorun_ledger::{FileHash, NodeId};
 use quorun_proto::FROM_KEY;
 use quorun_proto::v1::files_server::{Files as Service, FilesServer};
 use quorun_proto::v1::{
     CopyAllReply, CopyAllRequest, CopyFileReply, CopyFileRequest, FilePiece, ReadFileRequest,
+    ReadPieceRequest,
 };
 use tonic::{Request, Response, Status};
 
@@ -46,6 +49,37 @@ fn refused(error: Error) -> Status {
     }
 }
 
+/// Opens this node's copy of a file.
+async fn open(files: &Files, hash: FileHash) -> Result<Reader, Status> {
+    let mut opened = files.inner.store.open_file(hash).await;
+    if matches!(opened, Ok(None))
+        && let Some(objects) = &files.inner.objects
+    {
+        // The caller has no object storage yet, or another one.
+        let fetched = files.fetch_object(&objects.storage, hash).await;
+        if !matches!(fetched, Err(Error::Unavailable(_))) {
+            fetched.map_err(refused)?;
+            opened = files.inner.store.open_file(hash).await;
+        }
+    }
+    opened
+        .inspect_err(|error| files.report_damage(hash, error))
+        .map_err(|error| Status::data_loss(error.to_string()))?
+        .ok_or_else(|| Status::not_found("the file is not here"))
+}
+
+async fn read(
+    files: &Files,
+    hash: FileHash,
+    reader: &Reader,
+    offset: u64,
+) -> Result<Bytes, Status> {
+    reader.read(offset).await.map_err(|error| {
+        files.report_damage(hash, &error);
+        Status::data_loss(error.to_string())
+    })
+}
+
 #[tonic::async_trait]
 impl Service for FilesService {
     type ReadStream = Pin<Box<dyn Stream<Item = Result<FilePiece, Status>> + Send>>;
@@ -56,33 +90,26 @@ impl Service for FilesService {
     ) -> Result<Response<Self::ReadStream>, Status> {
         let files = self.files()?.clone();
         let hash = hash_of(&request.into_inner().sha256)?;
-        let mut opened = files.inner.store.open_file(hash).await;
-        if matches!(opened, Ok(None))
-            && let Some(objects) = &files.inner.objects
-        {
-            // The caller has no object storage yet, or another one.
-            let fetched = files.fetch_object(&objects.storage, hash).await;
-            if !matches!(fetched, Err(Error::Unavailable(_))) {
-                fetched.map_err(refused)?;
-                opened = files.inner.store.open_file(hash).await;
-            }
-        }
-        let reader = opened
-            .inspect_err(|error| files.report_damage(hash, error))
-            .map_err(|error| Status::data_loss(error.to_string()))?
-            .ok_or_else(|| Status::not_found("the file is not here"))?;
+        let reader = open(&files, hash).await?;
         let pieces = futures::stream::try_unfold(0, move |offset| {
             let (files, reader) = (files.clone(), reader.clone());
             async move {
-                let content = reader.read(offset).await.map_err(|error| {
-                    files.report_damage(hash, &error);
-                    Status::data_loss(error.to_string())
-                })?;
+                let content = read(&files, hash, &reader, offset).await?;
                 let next = offset + content.len() as u64;
                 Ok((!content.is_empty()).then_some((FilePiece { content }, next)))
             }
         });
         Ok(Response::new(Box::pin(pieces)))
+    }
+
+    async fn read_piece(
+        &self,
+        request: Request<ReadPieceRequest>,
+    ) -> Result<Response<FilePiece>, Status> {
+        let ReadPieceRequest { sha256, offset } = request.into_inner();
+        let (files, hash) = (self.files()?, hash_of(&sha256)?);
+        let content = read(files, hash, &open(files, hash).await?, offset).await?;
+        Ok(Response::new(FilePiece { content }))
     }
 
     async fn copy(

@@ -344,6 +344,8 @@ impl Shown {
             is_cache,
             copied,
             damaged,
+            storage_errors,
+            disk_free_bytes,
         } = self.files;
         for (name, help, value) in [
             (
@@ -371,9 +373,19 @@ impl Shown {
                 "1 if this node keeps only files that it has used",
                 u64::from(is_cache),
             ),
+            (
+                "quorun_disk_free_bytes",
+                "Free space on the disk of this node's data folder",
+                disk_free_bytes,
+            ),
         ] {
             page.gauge(name, help, value)?;
         }
+        page.counter(
+            "quorun_object_storage_errors",
+            "Requests of this node to the object storage that failed after all their repetitions",
+            storage_errors,
+        )?;
         page.counter(
             "quorun_files_copied",
             "Files that this node copied from others",
@@ -619,4 +631,8 @@ pub struct FileFigures {
     pub copied: u64,
     /// Number of copies found to be damaged since the start.
     pub damaged: u64,
+    /// Number of failed requests to the object storage since the start.
+    pub storage_errors: u64,
+    /// Free space on the disk, in bytes.
+    pub disk_free_bytes: u64,
 }

@@ -64,6 +64,7 @@ pub fn objects(settings: &Settings) -> anyhow::Result<Option<Objects>> {
     Ok(Some(Objects {
         storage: ObjectStorage::new(url)?,
         sweep: Duration::from_secs(settings.file_sweep_s),
+        prune: settings.file_store_prune,
     }))
 }
 

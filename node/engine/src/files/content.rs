@@ -1,0 +1,135 @@
+//! Reading of a file. A node reads its own copy, which it makes first if necessary. Without room for
+//! one, it passes the file on from the object storage or from other nodes.
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use quorun_files::Reader;
+use quorun_ledger::{FileHash, NodeId};
+use quorun_objects::RemoteReader;
+use quorun_proto::v1::ReadPieceRequest;
+use tokio::time::timeout;
+use tonic::Code;
+
+use super::copies::PIECE;
+use super::objects::not_read;
+use super::{Error, Files};
+
+/// Content of a file.
+pub struct Content {
+    files: Files,
+    hash: FileHash,
+    source: Source,
+}
+
+enum Source {
+    Disk(Reader),
+    Storage(RemoteReader),
+    /// The other nodes. The one that has answered last is the first.
+    Nodes(Vec<NodeId>),
+}
+
+impl Files {
+    /// Opens a file that the ledger has. If this node does not have its bytes, it copies them
+    /// first, provided that it has room.
+    ///
+    /// # Errors
+    /// Returns an error if the bytes cannot be found.
+    pub fn open(&self, hash: FileHash) -> BoxFuture<'_, Result<Content, Error>> {
+        Box::pin(async move {
+            Ok(Content {
+                source: self.source(hash).await?,
+                files: self.clone(),
+                hash,
+            })
+        })
+    }
+
+    async fn source(&self, hash: FileHash) -> Result<Source, Error> {
+        match self.reader(hash).await {
+            Err(Error::DiskFull) => {}
+            reader => return reader.map(Source::Disk),
+        }
+        if let Some(objects) = &self.inner.objects {
+            let opened = objects.storage.open(hash).await;
+            match opened.map_err(|error| not_read(&objects.storage, hash, error)) {
+                // Files from the time before the storage are on the disks of the nodes.
+                Err(Error::Unavailable(_)) => {}
+                opened => return opened.map(Source::Storage),
+            }
+        }
+        let mut nodes = self.members();
+        nodes.retain(|node| *node != self.inner.node);
+        // There is nothing at this offset, but only a node that has the file says so.
+        self.read_piece(&mut nodes, hash, u64::MAX).await?;
+        Ok(Source::Nodes(nodes))
+    }
+
+    /// Reads from the first of the nodes that has the file, and moves it to the front. That node
+    /// verifies the piece.
+    async fn read_piece(
+        &self,
+        nodes: &mut [NodeId],
+        hash: FileHash,
+        offset: u64,
+    ) -> Result<Bytes, Error> {
+        let mut failed = Error::Unavailable(hash);
+        for place in 0..nodes.len() {
+            let node = nodes[place];
+            let Some(mut client) = self.inner.consensus.files(node) else {
+                continue;
+            };
+            let sha256 = hash.as_bytes().to_vec().into();
+            let piece = client.read_piece(ReadPieceRequest { sha256, offset });
+            let not_copied = |reason: &str| Error::NotCopied {
+                hash,
+                reason: format!("node {node}: {reason}"),
+            };
+            match timeout(PIECE, piece).await {
+                Ok(Ok(piece)) => {
+                    nodes[..=place].rotate_right(1);
+                    return Ok(piece.into_inner().content);
+                }
+                Ok(Err(status)) => match status.code() {
+                    Code::NotFound | Code::DataLoss => {}
+                    // An older version sends only whole files.
+                    Code::Unimplemented => failed = Error::DiskFull,
+                    _ => failed = not_copied(status.message()),
+                },
+                Err(_) => failed = not_copied("no answer in time"),
+            }
+        }
+        Err(failed)
+    }
+}
+
+impl Content {
+    /// Reads from `offset` on. Returns nothing only at the end. If this node's copy is damaged, it
+    /// is first replaced by that of another node.
+    ///
+    /// # Errors
+    /// Returns an error if no place that can be reached has an undamaged copy.
+    pub fn read(&mut self, offset: u64) -> BoxFuture<'_, Result<Bytes, Error>> {
+        Box::pin(async move {
+            match (self.read_source(offset).await, &self.source) {
+                (Err(Error::Disk(error)), _) => self.files.report_damage(self.hash, &error),
+                // The object may have been replaced by that of a later upload.
+                (Err(_), Source::Storage(_)) => {}
+                (piece, _) => return piece,
+            }
+            self.source = self.files.source(self.hash).await?;
+            self.read_source(offset).await
+        })
+    }
+
+    async fn read_source(&mut self, offset: u64) -> Result<Bytes, Error> {
+        let hash = self.hash;
+        match &mut self.source {
+            Source::Disk(reader) => Ok(reader.read(offset).await?),
+            Source::Storage(reader) => reader.read(offset).await.map_err(|error| {
+                let reason = format!("the object storage: {error}");
+                Error::NotCopied { hash, reason }
+            }),
+            Source::Nodes(nodes) => self.files.read_piece(nodes, hash, offset).await,
+        }
+    }
+}

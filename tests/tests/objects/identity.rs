@@ -1,0 +1,190 @@
+//! An object storage belongs to one cluster, which removes only what its ledger has recorded.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use quorun_harness::ignore;
+use quorun_tests::{Cluster, Node, Plan, eventually, program};
+use tempfile::TempDir;
+
+use super::{cluster, plan};
+use crate::files::{content, has, path, put, sha256};
+
+/// An object storage in a folder.
+struct Folder(TempDir);
+
+impl Folder {
+    fn new() -> Self {
+        Self(tempfile::tempdir().expect("a folder"))
+    }
+
+    fn used_by(&self, plan: Plan) -> Plan {
+        let store = format!("--file-store=file://{}", self.0.path().display());
+        plan.arg(store).arg("--file-sweep-s=2")
+    }
+
+    fn claim(&self) -> PathBuf {
+        self.0.path().join("quorun-cluster")
+    }
+
+    fn has(&self, file: &[u8]) -> bool {
+        self.0.path().join(sha256(file)).exists()
+    }
+
+    async fn loses(&self, file: &[u8]) {
+        eventually("the object is removed", async || {
+            (!self.has(file)).then_some(()).ok_or("it is there")
+        })
+        .await;
+    }
+
+    /// Waits until the storage has the identity of a cluster, and returns it.
+    async fn knows(&self, cluster: &Cluster) -> String {
+        eventually("the storage has the identity", async || {
+            let status = cluster.any().cluster().await;
+            let claim = fs::read_to_string(self.claim()).unwrap_or_default();
+            let identity = status["identity"].as_str();
+            let known = identity.filter(|identity| claim.contains(identity));
+            known.map(str::to_owned).ok_or(claim)
+        })
+        .await
+    }
+}
+
+/// Starts a node, and expects that it ends with these words.
+async fn is_refused(node: &mut Node, words: &str) {
+    node.start();
+    assert!(!node.ends().await.success());
+    let log = node.log();
+    let last = log.lines().last().unwrap_or_default();
+    assert!(last.contains(words), "{log}");
+}
+
+async fn quorun(arguments: &[&str]) {
+    let mut command = tokio::process::Command::from(program::command());
+    let output = command.args(arguments).kill_on_drop(true).output().await;
+    let output = output.expect("run quorun");
+    assert!(output.status.success(), "{output:?}");
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().expect("a path in UTF-8")
+}
+
+#[test]
+async fn empty_twin_is_refused() {
+    let storage = Folder::new();
+    let mut cluster = cluster(storage.used_by(plan().nodes(1))).await;
+    let (id, file) = (cluster.id().await, content(1, 1_000));
+    storage.knows(&cluster).await;
+    put(cluster.any(), &file).await.expect(201);
+    let node = cluster.node(1);
+    node.stop().await;
+    let own = node.data().to_owned();
+    let words = "another cluster with the same --peers and --cluster";
+    node.settings().data = own.with_extension("twin");
+    is_refused(node, words).await;
+    // A supervisor starts it again.
+    is_refused(node, words).await;
+
+    // The storage as a version without identities leaves it.
+    fs::write(storage.claim(), format!("{id}\n")).expect("write");
+    let claim = fs::File::open(storage.claim()).expect("open");
+    claim.set_modified(std::time::UNIX_EPOCH).expect("date");
+    is_refused(node, words).await;
+    node.settings().data = own;
+    node.restart().await;
+    storage.knows(&cluster).await;
+    has(cluster.any(), &file).await;
+}
+
+#[test]
+async fn files_newer_than_a_backup_stay_until_they_are_pruned() {
+    let (storage, folder) = (Folder::new(), tempfile::tempdir().expect("a folder"));
+    let mut cluster = cluster(storage.used_by(plan().nodes(1))).await;
+    let first = storage.knows(&cluster).await;
+    let [kept, older, newer] = [1, 2, 3].map(|seed| content(seed, 1_000));
+    for file in [&kept, &older] {
+        put(cluster.any(), file).await.expect(201);
+    }
+    let (backup, data) = (folder.path().join("backup"), folder.path().join("data"));
+    let url = cluster.any().url();
+    quorun(&["cluster", "backup", text(&backup), "--url", url]).await;
+    put(cluster.any(), &newer).await.expect(201);
+
+    let node = cluster.node(1);
+    node.stop().await;
+    let settings = node.settings();
+    let peers = format!("--peers={}", settings.peers);
+    let name = format!("--cluster={}", settings.cluster);
+    let (from, to) = (text(&backup), text(&data));
+    quorun(&["restore", from, "--data", to, "--id=1", &peers, &name]).await;
+    settings.data = data;
+    is_refused(node, "remove the object quorun-cluster").await;
+    fs::remove_file(storage.claim()).expect("hand the storage over");
+    node.restart().await;
+    assert_ne!(storage.knows(&cluster).await, first);
+    // The newer file has been without a record for longer than this one.
+    assert_eq!(cluster.any().delete(&path(&older)).await.status, 204);
+    storage.loses(&older).await;
+    let node = cluster.node(1);
+    eventually("the leader names what it leaves", async || {
+        let log = node.log();
+        log.contains("--file-store-prune").then_some(()).ok_or(log)
+    })
+    .await;
+    assert!(storage.has(&newer));
+
+    node.settings().args.push("--file-store-prune".into());
+    node.restart().await;
+    storage.loses(&newer).await;
+    assert!(storage.has(&kept));
+}
+
+#[test]
+async fn nodes_join_a_cluster_with_an_identity() {
+    let storage = Folder::new();
+    let mut cluster = cluster(storage.used_by(plan().nodes(1))).await;
+    let identity = storage.knows(&cluster).await;
+    let file = content(1, 1_000);
+    put(cluster.any(), &file).await.expect(201);
+    let (member, mut executor) = (cluster.joining(), cluster.joining());
+    executor.args.push("--executor-only".into());
+    for settings in [member, executor] {
+        let id = cluster.start_joining(settings).await;
+        has(cluster.client(id), &file).await;
+        assert_eq!(cluster.client(id).cluster().await["identity"], identity);
+    }
+}
+
+/// Upgrades from the older version that `QUORUN_OLD_BIN` names.
+#[test]
+async fn upgraded_cluster_keeps_its_storage() {
+    let Some(old) = std::env::var_os("QUORUN_OLD_BIN").map(PathBuf::from) else {
+        ignore("QUORUN_OLD_BIN names no older program");
+    };
+    let help = program::command_of(&old).args(["serve", "--help"]).output();
+    if !String::from_utf8_lossy(&help.expect("its help").stdout).contains("--file-store") {
+        ignore("the older program has no object storage");
+    }
+    let storage = Folder::new();
+    let mut cluster = cluster(storage.used_by(plan().program(old))).await;
+    let files = [1, 2, 3].map(|seed| content(seed, 1_000));
+    for (id, file) in (1..).zip(&files) {
+        put(cluster.client(id), file).await.expect(201);
+        // The older program still accepts the storage.
+        cluster.node(3).stop().await;
+        cluster.node(3).restart().await;
+        cluster.node(id).stop().await;
+        cluster.node(id).settings().program = None;
+        cluster.node(id).restart().await;
+        cluster.agree().await;
+    }
+    storage.knows(&cluster).await;
+    assert_eq!(cluster.any().delete(&path(&files[0])).await.status, 204);
+    storage.loses(&files[0]).await;
+    for file in &files[1..] {
+        assert!(storage.has(file));
+        has(cluster.any(), file).await;
+    }
+}
