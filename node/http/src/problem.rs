@@ -476,7 +476,9 @@ impl From<files::Error> for Problem {
                     .retry()
             }
             Error::NotStored(_) => Self::new(ErrorType::FileNotStored, detail).retry(),
-            Error::Unavailable(hash) | Error::NotCopied { hash, .. } => {
+            Error::Unavailable(hash)
+            | Error::NotCopied { hash, .. }
+            | Error::Damaged { hash, .. } => {
                 Self::new(ErrorType::FileUnavailable, detail)
                     .with("sha256", hash.to_string())
                     .retry()

@@ -70,6 +70,14 @@ pub enum Error {
         /// The place, and what happened there.
         reason: String,
     },
+    /// The object storage has other content than that of the file.
+    #[error("the content of file {hash} in the object storage is damaged: its SHA-256 is {found}")]
+    Damaged {
+        /// Hash of the file.
+        hash: FileHash,
+        /// Hash of the content.
+        found: FileHash,
+    },
     /// The disk of this node has too little free space.
     #[error("the disk of this node has no room for the file")]
     DiskFull,

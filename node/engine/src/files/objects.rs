@@ -46,6 +46,10 @@ pub(super) fn not_stored(error: StorageError) -> Error {
 pub(super) fn not_read(storage: &ObjectStorage, hash: FileHash, error: StorageError) -> Error {
     match error {
         StorageError::Missing => Error::Unavailable(hash),
+        StorageError::Damaged(found) => {
+            warn!(%hash, %found, storage = storage.url(), "an object is damaged");
+            Error::Damaged { hash, found }
+        }
         StorageError::Disk(error) => error.into(),
         error => {
             warn!(%hash, storage = storage.url(), %error, "a file could not be read");
