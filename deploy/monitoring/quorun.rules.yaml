@@ -94,8 +94,7 @@ groups:
           description: The slots are free again. The log names the jobs. Check the container engine and the disk.
 
       - alert: QuorunJobsWaitForStorage
-        # a wait that moves from node to node counts too
-        expr: sum by (job) (quorun_jobs_waiting_for_storage) > 0
+        expr: max by (job) (quorun_jobs_waiting_for_storage) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
