@@ -113,7 +113,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
             "whoever reaches the peer port can take part in the cluster: give all nodes a --cluster-secret-file, or --peer-tls-…"
         );
     }
-    let storage = file_store::check(&config).await?;
+    let object_storage = file_store::check(&config).await?;
     let mut upstreams = None;
     if config.settings.executor_only {
         let (id, cluster) = (config.id, config.cluster);
@@ -379,12 +379,12 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
 
     // A node with the object storage of another cluster never becomes ready.
     let announce = async {
-        if let Some(storage) = &storage {
+        if let Some(storage) = &object_storage {
             storage.confirm(&files).await?;
         }
         tokio::select! {
             refusal = membership.announce() => anyhow::Result::<()>::Err(refusal.into()),
-            Err(error) = file_store::identify(storage.as_ref(), &files) => Err(error),
+            Err(error) = file_store::identify(object_storage.as_ref(), &files) => Err(error),
         }
     };
     let refusal = tokio::select! {
