@@ -20,7 +20,7 @@ leads() { # ADDRESS
 }
 
 runs_jobs() { # ADDRESS
-    [[ "$(AUTHORIZATION=$TOKEN http 5 GET "$1" /metrics)" == *$'\nquorun_slots_busy '[1-9]* ]]
+    [[ "$(AUTHORIZATION=$TOKEN http 5 GET "$1" /metrics)" =~ $'\n'quorun_(slots_busy|results_storing)' '[1-9] ]]
 }
 
 set_draining() { # ADDRESS true|false

@@ -90,9 +90,13 @@ pub struct ClusterNode {
     /// Number of jobs that the node can run at one time.
     #[schema(required = true)]
     pub slots: Option<u32>,
-    /// Number of running jobs.
+    /// Number of running jobs that hold a slot.
     #[schema(required = true)]
     pub busy: Option<u32>,
+    /// Number of jobs that have run and wait for the file storage without a slot, if there are any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub storing: Option<u64>,
     /// Sandboxes of the node.
     #[schema(required = true)]
     pub sandboxes: Option<Sandboxes>,

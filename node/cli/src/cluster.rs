@@ -231,7 +231,7 @@ async fn drained(target: &Target, patience: Duration) -> anyhow::Result<u64> {
         tokio::time::sleep(POLL_INTERVAL).await;
         let nodes = status().await?.nodes;
         let own = nodes.iter().find(|other| other.id == node);
-        if own.and_then(|own| own.busy).unwrap_or(0) == 0 {
+        if own.is_none_or(|own| own.busy.unwrap_or(0) == 0 && own.storing.is_none()) {
             break;
         }
     }

@@ -6,16 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_executor::deadline::Step;
-use quorun_executor::{Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task};
+use quorun_executor::{
+    DOWNLOAD_LIMIT, Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task,
+};
 use quorun_ledger::{FileHash, JobId, JobResult, JobSpec, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, Problems, StorageWatch};
 use crate::network::{JobNetwork, Proxy};
 use crate::worker::{JobExecutor, NotRun};
-
-/// Maximum time for the download of one file. It fails much sooner if it makes no progress.
-const DOWNLOAD_LIMIT: Duration = Duration::from_hours(6);
 
 /// Executor whose jobs can refer to stored files and have a network.
 pub struct ExecutorWithFiles {

@@ -2,12 +2,18 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use quorun_ledger::{Content, FileHash, JobSpec, StoredContent};
 use quorun_warden::protocol::{File, MAX_OUTPUT};
 use tokio::sync::mpsc;
+
+use crate::deadline::Step;
+
+/// Maximum time for the download of a stored file. It fails much sooner if it makes no progress.
+pub const DOWNLOAD_LIMIT: Duration = Duration::from_hours(6);
 
 /// Size up to which a stored source file becomes part of the job before it starts, in bytes. The
 /// executor can then look into it, as into any other source.
@@ -92,6 +98,7 @@ impl JobFiles {
             Content::Inline(bytes) => return Ok(bytes.clone()),
             Content::Stored(stored) => stored,
         };
+        let _step = Step::begin(DOWNLOAD_LIMIT);
         let mut file = self.open(stored.hash).await?;
         let mut whole = BytesMut::with_capacity(usize::try_from(stored.size).unwrap_or(0));
         loop {

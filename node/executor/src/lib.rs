@@ -47,7 +47,7 @@ mod warden_client;
 
 pub use backend::{Image, Presence};
 pub use executor::{Error, Executor, JobStreams, start};
-pub use files::{JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
+pub use files::{DOWNLOAD_LIMIT, JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
 pub use health::{Health, Unavailable};
 pub use input::Interaction;
 pub use options::{Kind, Labels, Options};

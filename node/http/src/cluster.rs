@@ -93,6 +93,7 @@ pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, Problem> {
                     .collect(),
                 slots: node.map(|n| n.slots),
                 busy: node.map(|n| n.busy),
+                storing: node.map(|n| n.storing.len() as u64).filter(|n| *n > 0),
                 sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
                 disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
                 disk_short: report.is_some_and(|r| r.disk_short || r.disk_low),

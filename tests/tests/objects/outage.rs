@@ -28,6 +28,14 @@ async fn figure(client: &Client, name: &str) -> f64 {
     client.figures().await.sum(name, &[])
 }
 
+async fn are_waiting(client: &Client, jobs: f64) {
+    eventually("the metric counts the jobs that wait", async || {
+        let waiting = figure(client, "quorun_jobs_waiting_for_storage").await;
+        (waiting == jobs).then_some(()).ok_or(waiting)
+    })
+    .await;
+}
+
 #[test]
 async fn jobs_wait_for_their_input_without_a_slot() {
     let s3 = S3::start().await;
@@ -57,7 +65,7 @@ async fn jobs_wait_for_their_input_without_a_slot() {
             waits(client, id, "queued").await;
         }
         plain_job_passes(client).await;
-        assert_eq!(figure(client, "quorun_jobs_waiting_for_storage").await, 3.0);
+        are_waiting(client, 3.0).await;
         let cancelled = ids.remove(0);
         let answer = client.delete(&format!("/v1/jobs/{cancelled}")).await;
         assert_eq!(answer.expect(200)["verdict"], "cancelled");
@@ -89,11 +97,9 @@ async fn results_wait_for_the_storage_without_a_slot() {
     plain_job_passes(client).await;
     let answer = client.delete(&format!("/v1/jobs/{cancelled}")).await;
     assert_eq!(answer.expect(200)["verdict"], "cancelled");
-    eventually("the cancelled job waits no more", async || {
-        let waiting = figure(client, "quorun_jobs_waiting_for_storage").await;
-        (waiting == 1.0).then_some(()).ok_or(waiting)
-    })
-    .await;
+    are_waiting(client, 1.0).await;
+    let node = &client.cluster().await["nodes"][0];
+    assert_eq!((&node["busy"], &node["storing"]), (&json!(0), &json!(1)));
     s3.fail(Fault::None);
     let (done, whole) = (client.finished(&id).await, vec![0; 600_000]);
     assert_eq!(done["attempts"], 1, "{done}");

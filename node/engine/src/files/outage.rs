@@ -2,7 +2,7 @@
 //!
 //! A job does not wait for the storage in a slot. If a file does not arrive soon, the node probes
 //! the object storage. While the probe fails, it defers all jobs whose files it lacks. The leader
-//! resumes deferred jobs when its own probe succeeds. Without an object storage there is nothing to
+//! resumes deferred jobs when its own probe succeeds, and now and then if not. Without an object storage there is nothing to
 //! probe: a job is deferred if the nodes that may have its file fail, and resumed after a pause.
 
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::ledger;
 const PROBE_AFTER: Duration = Duration::from_secs(1);
 /// Time limit of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Longest pause before jobs are resumed that were deferred again and again.
+/// Longest pause before deferred jobs are resumed.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// Maximum number of jobs that one command resumes, so that no batch takes long to apply.
 const RESUME_AT_ONCE: u32 = 500;
@@ -122,17 +122,21 @@ impl StorageWatch {
         }
     }
 
-    /// Resumes deferred jobs while this node leads. The probe does not see every failure, such as
-    /// that of another node's network, so the pause grows while jobs keep coming back.
+    /// Resumes deferred jobs while this node leads. Other nodes may fare better or worse than this
+    /// one, so the probe only shortens the pause, and the pause grows while all jobs come back.
     async fn resume_jobs(&self) {
         let inner = &self.files.inner;
         let mut status = inner.consensus.status();
-        let mut pause = PROBE_AFTER;
+        let (mut pause, mut before, mut since) = (PROBE_AFTER, u64::MAX, Instant::now());
         while status.wait_for(|now| now.leading).await.is_ok() {
             sleep(pause).await;
             let counters = ledger::look(&inner.consensus, View::counters).await;
             let deferred = counters.map_or(0, |counters| counters.deferred);
-            if deferred == 0 || self.probe().await.is_some() {
+            if deferred == 0 {
+                (pause, before, since) = (PROBE_AFTER, u64::MAX, Instant::now());
+                continue;
+            }
+            if since.elapsed() < MAX_PAUSE && self.probe().await.is_some() {
                 pause = PROBE_AFTER;
                 continue;
             }
@@ -143,7 +147,11 @@ impl StorageWatch {
                     break;
                 }
             }
-            pause = MAX_PAUSE.min(pause * 2);
+            pause = match deferred < before {
+                true => PROBE_AFTER,
+                false => MAX_PAUSE.min(pause * 2),
+            };
+            (before, since) = (deferred, Instant::now());
         }
     }
 }

@@ -288,6 +288,11 @@ impl Shown {
             node.map_or(0, |n| n.slots.into()),
         )?;
         page.gauge(
+            "quorun_results_storing",
+            "Results on this node that wait for the file storage without a slot",
+            node.map_or(0, |n| n.storing.len() as u64),
+        )?;
+        page.gauge(
             "quorun_slots_busy",
             "Attempts that hold a slot of this node",
             node.map_or(0, |n| n.busy.into()),

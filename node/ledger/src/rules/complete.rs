@@ -6,7 +6,7 @@ use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::{files, jobs, sessions};
+use super::{files, identity, jobs, sessions};
 
 /// Accepts a result if it comes from the current attempt. A worker may report the same result again
 /// if it does not know that the first report was committed. It then gets the same reply.
@@ -22,6 +22,8 @@ pub(super) fn complete<S: Store>(
 ) -> Result<Reply, StoreError> {
     let job = tx.view().job(id)?;
     settle_slot(tx, id, attempt, node)?;
+    let files = result.output.files.iter();
+    let uploaded: Vec<_> = files.filter_map(|file| file.stored).collect();
     let completion = match job {
         Some(job) if is_current(&job, attempt, node) => {
             sessions::limit_output(tx, &job, &mut result.output)?;
@@ -34,6 +36,12 @@ pub(super) fn complete<S: Store>(
         Some(job) if is_repeated(&job, attempt, node, &result) => Completion::Committed,
         _ => fenced(tx),
     };
+    // The objects of files that get no record would otherwise stay in the storage.
+    for hash in uploaded {
+        if !tx.view().has_file(hash)? {
+            identity::file_gone(tx, hash)?;
+        }
+    }
     Ok(Reply::Completed(completion))
 }
 
