@@ -278,7 +278,11 @@ impl Rejudgings {
                 Phase::Judging | Phase::Applied => continue,
             };
             let proposed = match command {
-                Ok(Some(command)) => self.propose(id, command).await,
+                Ok(Some(command)) => match self.propose(id, command).await {
+                    // It was removed after the read above.
+                    Err(Error::NotFound(_)) => Ok(()),
+                    proposed => proposed,
+                },
                 other => other.map(drop),
             };
             result = proposed.and(result);
