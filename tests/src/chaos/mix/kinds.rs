@@ -251,15 +251,17 @@ impl JobClient<'_> {
         let is_one = page["jobs"].as_array().map(Vec::len) == Some(1);
         self.expect(is_one, "one job should be judged again", &page)?;
         let new = id_of(&page["jobs"][0]["after"]);
-        let ending = self.check_cases(&self.finished(new).await?)?;
+        let judged = self.finished(new).await?;
+        let ending = self.check_cases(&judged)?;
         let path = format!("{rejudging}/apply");
         caller
             .send(Request::new(Method::POST, &path, &[200]))
             .await?;
         reaches(caller, rejudging, "applied").await?;
         let shown = caller.get(&format!("/v1/jobs/{old}")).await?;
-        let is_replaced = shown["replaced_by"]["id"] == new;
-        self.expect(is_replaced, &format!("{new} should replace it"), &shown)?;
+        let counts = (judged["verdict"] != "internal_error").then_some(new);
+        let holds = shown["replaced_by"]["id"].as_str() == counts;
+        self.expect(holds, &format!("replaced_by should be {counts:?}"), &shown)?;
         Some(ending)
     }
 }
