@@ -1,9 +1,9 @@
 //! The cluster's identity, and the markers of files that are gone.
 
-use quorun_ledger::{Command, Transaction};
+use quorun_ledger::{Command, OutputFile, Transaction};
 use uuid::Uuid;
 
-use crate::common::{Ledger, begin_rules, file};
+use crate::common::{Ledger, begin_rules, file, id, node_up, result, submit};
 
 fn store(owner: &str) -> Command {
     Command::StoreFile {
@@ -56,6 +56,30 @@ fn file_is_gone_with_its_last_record() {
         ledger.run(Command::ForgetFiles { files, until_ms });
     }
     assert!(!is_gone(&ledger));
+}
+
+#[test]
+fn output_file_without_a_record_is_gone() {
+    // The file is kept, finds no room, or belongs to a void attempt.
+    for (attempt, max_bytes, gone) in [(1, 9, false), (1, 4, true), (2, 9, true)] {
+        let mut ledger = Ledger::default();
+        ledger.begin_rules();
+        ledger.batch(vec![node_up(1, 1, 1), submit(1)]);
+        let mut result = Box::new(result(""));
+        result.output.files.push(OutputFile {
+            size: 5,
+            stored: Some(file(1)),
+            ..OutputFile::default()
+        });
+        ledger.run(Command::CompleteWithFiles {
+            job: id(1),
+            attempt,
+            node: 1,
+            result,
+            max_bytes,
+        });
+        assert_eq!(is_gone(&ledger), gone, "{attempt} {max_bytes}");
+    }
 }
 
 #[test]
