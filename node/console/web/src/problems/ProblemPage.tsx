@@ -22,9 +22,10 @@ type Test = ProblemContent["tests"][number];
 type Groups = NonNullable<ProblemContent["groups"]>;
 
 export function ProblemPage({ name }: { name: string }) {
-  const owner = route.value.query.get("owner") ?? undefined;
+  const owner = route.value.query.get("owner");
   const read = (signal: AbortSignal): Promise<StoredProblem> => {
-    const params = { path: { name }, query: { include: "content" as const, owner } };
+    const query = { include: "content" as const, ...(owner !== null && { owner }) };
+    const params = { path: { name }, query };
     return data(api.GET("/v1/problems/{name}", { params, signal }));
   };
   const { value: problem, error } = usePoll(read, REFRESH, `${name} ${owner}`);
