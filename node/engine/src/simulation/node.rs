@@ -144,6 +144,9 @@ async fn dispatch(
     worker: Worker,
     membership: Membership,
 ) {
+    /// Each process of node 1 overlooks this one of its assignments, which its audit must find.
+    const OVERLOOKED: u32 = 10;
+    let mut assignments = 0;
     while let Some(notice) = notices.recv().await {
         let handled = match notice {
             Notice::Events(events, at) => {
@@ -156,7 +159,13 @@ async fn dispatch(
                             attempt,
                             node,
                             incarnation,
-                        } => worker.assigned(job, attempt, node, incarnation, at),
+                        } => {
+                            let counts = node == 1 && (node, incarnation) == observer.process;
+                            assignments += u32::from(counts);
+                            if !counts || assignments != OVERLOOKED {
+                                worker.assigned(job, attempt, node, incarnation, at);
+                            }
+                        }
                         Event::Revoked { job, attempt, node } => worker.revoked(job, attempt, node),
                         Event::NodeChanged { node } => {
                             handled = handled.and(membership.node_changed(node).await);
@@ -281,6 +290,7 @@ pub(super) async fn process(
         }),
     };
     tokio::spawn(scheduler.run());
+    tokio::spawn(worker.clone().audit());
     let observer = Observer {
         process: (id, incarnation),
         consensus: consensus.clone(),
