@@ -267,12 +267,12 @@ fn owners_leave_rejudgings_to_others() {
         ledger.batch(commands.collect()).replies
     };
     let refused = |limit| [Reply::Rejected(Rejection::TooManyRejudgings { limit })];
-    for owner in 0..9 {
-        let replies = create(Some(owner), MAX_REJUDGINGS_OF_OWNER);
-        assert_eq!(replies.last(), Some(&Reply::RejudgingChanged));
-        assert_eq!(create(Some(owner), 1), refused(100));
-    }
-    assert_eq!(create(Some(9), 1), refused(900));
+    let replies = create(Some(1), MAX_REJUDGINGS_OF_OWNER);
+    assert_eq!(replies.last(), Some(&Reply::RejudgingChanged));
+    assert_eq!(create(Some(1), 1), refused(100));
+    create(None, 799);
+    assert_eq!(create(Some(2), 1), [Reply::RejudgingChanged]);
+    assert_eq!(create(Some(2), 1), refused(900));
     assert_eq!(create(None, 1), [Reply::RejudgingChanged]);
 }
 
