@@ -511,7 +511,7 @@ mod tests {
             finished: 0,
             unfinished: 0,
             time_ms: 0,
-            expired: false,
+            expired: quorun_ledger::view::Expired::default(),
             files: Vec::new(),
         };
         restoring(&folder).unwrap();
