@@ -29,7 +29,7 @@ use axum::extract::{ConnectInfo, Path, State};
 use axum::response::{IntoResponse, Response};
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::stream::{SplitSink, SplitStream};
-use futures::{SinkExt, Stream, StreamExt};
+use futures::{FutureExt, SinkExt, Stream, StreamExt};
 use http::{HeaderMap, header};
 use quorun_api::attach::{
     self, CLOSE, PROTOCOL, SIGNAL, SIZE, STATE, STDERR, STDIN, STDOUT, Signal, Terminal,
@@ -177,17 +177,25 @@ async fn serve(app: App, job: JobId, heard: StreamCursor, socket: WebSocket) {
     // The three tasks depend on each other only through channels, so output is sent while the
     // client is still sending input.
     let end = {
-        let shows = show(&mut sink, Box::pin(followed), &runs);
+        let mut shows = std::pin::pin!(show(&mut sink, Box::pin(followed), &runs).fuse());
         let hears = hear(&mut source, &to_talk);
-        let talks = talk(&app, job, place, said);
-        tokio::select! {
-            end = shows => end,
+        let mut talks = std::pin::pin!(talk(&app, job, place, said));
+        let end = tokio::select! {
+            end = &mut shows => end,
             end = hears => end,
-            end = talks => Some(end),
+            end = &mut talks => Some(end),
             () = app.closing.cancelled() => {
                 Some(End::new(NODE_ENDS, "this node is about to end; attach through another one"))
             }
+        };
+        if end.is_none() {
+            // The client's last input may still wait in the channel, until the job's node is known.
+            tokio::select! {
+                _ = tokio::time::timeout(LAST_WORDS, to_talk.reserve_many(MESSAGES)) => {}
+                _ = futures::future::join(shows, talks) => {}
+            }
         }
+        end
     };
     // The client has disconnected or has sent a close frame.
     let Some(End { code, reason }) = end else {

@@ -141,6 +141,26 @@ sys.exit(7)
 ";
 
 #[test]
+async fn input_just_before_a_close_arrives() {
+    let cluster = SharedCluster::join().await;
+    let id = cluster.any().submit(&interactive("python", ECHO)).await;
+    let mut watcher = Attached::open(cluster.any(), &id).await;
+    watcher.until("ready").await;
+    let mut expected = "ready\n".to_owned();
+    for (n, client) in cluster.clients().into_iter().enumerate() {
+        let mut socket = Attached::open(client, &id).await.socket;
+        let line = Message::Binary(format!("\0{n}\n").into());
+        // Both frames leave together.
+        socket.feed(line).await.expect("send");
+        socket.close(None).await.expect("close");
+        expected += &format!("got {n}\n");
+        watcher.until(&expected).await;
+    }
+    watcher.eof().await;
+    assert_eq!(watcher.end().await.0["exit_code"], 7);
+}
+
+#[test]
 async fn interactive_job_works_through_every_node() {
     let cluster = SharedCluster::join().await;
     let submitter = cluster.client(1);
