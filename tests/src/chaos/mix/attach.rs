@@ -19,7 +19,7 @@ pub(super) enum Attacher {
     Talks,
     /// Sends a megabyte that the program does not read.
     Floods,
-    /// Closes the connection.
+    /// Closes the connection, and stays away.
     Leaves,
     /// Keeps the connection open, and never reads.
     Sleeps,
@@ -47,6 +47,16 @@ impl Attacher {
         let stream = TcpStream::connect(address).await?;
         let (mut socket, _) = tokio_tungstenite::client_async(request, stream).await?;
         let message = |kind: u8, data: &[u8]| Message::Binary([&[kind], data].concat().into());
+        if self == Self::Leaves {
+            // Nothing keeps the input of a client that leaves while the job is queued.
+            let is_queued = |state: &Message| state.to_text().is_ok_and(|s| s.contains("queued"));
+            while socket
+                .next()
+                .await
+                .transpose()?
+                .is_some_and(|m| m.is_ping() || is_queued(&m))
+            {}
+        }
         let line = format!("{input}\n");
         socket.send(message(STDIN, line.as_bytes())).await?;
         match self {
@@ -61,7 +71,11 @@ impl Attacher {
                         .await?;
                 }
             }
-            Self::Leaves => return socket.close(None).await,
+            Self::Leaves => {
+                socket.close(None).await?;
+                while let Some(Ok(_)) = socket.next().await {}
+                std::future::pending().await
+            }
             Self::Sleeps => std::future::pending().await,
         }
         while socket.next().await.transpose()?.is_some() {}
