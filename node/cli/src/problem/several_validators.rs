@@ -54,8 +54,9 @@ pub fn program(validators: &[Program], contents: &mut Contents<'_>) -> anyhow::R
     }
     script += "exit 42\n";
     files.insert(0, json!({ "name": "validators.sh", "content": script }));
-    // The validators are compiled in each run, which can take long on a busy node.
-    let limits = json!({ "cpu_ms": 20_000, "wall_ms": 30_000 });
+    // The validators are compiled in each run, which can take long on a busy node. The
+    // wall-clock limit follows from this one, and shrinks if there are many cases.
+    let limits = json!({ "cpu_ms": 20_000 });
     Ok(
         json!({ "language": "bash", "files": files, "entrypoint": "validators.sh", "limits": limits }),
     )
