@@ -144,9 +144,10 @@ async fn dispatch(
     worker: Worker,
     membership: Membership,
 ) {
-    /// Each process of node 1 overlooks this one of its assignments, which its audit must find.
-    const OVERLOOKED: u32 = 10;
-    let mut assignments = 0;
+    /// From this time on, node 1 overlooks one assignment, which its audit must find. Before, a
+    /// fault would take the job from it anyway.
+    const OVERLOOKS_FROM: Duration = Duration::from_secs(20);
+    let mut has_overlooked = false;
     while let Some(notice) = notices.recv().await {
         let handled = match notice {
             Notice::Events(events, at) => {
@@ -160,9 +161,11 @@ async fn dispatch(
                             node,
                             incarnation,
                         } => {
-                            let counts = node == 1 && (node, incarnation) == observer.process;
-                            assignments += u32::from(counts);
-                            if !counts || assignments != OVERLOOKED {
+                            let is_own = node == 1 && (node, incarnation) == observer.process;
+                            let is_late = turmoil::sim_elapsed() >= Some(OVERLOOKS_FROM);
+                            if is_own && is_late && !has_overlooked {
+                                has_overlooked = true;
+                            } else {
                                 worker.assigned(job, attempt, node, incarnation, at);
                             }
                         }
