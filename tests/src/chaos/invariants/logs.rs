@@ -75,6 +75,25 @@ const ALLOWED: &[(&str, &str)] = &[
         "background task failed",
         "the process was ending, and what it did with files was given up",
     ),
+    ("beyond its time limits", "an attempt was aborted"),
+    (
+        "the cluster did not confirm in time",
+        "there was no majority",
+    ),
+    ("no leader was reached within", "there was no majority"),
+    (
+        "error=this node is shutting down",
+        "a node ended while it worked on a rejudging",
+    ),
+    (
+        "nodes that are needed have stored the file",
+        "there was no majority",
+    ),
+    (
+        "the content of file ",
+        "the nodes with a copy were down or cut off",
+    ),
+    ("has no room for the file", "a disk was full"),
     (
         "report not committed yet",
         "there was no leader for some seconds",
