@@ -10,11 +10,16 @@ const NAME = "<img src=x onerror=alert(1)>.txt";
 
 test("files are uploaded, found, saved and deleted", async ({ ui, cluster }) => {
   const { page } = ui;
-  // Earlier tests with this cluster have stored files.
+  // Earlier tests with this cluster have stored files, and left sessions that need them.
+  const sessions = `${cluster.url(1)}/v1/sessions`;
+  const left = (await (await fetch(sessions)).json()) as { sessions: { id: string }[] };
+  for (const { id } of left.sessions) {
+    expect((await fetch(`${sessions}/${id}`, { method: "DELETE" })).status).toBe(204);
+  }
   const all = `${cluster.url(1)}/v1/files`;
   const earlier = (await (await fetch(all)).json()) as { files: { sha256: string }[] };
   for (const { sha256 } of earlier.files) {
-    await fetch(`${all}/${sha256}`, { method: "DELETE" });
+    expect((await fetch(`${all}/${sha256}`, { method: "DELETE" })).status).toBe(204);
   }
   await ui.open(cluster.url(1), "#/files");
   const main = page.getByRole("main");
