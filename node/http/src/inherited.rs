@@ -7,7 +7,11 @@ use quorun_ledger::{FileHash, Problem};
 
 use super::access::Caller;
 use super::app::App;
-use super::problems::owner;
+
+/// Returns the owner of what a caller stores; empty without tokens.
+pub fn owner(caller: &Caller) -> String {
+    caller.owner().map(|owner| owner.name).unwrap_or_default()
+}
 
 /// Returns a file that the caller wants to read.
 pub async fn file(app: &App, caller: &Caller, hash: FileHash) -> Result<OwnedFile, Error> {

@@ -478,11 +478,9 @@ impl From<files::Error> for Problem {
             Error::NotStored(_) => Self::new(ErrorType::FileNotStored, detail).retry(),
             Error::Unavailable(hash)
             | Error::NotCopied { hash, .. }
-            | Error::Damaged { hash, .. } => {
-                Self::new(ErrorType::FileUnavailable, detail)
-                    .with("sha256", hash.to_string())
-                    .retry()
-            }
+            | Error::Damaged { hash, .. } => Self::new(ErrorType::FileUnavailable, detail)
+                .with("sha256", hash.to_string())
+                .retry(),
             Error::DiskFull => Self::new(ErrorType::DiskFull, detail).retry(),
             Error::Disk(_) => Self::new(ErrorType::NodeFailing, detail).retry(),
             Error::Unconfirmed => Self::new(

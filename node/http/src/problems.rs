@@ -14,6 +14,7 @@ use serde_json::json;
 use utoipa::ToSchema;
 
 use super::app::App;
+use super::inherited::owner;
 use super::json::Json;
 use super::path_parameters::path;
 use super::problem::{ErrorType, Problem, quoted};
@@ -217,11 +218,6 @@ pub async fn list(
             .next
             .map(|position| cursor::after_position(&position, &only)),
     }))
-}
-
-/// Returns the owner whose problems a caller can use; empty without tokens.
-pub fn owner(caller: &Caller) -> String {
-    caller.owner().map(|owner| owner.name).unwrap_or_default()
 }
 
 /// Validates the name of a problem.

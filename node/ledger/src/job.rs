@@ -28,7 +28,7 @@ use self::session::Run;
 pub use self::spec::{JobSpec, Terminal};
 use crate::codec::is_false;
 use crate::language;
-use crate::node::NodeId;
+use crate::node_id::NodeId;
 use crate::priority::Priority;
 pub use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::requirement::with_requirements;

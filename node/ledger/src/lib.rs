@@ -57,6 +57,7 @@ pub mod job;
 pub mod keys;
 pub mod language;
 pub mod node;
+mod node_id;
 pub mod owner;
 pub mod priority;
 pub mod problem;

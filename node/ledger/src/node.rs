@@ -5,11 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::job::JobId;
+pub use crate::node_id::NodeId;
 use crate::requirement::{Labels, Requirement, parts_of_needs};
-
-/// ID of a node, from its command line or from its admission. Never 0, and never reused for another
-/// node.
-pub type NodeId = u64;
 
 /// A node that was admitted to a running cluster, as opposed to one of its initial nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

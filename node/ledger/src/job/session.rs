@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{IdempotencyKey, JobId};
-use crate::node::NodeId;
+use crate::node_id::NodeId;
 
 /// Place of a submission in its session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
