@@ -275,8 +275,13 @@ pub async fn remove(
 ) -> Result<StatusCode, Problem> {
     let hash = file_hash(hash)?;
     let only = caller.only().map(ToOwned::to_owned);
-    app.files.remove(only, hash).await?;
-    Ok(StatusCode::NO_CONTENT)
+    match app.files.remove(only, hash).await {
+        Ok(()) => Ok(StatusCode::NO_CONTENT),
+        Err(quorun_engine::files::Error::Needed { hash, owner, users }) => {
+            Err(file_users::needed(hash, &owner, &users))
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// List files

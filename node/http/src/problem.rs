@@ -451,7 +451,7 @@ impl From<files::Error> for Problem {
             Error::NotFound(hash) => {
                 Self::new(ErrorType::UnknownFile, detail).with("sha256", hash.to_string())
             }
-            Error::Needed { hash, owner, users } => super::file_users::needed(hash, &owner, &users),
+            Error::Needed { .. } => Self::new(ErrorType::FileNeeded, detail),
             Error::WrongHash(hash) => Self::new(
                 ErrorType::WrongHash,
                 format!(

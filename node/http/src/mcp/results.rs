@@ -127,7 +127,7 @@ pub fn of_run(run: &SessionRun, details: &Details) -> Value {
     for shown in &run.results {
         match (shown.get("image/png"), shown.get("text/plain")) {
             (Some(image), _) => {
-                images.push(json!({ "type": "image", "data": image, "mimeType": "image/png" }))
+                images.push(json!({ "type": "image", "data": image, "mimeType": "image/png" }));
             }
             (None, Some(text)) => report.results.push(shortened(text)),
             (None, None) => {

@@ -74,7 +74,7 @@ impl Attacher {
             Self::Leaves => {
                 socket.close(None).await?;
                 while let Some(Ok(_)) = socket.next().await {}
-                std::future::pending().await
+                std::future::pending::<()>().await;
             }
             Self::Sleeps => std::future::pending().await,
         }
