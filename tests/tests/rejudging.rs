@@ -238,3 +238,18 @@ async fn rejudgings_leave_room_in_the_queue() {
         assert_eq!(reaches(&[client], &id, "ready").await["jobs"], 3);
     }
 }
+
+#[test]
+async fn node_without_a_majority_does_not_vouch_for_a_verdict() {
+    let mut cluster = Cluster::of_processes().await;
+    put(cluster.client(1), "3").await;
+    let judged = cluster.client(1).run(&submission(true)).await;
+    let path = format!("/v1/jobs/{}", judged["id"].as_str().expect("an id"));
+    // For all that node 1 knows, the others go on and judge the job again.
+    cluster.node(2).kill();
+    cluster.node(3).kill();
+    let client = cluster.client(1);
+    client.get(&path).await.problem(503, "no-quorum");
+    let stale = client.get(&format!("{path}?consistency=stale")).await;
+    assert_eq!(stale.expect(200)["verdict"], "accepted");
+}

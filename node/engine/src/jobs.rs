@@ -210,11 +210,12 @@ impl Jobs {
     pub fn get(&self, job: JobId, stale: bool) -> BoxFuture<'_, Result<Details, Error>> {
         Box::pin(async move {
             let local = self.inner.local(job).await?;
-            // Only a rejudging changes a finished job. Its removal may be missing here.
+            // Only a rejudging changes a finished job. Its removal may be missing here. So may a
+            // whole rejudging, which submissions to a problem have to expect.
             let is_final = !stale
-                && local
-                    .as_ref()
-                    .is_some_and(|details| details.job.state == JobState::Finished)
+                && local.as_ref().is_some_and(|Details { job, .. }| {
+                    job.state == JobState::Finished && job.problem.is_none()
+                })
                 && !ledger::look(&self.inner.consensus, move |view| view.is_rejudged(job)).await?;
             let mut details = match local {
                 Some(details) if stale || is_final => details,
