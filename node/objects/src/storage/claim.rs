@@ -84,7 +84,7 @@ impl ObjectStorage {
     /// Returns an error if the storage cannot be read, or belongs to no cluster.
     pub async fn is_used(&self) -> Result<bool, Error> {
         let store = &self.inner.store;
-        let claim = self.step(store.head(&self.claim_path())).await?;
+        let claim = self.step(store.get(&self.claim_path())).await?.meta;
         let mut objects = store.list(Some(&self.inner.prefix));
         while let Some(object) = self.step(objects.try_next()).await? {
             if object.last_modified >= claim.last_modified && self.parse(&object).is_some() {
