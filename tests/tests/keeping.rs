@@ -1,4 +1,4 @@
-//! What a cluster keeps for its clients: needed files, the runs of sessions, and restored files.
+//! Data that a cluster keeps for its clients: needed files, the runs of sessions, and restored files.
 
 use std::path::Path;
 

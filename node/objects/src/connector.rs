@@ -152,7 +152,7 @@ fn with_timeout(body: Incoming, limit: Duration) -> HttpResponseBody {
 #[derive(Debug)]
 struct WatchedBody {
     body: HttpRequestBody,
-    /// What is left of the last frame of `body`.
+    /// Rest of the last frame of `body`.
     rest: Bytes,
     progress: watch::Sender<()>,
 }

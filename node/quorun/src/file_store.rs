@@ -25,7 +25,7 @@ const LEDGER_PAUSE: Duration = Duration::from_millis(100);
 const STORAGE_PAUSE: Duration = Duration::from_secs(5);
 /// Time for which a refused node stays, because its peers need a majority to learn the same.
 const REFUSAL_GRACE: Duration = Duration::from_secs(2);
-/// What an operator can do about the storage of another cluster.
+/// Advice to an operator who meets the storage of another cluster.
 const REMEDY: &str = "give each cluster its own prefix; to continue the other cluster, restore its backup into empty data folders; to take its storage over, stop it and remove the object quorun-cluster";
 
 /// An object storage that has the id of this node's cluster, or did not answer.

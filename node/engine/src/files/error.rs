@@ -22,7 +22,7 @@ pub enum Error {
         hash: FileHash,
         /// The owner who needs it.
         owner: String,
-        /// What needs it.
+        /// Users of the file.
         users: FileUsers,
     },
     /// The content has another hash than expected.

@@ -23,7 +23,7 @@ const FORGET_EVERY: Duration = Duration::from_secs(60);
 /// Maximum number of markers that one command removes.
 const AT_ONCE: usize = 500;
 
-/// What the leader remembers from one sweep to the next.
+/// State that the leader keeps from one sweep to the next.
 #[derive(Debug, Default)]
 struct Unneeded {
     /// Objects that nothing needs, with the time since when this is known.

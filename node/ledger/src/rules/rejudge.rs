@@ -105,7 +105,7 @@ pub(super) fn add_jobs<S: Store>(
     Ok(Reply::RejudgingChanged)
 }
 
-/// What has become of a job of a batch.
+/// Result of adding a job of a batch.
 enum Added {
     Created,
     /// The old job was removed in the meantime, or the new one exists.

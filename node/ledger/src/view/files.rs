@@ -37,7 +37,7 @@ pub struct ListedFile {
     pub hash: FileHash,
     /// The record.
     pub file: StoredFile,
-    /// What needs the file.
+    /// Users of the file.
     pub users: FileUsers,
 }
 
