@@ -12,7 +12,7 @@ Commands:
   upgrade     bring a running cluster to this version and these settings: drain and replace one node after the other,
               the leader last, and stop at the first problem
   down        stop and remove the nodes and their sandboxes; data is kept
-  images      build the images alone; --extra adds those of more languages (docs/languages.md)
+  images      build the images alone; --extra adds those of more languages (docs/reference/languages.md)
   replace N   start node N (1, 2 or 3) anew with an empty data folder, while the two others work: after it was removed
               from the cluster, or has lost its disk. It ends when the node votes
   test        formatting, lints, build, all tests, and a cluster of its own from start to end; what CI runs

@@ -80,11 +80,13 @@ impl Answer {
 
 /// Asserts that an error matches the documentation of its type.
 fn is_documented(kind: &str, body: &Value) {
-    let page = include_str!("../../docs/errors.md");
+    let page = include_str!("../../docs/reference/errors.md");
     let (status, title) = (&body["status"], body["title"].as_str().unwrap_or_default());
     let (_, section) = page
         .split_once(&format!("\n## {kind}\n\n{status}: **{title}**"))
-        .unwrap_or_else(|| panic!("docs/errors.md has no {kind} with {status} and {title}"));
+        .unwrap_or_else(|| {
+            panic!("docs/reference/errors.md has no {kind} with {status} and {title}")
+        });
     let section = section.split("\n## ").next().unwrap_or_default();
     let (_, members) = section.split_once("\nMembers: ").unwrap_or_default();
     for member in body.as_object().into_iter().flat_map(|body| body.keys()) {
@@ -92,7 +94,7 @@ fn is_documented(kind: &str, body: &Value) {
         let documented = members.contains(&format!("`{member}`"));
         assert!(
             usual || documented,
-            "{member} is not in docs/errors.md#{kind}: {body}"
+            "{member} is not in docs/reference/errors.md#{kind}: {body}"
         );
     }
 }

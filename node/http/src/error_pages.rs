@@ -134,7 +134,7 @@ fn markdown(text: &str) -> Response {
 mod tests {
     use super::*;
 
-    /// Marker in `docs/errors.md`. The text after it is generated from the list.
+    /// Marker in `docs/reference/errors.md`. The text after it is generated from the list.
     const WRITTEN: &str = "<!-- From here on written by `QUORUN_WRITE_DOCS=1 cargo test`. -->\n\n";
 
     /// Renders the part of the manual: all explanations, with only the names of the members.
@@ -152,13 +152,17 @@ mod tests {
 
     #[test]
     fn page_matches_registry() {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/errors.md");
+        let file = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/errors.md"
+        );
         let there = std::fs::read_to_string(file).unwrap();
         let (written_by_hand, there) = there.split_once(WRITTEN).unwrap();
         if std::env::var_os("QUORUN_WRITE_DOCS").is_some() {
             std::fs::write(file, format!("{written_by_hand}{WRITTEN}{}", manual())).unwrap();
         } else {
-            let hint = "docs/errors.md is not what the list says; QUORUN_WRITE_DOCS=1 writes it";
+            let hint =
+                "docs/reference/errors.md is not what the list says; QUORUN_WRITE_DOCS=1 writes it";
             assert!(there == manual(), "{hint}");
         }
     }

@@ -309,7 +309,7 @@ error_types! {
 
     ForeignOrigin "foreign-origin" FORBIDDEN "Web pages from elsewhere may not use this node"
         means "A web page of another origin has called a node without tokens."
-        remedy "Give the cluster [tokens](security.md#tokens), or list the origin with `--cors-origin`."
+        remedy "Give the cluster [tokens](../operating/security.md#tokens), or list the origin with `--cors-origin`."
         member "field" "`Origin`"
         member "value" "the origin"
         example r#"{"detail": "the request comes from a web page of another origin, and this node has no tokens by which it could know who sent it; --cors-origin lists the origins that may", "field": "Origin", "value": "https://pages.example"}"#

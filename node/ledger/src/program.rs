@@ -28,7 +28,7 @@ pub struct Commands {
 /// Resource limits of a job's steps.
 ///
 /// Fields that were added later are omitted while they have their default, so that all versions
-/// encode an old record alike (see `docs/decisions/0003-encoding.md`).
+/// encode an old record alike (see `docs/internals/decisions/0003-encoding.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// CPU time of the run step over all its processes, in milliseconds.

@@ -24,7 +24,7 @@ use std::process::ExitCode;
 use tikv_jemallocator::Jemalloc;
 
 /// Memory that a job needs is often allocated on one thread and freed on another. With glibc's
-/// allocator this took a quarter of a node's CPU time under load (docs/decisions/0025-jemalloc.md).
+/// allocator this took a quarter of a node's CPU time under load (docs/internals/decisions/0025-jemalloc.md).
 /// `.cargo/config.toml` contains the allocator's settings.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;

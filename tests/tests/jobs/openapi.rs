@@ -159,7 +159,7 @@ async fn a_generated_client_runs_jobs() {
 #[test]
 async fn typescript_example_compiles_and_runs() {
     let typescript = TypeScript::find();
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/clients.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/clients.md");
     let page = std::fs::read_to_string(page).expect("the page");
     let (_, rest) = page.split_once("```typescript\n").expect("the example");
     let (example, _) = rest.split_once("```").expect("the end of the example");

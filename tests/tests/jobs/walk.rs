@@ -14,7 +14,11 @@ use quorun_tests::{Cluster, Figures, program};
 use serde_json::Value;
 
 /// Pages with examples, in the order in which these are run.
-const PAGES: [&str; 3] = ["docs/api.md", "docs/judging.md", "docs/migrating.md"];
+const PAGES: [&str; 3] = [
+    "docs/reference/api.md",
+    "docs/reference/judging.md",
+    "docs/reference/compatibility.md",
+];
 /// Programs that the examples call.
 const TOOLS: [&str; 3] = ["bash", "curl", "jq"];
 /// Stands for omitted parts of an answer.

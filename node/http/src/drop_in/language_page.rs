@@ -1,4 +1,4 @@
-//! Check of `docs/languages.md`, whose table is made of the languages and their names elsewhere.
+//! Check of `docs/reference/languages.md`, whose table is made of the languages and their names elsewhere.
 
 use std::fmt::Write as _;
 
@@ -40,13 +40,16 @@ fn table() -> String {
 
 #[test]
 fn page_lists_every_language() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/languages.md");
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/reference/languages.md"
+    );
     let there = std::fs::read_to_string(file).unwrap();
     let (written_by_hand, there) = there.split_once(WRITTEN).unwrap();
     if std::env::var_os("QUORUN_WRITE_DOCS").is_some() {
         std::fs::write(file, format!("{written_by_hand}{WRITTEN}{}", table())).unwrap();
     } else {
-        let hint = "docs/languages.md is not what the languages say; QUORUN_WRITE_DOCS=1 writes it";
+        let hint = "docs/reference/languages.md is not what the languages say; QUORUN_WRITE_DOCS=1 writes it";
         assert!(there == table(), "{hint}");
     }
 }

@@ -56,7 +56,7 @@ impl Score {
 /// A test case: one input for the program. Each test case runs in a clean environment of its own.
 ///
 /// Fields that were added later are omitted while they have their default, so that all versions
-/// encode an old record alike (see `docs/decisions/0003-encoding.md`).
+/// encode an old record alike (see `docs/internals/decisions/0003-encoding.md`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestCase {
     /// Standard input of the program.

@@ -1,4 +1,4 @@
-//! Generates `docs/configuration.md` from the options.
+//! Generates `docs/reference/configuration.md` from the options.
 
 use std::fmt::Write as _;
 
@@ -57,13 +57,16 @@ fn page() -> String {
 
 #[test]
 fn configuration_page_lists_the_options() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/reference/configuration.md"
+    );
     let there = std::fs::read_to_string(file).unwrap();
     let (written_by_hand, there) = there.split_once(WRITTEN).unwrap();
     if std::env::var_os("QUORUN_WRITE_DOCS").is_some() {
         std::fs::write(file, format!("{written_by_hand}{WRITTEN}{}", page())).unwrap();
     } else {
-        let hint = "docs/configuration.md differs from the options; QUORUN_WRITE_DOCS=1 writes it";
+        let hint = "docs/reference/configuration.md differs from the options; QUORUN_WRITE_DOCS=1 writes it";
         assert!(there == page(), "{hint}");
     }
 }

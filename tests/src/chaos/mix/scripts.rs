@@ -210,7 +210,7 @@ pub struct Pair {
 }
 
 impl Pair {
-    /// Returns the verdict of each test case, as `docs/judging.md` specifies it.
+    /// Returns the verdict of each test case, as `docs/reference/judging.md` specifies it.
     #[must_use]
     pub fn verdict(self) -> &'static str {
         let Self { program, judge, .. } = self;
