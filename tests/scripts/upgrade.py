@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades three nodes from the released program under `quorun bench --verify`, by the steps of docs/operating/deployment.md.
+"""Upgrades three nodes from the released program under `quorun bench --verify`, by the steps of docs/operating/upgrade.md.
 
     tests/scripts/upgrade.py OLD_PROGRAM target/release/quorun compose package chart
 

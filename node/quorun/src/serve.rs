@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn compose_file_passes_documented_variables_of_storages() {
-        let manual = include_str!("../../../docs/operating/operations.md");
+        let manual = include_str!("../../../docs/operating/storage.md");
         let of_storage = |word: &&str| {
             ["AWS_", "GOOGLE_", "AZURE_"]
                 .iter()
