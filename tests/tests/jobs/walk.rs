@@ -1,11 +1,13 @@
-//! Runs the examples of the documentation as they stand there, in one shell, and compares their
-//! answers.
+//! Runs the examples of the documentation as they stand there, and compares their answers. The
+//! reference pages share one shell and one cluster. Each guide begins with nothing, so it gets its
+//! own.
 //!
 //! Every call of the API needs an example. The OpenAPI document lists the calls; the nodes' metrics
 //! show which of them were made.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -13,25 +15,28 @@ use quorun_harness::required;
 use quorun_tests::{Cluster, Figures, program};
 use serde_json::Value;
 
-/// Pages with examples, in the order in which these are run.
-const PAGES: [&str; 3] = [
+/// Reference pages with examples, in the order in which these are run.
+const PAGES: [&str; 4] = [
     "docs/reference/api.md",
+    "docs/reference/sessions.md",
     "docs/reference/judging.md",
     "docs/reference/compatibility.md",
 ];
+/// Folder whose pages are all run.
+const GUIDES: &str = "docs/guides";
 /// Programs that the examples call.
-const TOOLS: [&str; 3] = ["bash", "curl", "jq"];
+const TOOLS: [&str; 4] = ["bash", "curl", "jq", "python3"];
 /// Stands for omitted parts of an answer.
 const DOTS: &str = "…";
 /// Time limit of all examples together. A single one waits for half a minute at most.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 /// Separates the answers of the commands. No answer contains it.
 const MARK: char = '\u{1}';
 
 /// Command with its expected answer.
 #[derive(Debug)]
 struct Example {
-    page: &'static str,
+    page: String,
     line: usize,
     command: String,
     answer: String,
@@ -41,15 +46,44 @@ fn repository(file: &str) -> String {
     format!("{}/../{file}", env!("CARGO_MANIFEST_DIR"))
 }
 
+/// Returns the pages in a folder of the repository and below it.
+fn pages(folder: &str) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for entry in std::fs::read_dir(repository(folder)).expect("a folder") {
+        let entry = entry.expect("an entry");
+        let path = format!("{folder}/{}", entry.file_name().to_string_lossy());
+        if entry.path().is_dir() {
+            found.extend(pages(&path));
+        } else if Path::new(&path).extension() == Some("md".as_ref()) {
+            found.insert(path);
+        }
+    }
+    found
+}
+
 /// Reads the examples of a page from its `console` blocks. A command begins with `$ ` and continues
 /// while the shell expects more (open quotes, or a backslash at the end). Its answer follows.
-fn examples(page: &'static str) -> Vec<Example> {
+///
+/// A block whose fence ends with `file=NAME` becomes a command that saves it as that file.
+fn examples(page: &str) -> Vec<Example> {
     let text = std::fs::read_to_string(repository(page)).expect("a page");
     let mut found: Vec<Example> = Vec::new();
     let mut inside = false;
     let mut open = false;
-    for (n, line) in text.lines().enumerate() {
-        if line.starts_with("```") {
+    let mut lines = text.lines().enumerate();
+    while let Some((n, line)) = lines.next() {
+        if let Some(fence) = line.strip_prefix("```") {
+            if let Some((_, name)) = fence.split_once(" file=") {
+                let block = lines.by_ref().map(|(_, line)| line);
+                let content: Vec<_> = block.take_while(|line| *line != "```").collect();
+                let content = content.join("\n");
+                found.push(Example {
+                    page: page.to_owned(),
+                    line: n + 1,
+                    command: format!("cat > {name} <<'END_OF_FILE'\n{content}\nEND_OF_FILE\n"),
+                    answer: String::new(),
+                });
+            }
             inside = line == "```console";
             open = false;
             continue;
@@ -59,7 +93,7 @@ fn examples(page: &'static str) -> Vec<Example> {
         }
         if let Some(command) = line.strip_prefix("$ ") {
             found.push(Example {
-                page,
+                page: page.to_owned(),
                 line: n + 1,
                 command: String::new(),
                 answer: String::new(),
@@ -105,7 +139,7 @@ async fn run(examples: &[Example], url: &str) -> Vec<(String, i32)> {
         .stderr(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let output = tokio::time::timeout(PATIENCE, child).await;
+    let output = tokio::time::timeout(TIMEOUT, child).await;
     let output = output.expect("the examples end").expect("bash");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let mut parts = text.split(MARK);
@@ -116,10 +150,10 @@ async fn run(examples: &[Example], url: &str) -> Vec<(String, i32)> {
     answers
 }
 
-/// Runs the first job of the README on the nodes of this cluster. Returns its output.
-async fn first_job(cluster: &Cluster) -> String {
+/// Runs the commands in a section of the README on the nodes of this cluster. Returns their output.
+async fn run_readme(cluster: &Cluster, heading: &str) -> String {
     let text = std::fs::read_to_string(repository("README.md")).expect("the page");
-    let text = text.split_once("## A first job").expect("a first job").1;
+    let text = text.split_once(heading).expect("the section").1;
     let text = text.split_once("\n## ").expect("its end").0;
     let blocks = text.split("```sh\n").skip(1);
     let blocks = blocks.map(|block| block.split_once("```").expect("the end of a block").0);
@@ -129,7 +163,7 @@ async fn first_job(cluster: &Cluster) -> String {
     }
     assert!(!command.contains(":808"), "{command}");
     let example = Example {
-        page: "README.md",
+        page: "README.md".to_owned(),
         line: 0,
         command,
         answer: String::new(),
@@ -294,8 +328,8 @@ async fn made(cluster: &Cluster) -> BTreeSet<Call> {
     made
 }
 
-#[test]
-async fn documented_examples_work_and_cover_every_call() {
+/// Ignores the test, or fails it in CI, if a program that the examples call is missing.
+fn require_tools() {
     let lacks = |tool: &&&str| {
         let mut command = std::process::Command::new(**tool);
         let quiet = command.arg("--version").stdout(Stdio::null());
@@ -306,11 +340,11 @@ async fn documented_examples_work_and_cover_every_call() {
         .find(lacks)
         .map(|tool| format!("there is no {tool}"));
     required("QUORUN_REQUIRE_ENGINE", missing.map_or(Ok(()), Err));
-    let cluster = Cluster::of_processes().await;
-    cluster.last_rules().await;
-    let examples: Vec<_> = PAGES.into_iter().flat_map(examples).collect();
-    assert!(examples.len() > 40, "the examples are not found");
-    let answered = run(&examples, cluster.client(1).url()).await;
+}
+
+/// Runs examples in one shell, and asserts that each succeeds with the answer on its page.
+async fn check(examples: &[Example], cluster: &Cluster) {
+    let answered = run(examples, cluster.client(1).url()).await;
     assert_eq!(answered.len(), examples.len(), "the shell has ended early");
     let mut wrong = String::new();
     for (example, (answer, code)) in examples.iter().zip(answered) {
@@ -328,10 +362,46 @@ async fn documented_examples_work_and_cover_every_call() {
         }
     }
     assert!(wrong.is_empty(), "\n{wrong}");
-    let said = first_job(&cluster).await;
-    for part in ["45\n", "hello world\n", "\"stdout\":\"hello\\n\""] {
-        assert!(said.contains(part), "the first job of the README: {said}");
+}
+
+#[test]
+async fn guides_lead_to_their_results() {
+    require_tools();
+    let guides = pages(GUIDES);
+    assert!(!guides.is_empty(), "the guides are not found");
+    for guide in guides {
+        let examples = examples(&guide);
+        assert!(!examples.is_empty(), "{guide} has no examples");
+        check(&examples, &Cluster::of_processes().await).await;
     }
+}
+
+#[test]
+fn every_page_with_examples_is_run() {
+    let mut others = pages("docs");
+    others.insert("README.md".to_owned());
+    others.retain(|page| !PAGES.contains(&page.as_str()) && !page.starts_with(GUIDES));
+    others.retain(|page| !examples(page).is_empty());
+    assert!(others.is_empty(), "pages to add to PAGES: {others:?}");
+}
+
+#[test]
+async fn documented_examples_work_and_cover_every_call() {
+    require_tools();
+    let cluster = Cluster::of_processes().await;
+    cluster.last_rules().await;
+    let examples: Vec<_> = PAGES.into_iter().flat_map(examples).collect();
+    assert!(examples.len() > 40, "the examples are not found");
+    check(&examples, &cluster).await;
+    let output = run_readme(&cluster, "## A first job").await;
+    for part in ["45\n", "hello world\n", "\"stdout\":\"hello\\n\""] {
+        assert!(
+            output.contains(part),
+            "the first job of the README: {output}"
+        );
+    }
+    let output = run_readme(&cluster, "## A first session").await;
+    assert_eq!(output, "accepted\n[{\"text/plain\":\"42\"}]\n");
     let all = calls();
     let made = made(&cluster).await;
     let without: Vec<_> = all.difference(&made).collect();
