@@ -2,65 +2,18 @@
 //! pass.
 
 use std::fmt::Display;
-use std::sync::LazyLock;
-use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue, Uri};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
-use quorun_engine::language_registry::LanguageRegistry;
-use quorun_engine::limits::Ceilings;
-use quorun_engine::network;
-use quorun_ledger::{Limits, QueueBound};
 use serde_json::{Map, Value, json};
 
-use super::error_types::{self, ErrorType};
-use super::problem::Problem;
-use super::rules::Rules;
+use crate::error::ApiError;
+use crate::error::types::{self, ErrorType};
+pub use crate::submission::sample::{CEILINGS, HOSTS, rules};
 
 /// Size that no error response to an invalid request may reach, in bytes.
 const LARGE: usize = 8192;
-
-/// Low limits, which generated requests can reach.
-pub const CEILINGS: Ceilings = Ceilings {
-    source_bytes: 1000,
-    stdin_bytes: 200,
-    tests_bytes: 300,
-    limits: Limits {
-        cpu_ms: 20_000,
-        wall_ms: 60_000,
-        memory_kb: 2 << 20,
-        processes: 512,
-        output_kb: 4096,
-        open_files: 4096,
-        file_kb: Some(1 << 20),
-        stack_kb: 1 << 20,
-    },
-    queue: QueueBound { jobs: 1, bytes: 1 },
-};
-
-/// Hosts that jobs may reach.
-pub static HOSTS: LazyLock<network::Rules> = LazyLock::new(|| network::Rules {
-    allow: vec!["*.host.example".parse().expect("hosts")],
-    ..network::Rules::default()
-});
-
-/// Returns validation rules with low limits.
-pub fn rules() -> Rules<'static> {
-    static CATALOGUE: LazyLock<LanguageRegistry> = LazyLock::new(|| {
-        LanguageRegistry::new(
-            quorun_engine::languages::load(None, &CEILINGS.limits).expect("languages"),
-        )
-    });
-    Rules {
-        languages: CATALOGUE.current(),
-        ceilings: &CEILINGS,
-        retention: Duration::from_secs(60),
-        private_callbacks: false,
-        hosts: &HOSTS,
-        problems: Default::default(),
-    }
-}
 
 /// Terms of the parser that must not appear in errors, because clients do not know them.
 const FOREIGN: [&str; 10] = [
@@ -78,13 +31,13 @@ const FOREIGN: [&str; 10] = [
 
 /// Checks that a client can act on an error: it is a client error, names the field, and is short
 /// even if the request was long.
-pub fn assert_actionable(problem: &Problem) {
+pub fn assert_actionable(problem: &ApiError) {
     let body = problem.to_json();
     assert!(problem.status().is_client_error(), "{body}");
     let text = |name: &str| body[name].as_str().unwrap_or_default();
     assert!(!text("detail").is_empty(), "{body}");
     assert!(!text("field").is_empty(), "no place: {body}");
-    let slug = text("type").trim_start_matches(error_types::PREFIX);
+    let slug = text("type").trim_start_matches(types::PREFIX);
     let kind = ErrorType::of_slug(slug).expect("a known type");
     for member in body.as_object().expect("an object").keys() {
         let usual = ["type", "title", "status", "detail"].contains(&member.as_str());
@@ -102,7 +55,7 @@ pub fn assert_actionable(problem: &Problem) {
 
 /// Asserts that a client can act on an error, and that it names this field.
 #[track_caller]
-pub fn assert_names<T>(result: Result<T, Problem>, field: &str, request: &impl Display) {
+pub fn assert_names<T>(result: Result<T, ApiError>, field: &str, request: &impl Display) {
     let Err(problem) = result else {
         panic!("accepted: {request}");
     };
@@ -529,7 +482,7 @@ pub const NAMES: &[&str] = &[
 #[test]
 fn unchanged_submissions_are_valid() {
     for job in [submission(), interactive_submission(), talking_submission()] {
-        let request = super::body::json(job.to_string().as_bytes()).expect("a request");
+        let request = crate::request::body::json(job.to_string().as_bytes()).expect("a request");
         rules().check(request).expect("a job");
     }
 }

@@ -1,115 +1,41 @@
-//! HTTP API of a node: routes and middleware.
+//! HTTP transport of a node. It parses requests, calls the engine and renders the results. The
+//! product's rules are in the engine.
 //!
-//! Each endpoint has a module. The shared modules are:
+//! A request passes these modules in order:
 //!
-//! - `app` is the state that all handlers share.
-//! - `listener` accepts connections.
-//! - `admission` applies admission control before a body is read.
-//! - `serve` enforces the deadlines of connections.
-//! - `access` holds the tokens and the other access rules, and `authorization` applies them.
-//! - `problem` holds the error responses, and `error_types` the registry of their types.
-//! - `rules` and `submission` validate jobs.
-//! - `guest` submits the jobs of sessions, tools and other APIs.
-//! - `federation` passes requests on to other clusters, which `federated_clusters` lists and calls.
-//! - `drop_in` translates the APIs of other systems.
+//! - `server` accepts connections and enforces their deadlines.
+//! - `middleware` identifies the caller by the rules of `access`, and bounds what it may use.
+//! - `federation` passes a request on if it concerns another cluster.
+//! - `v1` has the handlers of the API. `pages`, `openapi` and `probes` have the others.
+//!
+//! Handlers read with `request`, answer with `render` or `error`, and take the engine's services
+//! from `app`. The crate `quorun-compat` uses the same parts for the APIs of other systems, which a
+//! node adds as [`OtherApis`].
 
 pub mod access;
-mod address;
-mod admission;
-mod app;
-mod attach;
-mod attempts;
-pub mod audit;
-mod authorization;
-mod backup;
-mod batch;
-mod body;
-mod byte_range;
-mod callback;
-mod callback_body;
-mod cancelling;
-mod checker;
-mod cluster;
-mod console;
-mod content;
-mod cors;
-mod cursor;
-mod delivery;
-mod drop_in;
-mod error_pages;
-mod error_types;
-mod etag;
-mod events;
-mod federated_clusters;
+pub mod app;
+pub mod error;
 pub mod federation;
-mod file_users;
-mod files;
 #[cfg(test)]
 mod fuzz;
-mod groups;
-mod guest;
-mod health;
-mod history;
-mod idempotency;
-mod include;
-mod index;
-mod inherited;
-mod interactive;
-#[cfg(test)]
-mod invalid_submissions;
-mod job_ids;
-mod jobs;
-mod json;
-mod judging;
-mod lang;
-mod language_definition;
-mod language_reports;
-mod languages;
-mod languages_set;
-mod limits;
-mod list;
-mod listener;
-mod malformed;
-mod mcp;
-mod members;
-mod metrics;
-mod network;
+pub mod middleware;
 mod openapi;
-mod path_parameters;
-mod precondition;
-mod problem;
-mod problem_content;
-mod problem_rules;
-mod problems;
-mod query;
-mod queue;
-mod rejudgings;
-mod requirements;
-mod response_memory;
-mod resubmission;
-mod results;
-mod rights;
-mod rules;
-mod schemas;
-mod serve;
-mod sessions;
-mod siblings;
-mod source_files;
-mod submission;
-mod suggestions;
-mod token_protocol;
-mod traces;
-mod values;
-mod view;
-mod waiting;
+mod pages;
+mod probes;
+pub mod render;
+pub mod request;
+mod server;
+pub mod submission;
+pub mod v1;
 
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
-use axum::middleware;
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{get, post};
+use axum::routing::get;
+use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 use tower::ServiceBuilder;
 use tower::util::option_layer;
@@ -117,25 +43,33 @@ use tower_http::catch_panic::CatchPanicLayer;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use problem::{ErrorType, Problem};
+use error::{ApiError, ErrorType};
+use middleware::{audit, authorization, cors, response_memory, traces};
+use pages::{console, index};
+use probes::{health, metrics};
+use request::query;
+use v1::cluster::{self, backup, history, members};
+use v1::jobs::{self, attach, attempts, batch, callback, cancel, events, list, plain, queue, wait};
+use v1::{files, languages, problems, rejudgings, sessions, token};
 
 pub use app::{App, AppState, Options};
-pub use callback_body::delivered as callback_body;
-pub use listener::Clients;
+pub use middleware::authorization::NeededRole;
 pub use openapi::printed as openapi_json;
-pub use rejudgings::limits_of;
-pub use serve::Server;
+pub use probes::metrics::RouteLabel;
+pub use server::Server;
+pub use server::listener::Clients;
+pub use v1::rejudgings::limits_of;
 
 /// All routes, each made from the OpenAPI description of its call.
 fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
-        .routes(routes!(lang::run))
-        .routes(routes!(jobs::submit, list::list, cancelling::by_filter))
-        .routes(routes!(jobs::get, cancelling::one))
+        .routes(routes!(plain::run))
+        .routes(routes!(jobs::submit, list::list, cancel::by_filter))
+        .routes(routes!(jobs::get, cancel::one))
         .routes(routes!(queue::show))
         .routes(routes!(batch::submit))
-        .routes(routes!(waiting::wait))
-        .routes(routes!(cancelling::by_ids))
+        .routes(routes!(wait::wait))
+        .routes(routes!(cancel::by_ids))
         .routes(routes!(callback::send_again))
         .routes(routes!(events::events))
         .routes(routes!(attach::attach))
@@ -143,9 +77,9 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(languages::list))
         .routes(routes!(
             languages::get,
-            languages_set::put,
-            languages_set::patch,
-            languages_set::remove
+            languages::change::put,
+            languages::change::patch,
+            languages::change::remove
         ))
         .routes(routes!(files::add, files::list))
         .routes(routes!(files::put, files::get, files::remove))
@@ -178,9 +112,9 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(members::move_leader))
         .routes(routes!(members::settings, members::configure))
         .routes(routes!(index::show))
-        .routes(routes!(rights::show))
-        .routes(routes!(error_pages::all))
-        .routes(routes!(error_pages::one))
+        .routes(routes!(token::show))
+        .routes(routes!(pages::errors::all))
+        .routes(routes!(pages::errors::one))
         .routes(routes!(health::healthz))
         .routes(routes!(health::readyz))
         .routes(routes!(metrics::show))
@@ -195,19 +129,38 @@ fn routes() -> OpenApiRouter<App> {
 pub struct Routes {
     router: Router<App>,
     parameters: query::KnownParameters,
+    adapt: Adapt,
 }
 
-impl Default for Routes {
-    fn default() -> Self {
+/// Middleware of [`OtherApis`].
+pub type Adapt = fn(Request, Next) -> BoxFuture<'static, Response>;
+
+/// APIs that a node serves beside its own.
+pub struct OtherApis {
+    /// Their routes.
+    pub routes: Router<App>,
+    /// Middleware that runs before authorization. It translates tokens and errors, puts the role
+    /// that a route needs into the request's extensions as a [`NeededRole`], and may put a
+    /// [`RouteLabel`] into those of the response.
+    pub adapt: Adapt,
+}
+
+impl Routes {
+    /// Makes the routes of a node.
+    #[must_use]
+    pub fn new(others: OtherApis) -> Self {
         let (router, mut document) = routes().split_for_parts();
         let parameters = query::KnownParameters::from_openapi(&mut document);
         // The document describes the pages, but not the files that the pages load.
         let router = router
             .route("/docs/{file}", get(openapi::page::file))
             .route("/console/{file}", get(console::file))
-            .merge(drop_in::routes())
-            .route("/mcp", post(mcp::serve));
-        Self { router, parameters }
+            .merge(others.routes);
+        Self {
+            router,
+            parameters,
+            adapt: others.adapt,
+        }
     }
 }
 
@@ -217,49 +170,40 @@ pub fn router(routes: Routes, app: App) -> Router {
     // One stack of layers, from the outermost to the innermost. Each call of `Router::layer` would
     // box every route again, for each request.
     let layers = ServiceBuilder::new()
-        .layer(middleware::from_fn_with_state(app.clone(), metrics::count))
-        .layer(middleware::map_response_with_state(
-            app.clone(),
-            close_when_draining,
-        ))
-        .layer(middleware::from_fn_with_state(
-            app.clone(),
-            cors::admit_siblings,
-        ))
+        .layer(from_fn_with_state(app.clone(), metrics::count))
+        .layer(map_response_with_state(app.clone(), close_when_draining))
+        .layer(from_fn_with_state(app.clone(), cors::admit_siblings))
         .layer(option_layer(cors::listed(&app.options.access.origins)))
-        .layer(middleware::from_fn(drop_in::adapt))
-        .layer(middleware::from_fn_with_state(app.clone(), health::serving))
-        .layer(option_layer(app.options.audit_log.is_some().then(|| {
-            middleware::from_fn_with_state(app.clone(), audit::record)
-        })))
-        .layer(middleware::from_fn_with_state(
-            app.clone(),
-            authorization::authorize,
+        .layer(from_fn(routes.adapt))
+        .layer(from_fn_with_state(app.clone(), health::serving))
+        .layer(option_layer(
+            app.options
+                .audit_log
+                .is_some()
+                .then(|| from_fn_with_state(app.clone(), audit::record)),
         ))
-        .layer(option_layer(app.options.trace_percent.is_some().then(
-            || middleware::from_fn_with_state(app.clone(), traces::trace),
-        )))
+        .layer(from_fn_with_state(app.clone(), authorization::authorize))
+        .layer(option_layer(
+            app.options
+                .trace_percent
+                .is_some()
+                .then(|| from_fn_with_state(app.clone(), traces::trace)),
+        ))
         .layer(option_layer(app.options.federation.clone().map(|all| {
-            middleware::from_fn_with_state((app.clone(), all), federation::route)
+            from_fn_with_state((app.clone(), all), federation::route)
         })))
         .layer(option_layer(app.options.access.tokens.is_some().then(
-            || middleware::from_fn_with_state(app.clone(), authorization::only_own_jobs),
+            || from_fn_with_state(app.clone(), authorization::only_own_jobs),
         )))
-        .layer(middleware::from_fn_with_state(
-            app.clone(),
-            response_memory::limit,
-        ))
+        .layer(from_fn_with_state(app.clone(), response_memory::limit))
         .layer(CatchPanicLayer::custom(|_| {
-            Problem::new(
+            ApiError::new(
                 ErrorType::Internal,
                 "the request could not be handled; the node's log has the place",
             )
             .into_response()
         }))
-        .layer(middleware::from_fn_with_state(
-            parameters,
-            query::reject_unknown,
-        ))
+        .layer(from_fn_with_state(parameters, query::reject_unknown))
         // The handlers read bodies themselves, each with its own limit.
         .layer(DefaultBodyLimit::disable());
     routes
@@ -282,12 +226,12 @@ async fn close_when_draining(State(app): State<App>, mut response: Response) -> 
     response
 }
 
-async fn unknown_path(uri: Uri) -> Problem {
-    Problem::unknown_path(&uri)
+async fn unknown_path(uri: Uri) -> ApiError {
+    ApiError::unknown_path(&uri)
 }
 
-async fn wrong_method(method: Method, request: Request) -> Problem {
-    Problem::new(
+async fn wrong_method(method: Method, request: Request) -> ApiError {
+    ApiError::new(
         ErrorType::WrongMethod,
         format!(
             "{} does not take {method}; the Allow header says what it takes",

@@ -61,7 +61,7 @@ const LAST_SPANS: Duration = Duration::from_secs(1);
 /// # Errors
 /// Returns an error if the node cannot start, must not run, or its storage has failed.
 pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    let calls = http::Routes::default();
+    let calls = http::Routes::new(quorun_compat::apis());
     let node_timeout = Duration::from_millis(config.settings.node_timeout_ms);
     let election = Duration::from_millis(config.settings.election_ms);
     let folder = identity::lock(&config.settings.data)?;
@@ -303,7 +303,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         news: Arc::clone(&due),
         backoff: Duration::from_millis(config.settings.callback_backoff_ms.max(1)),
         metrics: metrics.callbacks.clone(),
-        body: http::callback_body,
+        body: quorun_compat::callback_body,
     };
     // These act only while the node leads.
     if !consensus.is_executor() {

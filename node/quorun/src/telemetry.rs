@@ -13,7 +13,13 @@ const QUIET: &str =
     "openraft=error,h2=warn,hyper=warn,hyper_util=warn,tower=warn,bollard=warn,sled=warn";
 
 /// Log targets of the code that `quorun_server` stood for in the first release.
-const SERVER: [&str; 4] = ["quorun::", "quorun_engine", "quorun_http", "quorun_client"];
+const SERVER: [&str; 5] = [
+    "quorun::",
+    "quorun_engine",
+    "quorun_http",
+    "quorun_compat",
+    "quorun_client",
+];
 /// Crates that `quorun_consensus` stood for in the first release.
 const CONSENSUS: [&str; 2] = ["quorun_consensus", "quorun_storage"];
 

@@ -8,15 +8,15 @@ use http::request::Parts;
 use http::{Method, StatusCode};
 use serde_json::Value;
 
-use super::super::cancelling::CancelledJobs;
-use super::super::job_ids::MAX_BODY;
-use super::super::json::Json;
-use super::super::problem::{ErrorType, Problem};
-use super::super::waiting::{Waited, WaitedItem};
-use super::super::{admission, body};
 use super::credentials;
-use crate::federated_clusters::Federation;
-use crate::guest::Guest;
+use crate::app::clusters::Federation;
+use crate::error::{ApiError, ErrorType};
+use crate::render::json::Json;
+use crate::request::{admission, body};
+use crate::submission::guest::Guest;
+use crate::v1::jobs::cancel::CancelledJobs;
+use crate::v1::jobs::ids::MAX_BODY;
+use crate::v1::jobs::wait::{Waited, WaitedItem};
 
 /// Waits for jobs or cancels them in all clusters, and merges the answers.
 pub async fn ask_all(
@@ -24,7 +24,7 @@ pub async fn ask_all(
     federation: &Federation,
     head: &Parts,
     body: Body,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiError> {
     let _waits = admission::waiting_slot(&guest.app, guest.client)?;
     let mut request: Value = body::json(&body::read(&head.headers, body, MAX_BODY).await?)?;
     let (path, headers) = (
@@ -45,7 +45,7 @@ pub async fn ask_all(
                 let answer = cluster
                     .send(&Method::POST, path, headers, body)
                     .await
-                    .map_err(Problem::into_response)?;
+                    .map_err(ApiError::into_response)?;
                 if answer.status() != StatusCode::OK {
                     return Err(answer.map(Body::new));
                 }
@@ -85,7 +85,7 @@ pub async fn ask_all(
     if path.starts_with("/v1/jobs/cancel") {
         let jobs = serde_json::from_value(jobs.into()).map_err(|error| {
             let text = format!("the answer of a cluster cannot be read: {error}");
-            Problem::new(ErrorType::Internal, text)
+            ApiError::new(ErrorType::Internal, text)
         })?;
         return Ok(Json(CancelledJobs::of(jobs)).into_response());
     }

@@ -21,14 +21,14 @@ use quorun_engine::admission::Resource;
 use quorun_ledger::JobId;
 use uuid::Uuid;
 
-use super::app::App;
-use super::problem::{ErrorType, Problem};
-use super::sessions::chain;
-use super::{admission, body};
-use crate::federated_clusters::{Cluster, PASSED_TO};
-use crate::guest::Guest;
+use crate::app::App;
+use crate::app::clusters::{Cluster, PASSED_TO};
+use crate::error::{ApiError, ErrorType};
+use crate::request::{admission, body};
+use crate::submission::guest::Guest;
+use crate::v1::sessions::chain;
 
-pub use crate::federated_clusters::Federation;
+pub use crate::app::clusters::Federation;
 
 /// Middleware that lets the responsible cluster answer.
 pub(crate) async fn route(
@@ -44,7 +44,7 @@ pub(crate) async fn route(
                 let text = format!(
                     "a request for another cluster has reached {own}; --federation has a wrong URL"
                 );
-                return Err(Problem::new(ErrorType::ClusterUnreachable, text)
+                return Err(ApiError::new(ErrorType::ClusterUnreachable, text)
                     .with("cluster", String::from_utf8_lossy(name.as_bytes()))
                     .retry_after(1));
             }
@@ -88,7 +88,7 @@ async fn locate<'a>(
     guest: &Guest,
     federation: &'a Federation,
     head: &Parts,
-) -> Result<Option<&'a Cluster>, Problem> {
+) -> Result<Option<&'a Cluster>, ApiError> {
     let parts: Vec<&str> = head.uri.path().split('/').skip(1).take(3).collect();
     let mut query = url::form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes());
     let (_, tokens) = query.find(|(name, _)| name == "tokens").unwrap_or_default();
@@ -102,7 +102,7 @@ async fn locate<'a>(
     let Ok(id) = id.parse::<Uuid>() else {
         return Ok(None);
     };
-    let is_here = async || -> Result<bool, Problem> {
+    let is_here = async || -> Result<bool, ApiError> {
         if kind == "sessions" {
             return Ok(chain::before(guest, id, u32::MAX).await?.is_some());
         }
@@ -158,7 +158,7 @@ async fn pass_on(
     cluster: &Cluster,
     mut head: Parts,
     body: Body,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiError> {
     let Guest { app, client, .. } = guest;
     let waits = admission::waiting_slot(app, *client)?;
     let limit = app.options.ceilings.largest_json();

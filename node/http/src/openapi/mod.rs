@@ -10,8 +10,8 @@
 //! A call lists only its other error types, in `x-problems`. That extension is removed from the
 //! published document.
 
+mod errors;
 pub mod page;
-mod problems;
 
 use std::sync::LazyLock;
 
@@ -29,8 +29,10 @@ use utoipa::openapi::{
     ServerBuilder,
 };
 
-use super::query::operations;
-use super::{authorization, etag, schemas};
+use crate::middleware::authorization;
+use crate::render::etag;
+use crate::request::query::operations;
+use crate::request::schemas;
 
 /// Extension in which a call lists its own error types.
 const OWN_PROBLEMS: &str = "x-problems";
@@ -63,7 +65,7 @@ const ABOUT: &str = "Run other people's code. Any node takes any request and ans
 /// Builds the OpenAPI document.
 #[must_use]
 pub fn document() -> OpenApi {
-    let mut document = super::routes().into_openapi();
+    let mut document = crate::routes().into_openapi();
     document.info = Info::builder()
         .title("Quorun")
         .version(VERSION)
@@ -103,7 +105,7 @@ pub fn document() -> OpenApi {
                 .build(),
         ),
     );
-    problems::add_shared(components);
+    errors::add_shared(components);
     for (path, item) in &mut document.paths.paths {
         for (method, operation) in operations(item) {
             finish(path, &method, operation);
@@ -132,8 +134,8 @@ fn add_schemas(components: &mut Components) {
     add::<schemas::Shown>(components);
     add::<schemas::Include>(components);
     add::<schemas::Order>(components);
-    add::<super::backup::FileChoice>(components);
-    add::<super::problems::Part>(components);
+    add::<crate::v1::cluster::backup::FileChoice>(components);
+    add::<crate::v1::problems::Part>(components);
 }
 
 /// Adds the parts that calls have in common.
@@ -191,7 +193,7 @@ fn finish(path: &str, method: &http::Method, operation: &mut Operation) {
         kinds.extend(of_tokens.map(ToOwned::to_owned));
     }
     kinds.extend(["client-busy", "node-busy"].map(ToOwned::to_owned));
-    problems::add(operation, &kinds, role.is_some());
+    errors::add(operation, &kinds, role.is_some());
 }
 
 fn own_problems(operation: &mut Operation) -> Vec<String> {
@@ -318,8 +320,8 @@ mod tests {
 
     use serde_json::Value;
 
-    use super::super::error_types::ErrorType;
     use super::*;
+    use crate::error::types::ErrorType;
 
     const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/openapi.json");
 
@@ -363,7 +365,7 @@ mod tests {
 
     #[test]
     fn calls_list_existing_error_types() {
-        let mut document = super::super::routes().into_openapi();
+        let mut document = crate::routes().into_openapi();
         let mut named = 0;
         for item in document.paths.paths.values_mut() {
             for (_, operation) in operations(item) {
@@ -427,9 +429,10 @@ mod tests {
             MAX_ARGS, MAX_ENV, MAX_FILES, MAX_LABELS, MAX_OUTPUTS, MAX_TESTS,
         };
 
-        use super::super::{
-            batch, cancelling, idempotency, interactive, job_ids, judging, list, submission,
-        };
+        use crate::request::idempotency;
+        use crate::submission;
+        use crate::submission::{interactive, judging};
+        use crate::v1::jobs::{batch, cancel, ids, list};
         let document = serde_json::to_value(document()).unwrap();
         let of = |at: &str| {
             let at = format!("/components/schemas/{at}");
@@ -442,7 +445,7 @@ mod tests {
             ("Submission/properties/args/maxItems", MAX_ARGS),
             (
                 "Submission/properties/args/items/maxLength",
-                crate::rules::MAX_WORD,
+                crate::submission::rules::MAX_WORD,
             ),
             ("Submission/properties/env/maxProperties", MAX_ENV),
             ("Submission/properties/labels/maxItems", MAX_LABELS),
@@ -456,7 +459,10 @@ mod tests {
             ),
             ("Submission/properties/tests/maxItems", MAX_TESTS),
             ("Submission/properties/outputs/maxItems", MAX_OUTPUTS),
-            ("TestCase/properties/name/maxLength", crate::rules::MAX_NAME),
+            (
+                "TestCase/properties/name/maxLength",
+                crate::submission::rules::MAX_NAME,
+            ),
             (
                 "TestCase/properties/weight/maximum",
                 judging::MAX_WEIGHT as usize,
@@ -466,8 +472,8 @@ mod tests {
                 interactive::MAX_TERMINAL_SIZE as usize,
             ),
             ("Batch/properties/jobs/maxItems", batch::MAX_JOBS),
-            ("WaitForJobs/properties/ids/maxItems", job_ids::MAX_IDS),
-            ("CancelJobs/properties/ids/maxItems", job_ids::MAX_IDS),
+            ("WaitForJobs/properties/ids/maxItems", ids::MAX_IDS),
+            ("CancelJobs/properties/ids/maxItems", ids::MAX_IDS),
         ] {
             assert_eq!(of(at), bound, "{at}");
         }
@@ -481,10 +487,7 @@ mod tests {
             let mut parameters = parameters.unwrap().iter();
             parameters.find(|p| p["name"] == name).unwrap()["schema"].clone()
         };
-        for (method, most) in [
-            ("get", list::MAX_PAGE),
-            ("delete", cancelling::MAX_CANCELLED),
-        ] {
+        for (method, most) in [("get", list::MAX_PAGE), ("delete", cancel::MAX_CANCELLED)] {
             let limit = parameter("/v1/jobs", method, "limit");
             assert_eq!(limit["maximum"], most, "{method}");
         }

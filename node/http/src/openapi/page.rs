@@ -12,8 +12,8 @@ use axum::response::Response;
 use http::{HeaderMap, Uri, header};
 
 use super::CachedResponse;
-use crate::path_parameters::path;
-use crate::problem::Problem;
+use crate::error::ApiError;
+use crate::request::path_parameters::path;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'";
@@ -77,10 +77,10 @@ pub async fn file(
     name: Result<Path<String>, PathRejection>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Response, Problem> {
+) -> Result<Response, ApiError> {
     let name = path(name)?;
     let file = FILES.iter().find(|(known, _, _)| *known == name);
-    let (_, content_type, file) = file.ok_or_else(|| Problem::unknown_path(&uri))?;
+    let (_, content_type, file) = file.ok_or_else(|| ApiError::unknown_path(&uri))?;
     let mut own = vec![(header::CONTENT_TYPE, *content_type)];
     if file.content.starts_with(&GZIP) {
         own.push((header::CONTENT_ENCODING, "gzip"));

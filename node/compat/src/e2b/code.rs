@@ -1,0 +1,274 @@
+//! Cells of code, and the contexts that keep their variables.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+use axum::body::Body;
+use axum::extract::Path;
+use axum::response::{IntoResponse, Response};
+use futures::{StreamExt as _, stream};
+use http::{HeaderMap, StatusCode, header};
+use quorun_engine::jobs::Details;
+use quorun_executor::Stream as Std;
+use quorun_ledger::Verdict;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::output::{Event, Followed, take_text};
+use super::sandbox::Sandbox;
+use super::{Answer, Failure, files, inside};
+use quorun_http::error::quoted;
+use quorun_http::render::json::Json;
+use quorun_http::render::values;
+use quorun_http::request::admission;
+use quorun_http::submission::guest::Guest;
+use quorun_http::v1::sessions::chain::Head;
+use quorun_http::v1::sessions::run::{self, LANGUAGES, Settings, Step};
+use quorun_http::v1::sessions::{self, patience};
+
+/// Forms of a result, by media type.
+const FORMS: [(&str, &str); 6] = [
+    ("text/plain", "text"),
+    ("text/html", "html"),
+    ("text/markdown", "markdown"),
+    ("image/svg+xml", "svg"),
+    ("image/png", "png"),
+    ("image/jpeg", "jpeg"),
+];
+
+/// Variables that cells share. Each language has a context whose id is its name; the others are in the
+/// [`Sandbox`].
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct Context {
+    id: String,
+    language: String,
+    cwd: String,
+}
+
+impl Context {
+    fn of_language(language: &str) -> Self {
+        Self {
+            id: language.to_owned(),
+            language: language.to_owned(),
+            cwd: files::HOME.to_owned(),
+        }
+    }
+
+    /// Returns the name of a language that may be called by an alias, such as `js`.
+    fn language(guest: &Guest, asked: Option<&str>) -> String {
+        let asked = asked.unwrap_or("python").to_lowercase();
+        let known = guest.app.languages.current();
+        let known = known.find(&asked);
+        known.map_or(asked, |known| known.language.name.clone())
+    }
+
+    fn find(sandbox: &Sandbox, id: &str) -> Result<Self, Failure> {
+        let mut own = sandbox.contexts.iter();
+        let own = own.find(|context| context.id == id).cloned();
+        let known = || LANGUAGES.contains(&id).then(|| Self::of_language(id));
+        own.or_else(known).ok_or_else(|| {
+            let text = format!("there is no context {}", quoted(id));
+            Failure::new(StatusCode::NOT_FOUND, text)
+        })
+    }
+
+    /// Returns a step that works with these variables.
+    fn step(&self) -> Step {
+        Step {
+            language: Some(self.language.clone()),
+            context: Some(self.id.clone()).filter(|id| *id != self.language),
+            cwd: files::cwd(Some(&self.cwd)),
+            ..Step::default()
+        }
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Cell {
+    code: String,
+    context_id: Option<String>,
+    language: Option<String>,
+    env_vars: Option<BTreeMap<String, String>>,
+}
+
+pub async fn execute(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
+    let cell: Cell = sessions::read(&guest, &headers, body).await?;
+    let found = inside(&guest, &headers).await?;
+    let context = match (&cell.context_id, &cell.language) {
+        (Some(_), Some(_)) => {
+            let text = "send either context_id or language";
+            return Err(Failure::new(StatusCode::BAD_REQUEST, text));
+        }
+        (Some(id), None) => Context::find(&found.sandbox, id)?,
+        (None, language) => Context::of_language(&Context::language(&guest, language.as_deref())),
+    };
+    let step = |_: &mut Settings| Step {
+        code: Some(cell.code.clone()),
+        env: cell.env_vars.clone().unwrap_or_default(),
+        ..context.step()
+    };
+    let waits = admission::waiting_slot(&guest.app, guest.client)?;
+    let head = run::advance(&guest, &found.id(), step, patience()).await?;
+    let running = Running {
+        followed: Followed::new(&guest.app, head.job, true, waits),
+        unsent: Default::default(),
+        guest,
+        head,
+    };
+    let begun = line(&json!({ "type": "number_of_executions", "execution_count": head.run }));
+    let lines = stream::unfold(Some(running), |running| async move {
+        let mut running = running?;
+        let (lines, is_over) = running.next().await;
+        Some((lines, (!is_over).then_some(running)))
+    });
+    let lines = stream::iter([begun]).chain(lines).map(Ok::<_, Infallible>);
+    let kind = [(header::CONTENT_TYPE, "application/x-ndjson")];
+    Ok((kind, Body::from_stream(lines)).into_response())
+}
+
+fn line(message: &Value) -> String {
+    format!("{message}\n")
+}
+
+/// A cell that runs.
+struct Running {
+    guest: Guest,
+    head: Head,
+    followed: Followed,
+    /// Beginning of a character at the end of each stream.
+    unsent: [Vec<u8>; 2],
+}
+
+impl Running {
+    /// Returns the next lines of the answer, and whether they are the last ones.
+    async fn next(&mut self) -> (String, bool) {
+        match self.followed.next().await {
+            Event::Output(stream, data) => {
+                let unsent = &mut self.unsent[stream as usize];
+                unsent.extend_from_slice(&data);
+                (self.printed(stream, take_text), false)
+            }
+            Event::Quiet => (line(&json!({ "type": "keepalive" })), false),
+            Event::Ended(details) => {
+                let all = |bytes: &mut Vec<u8>| {
+                    String::from_utf8_lossy(&std::mem::take(bytes)).into_owned()
+                };
+                let rest = Std::ALL.map(|stream| self.printed(stream, all)).concat();
+                (
+                    rest + &results(&self.guest, self.head, &details).await,
+                    true,
+                )
+            }
+            Event::Lost(why) => (line(&error("Lost", &why, "")), true),
+        }
+    }
+
+    fn printed(&mut self, stream: Std, take: impl Fn(&mut Vec<u8>) -> String) -> String {
+        let text = take(&mut self.unsent[stream as usize]);
+        if text.is_empty() {
+            return text;
+        }
+        let name = match stream {
+            Std::Stdout => "stdout",
+            Std::Stderr => "stderr",
+        };
+        let now = values::time(self.guest.app.consensus.time_ms());
+        line(&json!({ "type": name, "text": text, "timestamp": now }))
+    }
+}
+
+/// Returns what a cell has shown, and how it has failed.
+async fn results(guest: &Guest, head: Head, details: &Details) -> String {
+    let shown = match run::shown(guest, head, details).await {
+        Ok(shown) => shown,
+        Err(problem) => return line(&error("Lost", problem.detail(), "")),
+    };
+    let results = shown.results.iter().enumerate().map(|(index, forms)| {
+        let is_main = shown.value == Some(index);
+        let mut result = json!({ "type": "result", "is_main_result": is_main });
+        for (kind, name) in FORMS {
+            if let Some(form) = forms.get(kind) {
+                result[name] = form.as_str().into();
+            }
+        }
+        line(&result)
+    });
+    let mut lines: String = results.collect();
+    if let Some(raised) = &shown.error {
+        lines += &line(&error(&raised.name, &raised.value, &raised.traceback));
+    } else if let Some(outcome) = &details.job.outcome
+        && outcome.verdict != Verdict::Accepted
+    {
+        let code = outcome.exit_code.map(|code| format!("exit code {code}"));
+        let why = outcome.message.clone().or(code).into_iter();
+        let why: Vec<String> = why.chain(shown.not_saved).collect();
+        lines += &line(&error(outcome.verdict.as_str(), &why.join("; "), ""));
+    }
+    lines
+}
+
+fn error(name: &str, value: &str, traceback: &str) -> Value {
+    json!({ "type": "error", "name": name, "value": value, "traceback": traceback })
+}
+
+pub async fn contexts(guest: Guest, headers: HeaderMap) -> Answer {
+    let found = inside(&guest, &headers).await?;
+    let mut contexts = vec![Context::of_language("python")];
+    contexts.extend(found.sandbox.contexts);
+    Ok(Json(contexts).into_response())
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NewContext {
+    language: Option<String>,
+    cwd: Option<String>,
+}
+
+pub async fn create_context(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
+    let request: NewContext = sessions::read(&guest, &headers, body).await?;
+    let found = inside(&guest, &headers).await?;
+    let context = Context {
+        id: Uuid::now_v7().to_string(),
+        language: Context::language(&guest, request.language.as_deref()),
+        cwd: request.cwd.unwrap_or_else(|| files::HOME.to_owned()),
+    };
+    let step = |settings: &mut Settings| {
+        Sandbox::change(settings, |sandbox| sandbox.contexts.push(context.clone()));
+        context.step()
+    };
+    sessions::change(&guest, &found.id(), step).await?;
+    Ok(Json(context).into_response())
+}
+
+/// Removes the variables of a context, and the context unless it is kept.
+async fn reset(
+    guest: &Guest,
+    headers: &HeaderMap,
+    id: &str,
+    keep: bool,
+) -> Result<Response, Failure> {
+    let found = inside(guest, headers).await?;
+    let context = Context::find(&found.sandbox, id)?;
+    let step = |settings: &mut Settings| {
+        Sandbox::change(settings, |sandbox| {
+            sandbox.contexts.retain(|known| keep || *known != context);
+        });
+        Step {
+            reset: true,
+            ..context.step()
+        }
+    };
+    sessions::change(guest, &found.id(), step).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+pub async fn remove_context(guest: Guest, Path(id): Path<String>, headers: HeaderMap) -> Answer {
+    reset(&guest, &headers, &id, false).await
+}
+
+pub async fn restart_context(guest: Guest, Path(id): Path<String>, headers: HeaderMap) -> Answer {
+    reset(&guest, &headers, &id, true).await
+}

@@ -1,0 +1,331 @@
+//! Files of a sandbox.
+
+use std::collections::BTreeMap;
+
+use axum::body::Body;
+use axum::extract::{Path, Query};
+use axum::response::IntoResponse;
+use http::{HeaderMap, StatusCode, header};
+use quorun_api::bounded::BoundedVec;
+use quorun_api::submission::FileRequest;
+use quorun_ledger::FileHash;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Answer, Failure, inside};
+use quorun_http::error::quoted;
+use quorun_http::render::json::Json;
+use quorun_http::render::values;
+use quorun_http::submission::guest::Guest;
+use quorun_http::v1::files::receive;
+use quorun_http::v1::sessions;
+use quorun_http::v1::sessions::archive::Entry;
+use quorun_http::v1::sessions::run::{Settings, Step};
+
+/// Home folder of a sandbox in E2B, which is the folder of the session here.
+pub const HOME: &str = "/home/user";
+/// Other names of that folder.
+const SAME: [&str; 3] = [HOME, "/box", "~"];
+
+/// Returns a path in the folder of the session, or `None` if it is elsewhere.
+fn local(path: &str) -> Option<String> {
+    let below = SAME.iter().find_map(|folder| {
+        let rest = path.strip_prefix(*folder)?;
+        (rest.is_empty() || rest.starts_with('/')).then_some(rest)
+    });
+    let rest = match below {
+        Some(rest) => rest,
+        None if path.starts_with('/') => return None,
+        None => path,
+    };
+    let mut parts = Vec::new();
+    for part in rest.split('/') {
+        match part {
+            "" | "." => {}
+            ".." => {
+                parts.pop()?;
+            }
+            part => parts.push(part),
+        }
+    }
+    Some(parts.join("/"))
+}
+
+/// Returns the folder in which a run begins. Those of the image are found there, too.
+pub fn cwd(path: Option<&str>) -> Option<String> {
+    let path = path?;
+    let own = local(path).unwrap_or_else(|| path.to_owned());
+    Some(own).filter(|own| !own.is_empty())
+}
+
+/// Returns the path of a file that is to be changed.
+fn own(path: &str) -> Result<String, Failure> {
+    let own = local(path).filter(|own| !own.is_empty());
+    own.ok_or_else(|| {
+        let text = format!(
+            "{} cannot be changed: only files below {HOME} are kept",
+            quoted(path)
+        );
+        Failure::new(StatusCode::BAD_REQUEST, text)
+    })
+}
+
+fn missing(path: &str) -> Failure {
+    let text = format!(
+        "there is no file {}; only those below {HOME} are kept",
+        quoted(path)
+    );
+    Failure::new(StatusCode::NOT_FOUND, text)
+}
+
+#[derive(Deserialize)]
+pub struct Named {
+    path: Option<String>,
+}
+
+pub async fn read(guest: Guest, Query(Named { path }): Query<Named>, headers: HeaderMap) -> Answer {
+    let found = inside(&guest, &headers).await?;
+    let path = path.unwrap_or_default();
+    let own = local(&path).ok_or_else(|| missing(&path))?;
+    Ok(sessions::files::send(&guest, &found.id(), &own).await?)
+}
+
+pub async fn write(
+    guest: Guest,
+    Query(Named { path }): Query<Named>,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let found = inside(&guest, &headers).await?;
+    let mut files = BTreeMap::new();
+    let kind = headers.get(header::CONTENT_TYPE);
+    let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    if let Ok(boundary) = multer::parse_boundary(kind) {
+        let wrong = |error: multer::Error| {
+            let text = format!("the form cannot be read: {error}");
+            Failure::new(StatusCode::BAD_REQUEST, text)
+        };
+        let mut form = multer::Multipart::new(body.into_data_stream(), boundary);
+        while let Some(part) = form.next_field().await.map_err(wrong)? {
+            if part.name() != Some("file") {
+                continue;
+            }
+            let name = path.as_deref().or(part.file_name()).unwrap_or_default();
+            let name = own(name)?;
+            let content = Body::from_stream(part);
+            files.insert(name, store(&guest, &HeaderMap::new(), content).await?);
+        }
+    } else {
+        let name = own(&path.unwrap_or_default())?;
+        files.insert(name, store(&guest, &headers, body).await?);
+    }
+    let step = |_: &mut Settings| {
+        let files = files.iter().map(|(name, hash)| FileRequest {
+            name: name.clone(),
+            content: None,
+            content_base64: None,
+            sha256: Some(hash.to_string()),
+        });
+        Step {
+            files: Some(BoundedVec(files.collect())),
+            ..Step::default()
+        }
+    };
+    sessions::change(&guest, &found.id(), step).await?;
+    let written = files.keys().map(
+        |name| json!({ "name": last(name), "path": format!("{HOME}/{name}"), "type": "file" }),
+    );
+    Ok(Json(written.collect::<Vec<_>>()).into_response())
+}
+
+/// Stores a file, which may be too large for the memory.
+async fn store(guest: &Guest, headers: &HeaderMap, mut body: Body) -> Result<FileHash, Failure> {
+    let (app, owner) = (&guest.app, guest.owner());
+    let received = receive(app, (guest.client, &owner), None, headers, &mut body).await?;
+    app.files.add(&owner, received).await?;
+    Ok(received.0)
+}
+
+/// Returns the last part of a path.
+fn last(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Request {
+    path: String,
+    depth: usize,
+    source: String,
+    destination: String,
+}
+
+/// Answers a call of the service `filesystem.Filesystem`.
+pub async fn call(
+    guest: Guest,
+    Path(call): Path<String>,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let request: Request = sessions::read(&guest, &headers, body).await?;
+    let id = inside(&guest, &headers).await?.id();
+    let path = &request.path;
+    let answer = match call.as_str() {
+        "ListDir" => {
+            let files = list(&guest, &id).await?;
+            let folder = local(path).ok_or_else(|| missing(path))?;
+            if !find(&files, &folder, path)?.is_folder() {
+                let text = format!("{} is not a folder", quoted(path));
+                return Err(Failure::new(StatusCode::BAD_REQUEST, text));
+            }
+            let depth = request.depth.max(1);
+            let inside = files
+                .iter()
+                .filter(|file| is_below(&file.path, &folder, depth));
+            json!({ "entries": inside.map(shown).collect::<Vec<_>>() })
+        }
+        "Stat" => {
+            let files = list(&guest, &id).await?;
+            let own = local(path).ok_or_else(|| missing(path))?;
+            json!({ "entry": shown(find(&files, &own, path)?) })
+        }
+        "MakeDir" => {
+            let own = own(path)?;
+            if find(&list(&guest, &id).await?, &own, path).is_ok() {
+                let text = format!("{} exists already", quoted(path));
+                return Err(Failure::new(StatusCode::CONFLICT, text));
+            }
+            run(&guest, &id, &["mkdir", "-p", "--", &own]).await?;
+            json!({ "entry": shown(find(&list(&guest, &id).await?, &own, path)?) })
+        }
+        "Move" => {
+            let (from, to) = (own(&request.source)?, own(&request.destination)?);
+            find(&list(&guest, &id).await?, &from, &request.source)?;
+            if let Some((parent, _)) = to.rsplit_once('/') {
+                run(&guest, &id, &["mkdir", "-p", "--", parent]).await?;
+            }
+            run(&guest, &id, &["mv", "-T", "--", &from, &to]).await?;
+            let files = list(&guest, &id).await?;
+            json!({ "entry": shown(find(&files, &to, &request.destination)?) })
+        }
+        "Remove" => {
+            let own = own(path)?;
+            let step = |_: &mut Settings| Step {
+                removed: vec![own.clone()],
+                ..Step::default()
+            };
+            sessions::change(&guest, &id, step).await?;
+            json!({})
+        }
+        call => {
+            let text = format!("Quorun does not have {call}: folders cannot be watched");
+            return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
+        }
+    };
+    Ok(Json(answer).into_response())
+}
+
+/// Returns all files, beginning with the home folder.
+async fn list(guest: &Guest, id: &str) -> Result<Vec<Entry>, Failure> {
+    let (_, files) = sessions::files::all(guest, id).await?;
+    Ok([Entry::home()].into_iter().chain(files).collect())
+}
+
+fn find<'a>(files: &'a [Entry], own: &str, path: &str) -> Result<&'a Entry, Failure> {
+    let found = files.iter().find(|file| file.path == own);
+    found.ok_or_else(|| missing(path))
+}
+
+/// Returns whether a path leads to something in a folder, at most `depth` levels below it.
+fn is_below(path: &str, folder: &str, depth: usize) -> bool {
+    let rest = if folder.is_empty() {
+        Some(path)
+    } else {
+        path.strip_prefix(folder)
+            .and_then(|rest| rest.strip_prefix('/'))
+    };
+    rest.is_some_and(|rest| !rest.is_empty() && rest.split('/').count() <= depth)
+}
+
+/// Returns a file as clients see it.
+fn shown(file: &Entry) -> Value {
+    let (kind, letter) = match (file.is_file(), file.is_folder()) {
+        (true, _) => ("FILE_TYPE_FILE", '-'),
+        (_, true) => ("FILE_TYPE_DIRECTORY", 'd'),
+        _ => ("FILE_TYPE_SYMLINK", 'L'),
+    };
+    let mode = file.mode & 0o777;
+    let rights = "rwxrwxrwx".chars().enumerate();
+    let rights = rights.map(|(bit, letter)| {
+        if mode >> (8 - bit) & 1 == 1 {
+            letter
+        } else {
+            '-'
+        }
+    });
+    let permissions: String = [letter].into_iter().chain(rights).collect();
+    let path = format!("{HOME}/{}", file.path);
+    let path = path.trim_end_matches('/');
+    json!({
+        "name": last(path), "path": path, "type": kind, "size": file.size.to_string(),
+        "mode": mode, "permissions": permissions,
+        "owner": "user", "group": "user", "modifiedTime": values::time(file.mtime / 1_000_000),
+    })
+}
+
+/// Runs a command that changes files.
+async fn run(guest: &Guest, id: &str, words: &[&str]) -> Result<(), Failure> {
+    let command = shlex::try_join(words.iter().copied());
+    let command =
+        command.map_err(|_| Failure::new(StatusCode::BAD_REQUEST, "a path has a null byte"))?;
+    let step = |_: &mut Settings| Step {
+        command: Some(command.clone()),
+        ..Step::default()
+    };
+    sessions::change(guest, id, step).await?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_below_home_are_local() {
+        for (path, own) in [
+            ("a.txt", Some("a.txt")),
+            ("./a//b/../c", Some("a/c")),
+            ("/home/user/a", Some("a")),
+            ("/home/user", Some("")),
+            ("/home/users", None),
+            ("~/a", Some("a")),
+            ("~a", Some("~a")),
+            ("/box/a", Some("a")),
+            ("/tmp/a", None),
+            ("../a", None),
+            ("/home/user/../x", None),
+        ] {
+            assert_eq!(local(path).as_deref(), own, "{path}");
+        }
+        assert_eq!(cwd(Some("/tmp")).as_deref(), Some("/tmp"));
+        assert_eq!(cwd(Some(HOME)), None);
+    }
+
+    #[test]
+    fn folders_are_listed_to_a_depth() {
+        for (path, folder, depth, expected) in [
+            ("a", "", 1, true),
+            ("a/b", "", 1, false),
+            ("a/b", "", 2, true),
+            ("a/b", "a", 1, true),
+            ("ab", "a", 1, false),
+            ("a", "a", 1, false),
+        ] {
+            assert_eq!(
+                is_below(path, folder, depth),
+                expected,
+                "{path} in {folder}"
+            );
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The API of E2B, under `/e2b`: sandboxes that keep files and variables.
+//!
+//! A sandbox is a session whose settings hold a [`Sandbox`](sandbox::Sandbox). Each call that changes it
+//! is a run of the session, so any node takes the next call.
+//!
+//! - `sandbox` creates, finds and ends sandboxes, and `list` lists them.
+//! - `code` runs cells in their contexts.
+//! - `files` and `process` are the two services inside of a sandbox. They speak Connect, see `connect`.
+//! - `output` follows what a run prints.
+
+mod code;
+mod connect;
+mod files;
+mod list;
+mod output;
+mod process;
+mod sandbox;
+
+use axum::Router;
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{any, delete, get, post};
+use http::{HeaderMap, StatusCode};
+use serde_json::json;
+
+use crate::Form;
+use quorun_http::app::App;
+use quorun_http::error::{ApiError, Explanation};
+use quorun_http::render::json::Json;
+use quorun_http::submission::guest::Guest;
+use sandbox::Found;
+
+/// Lifetime of a sandbox without a timeout, in seconds. The first version of the call has a shorter one.
+const LIFETIME_S: u64 = 300;
+const FIRST_LIFETIME_S: u64 = 15;
+
+pub fn routes() -> Router<App> {
+    let create = |lifetime| {
+        post(move |guest: Guest, headers: HeaderMap, body: Body| {
+            sandbox::create(guest, headers, body, lifetime)
+        })
+        .get(list::list)
+    };
+    let all = Router::new()
+        .route("/sandboxes", create(FIRST_LIFETIME_S))
+        .route("/v2/sandboxes", create(LIFETIME_S))
+        .route(
+            "/sandboxes/{id}",
+            get(sandbox::show).delete(sandbox::remove),
+        )
+        .route("/sandboxes/{id}/connect", post(sandbox::connect))
+        .route("/sandboxes/{id}/resume", post(sandbox::connect))
+        .route("/v2/sandboxes/{id}/connect", post(sandbox::connect))
+        .route("/sandboxes/{id}/timeout", post(sandbox::set_timeout))
+        .route("/sandboxes/{id}/pause", post(sandbox::pause))
+        .route("/sandboxes/{id}/fork", post(sandbox::fork))
+        .route("/sandboxes/{id}/{call}", any(missing))
+        .route("/health", get(health))
+        .route("/execute", post(code::execute))
+        .route("/contexts", get(code::contexts).post(code::create_context))
+        .route("/contexts/{id}", delete(code::remove_context))
+        .route("/contexts/{id}/restart", post(code::restart_context))
+        .route("/files", get(files::read).post(files::write))
+        .route("/filesystem.Filesystem/{call}", post(files::call))
+        .route("/process.Process/{call}", post(process::call));
+    Router::new().nest("/e2b", all)
+}
+
+/// Reason why a call fails. [`adapt`](crate::adapt) gives it the form that the client knows.
+#[derive(Debug)]
+enum Failure {
+    Error(Box<ApiError>),
+    /// An error with a status that no error of Quorun has.
+    Other(StatusCode, String),
+}
+
+impl Failure {
+    fn new(status: StatusCode, detail: impl Into<String>) -> Self {
+        Self::Other(status, detail.into())
+    }
+}
+
+impl<E: Into<ApiError>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Self::Error(Box::new(error.into()))
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        match self {
+            Self::Error(problem) => problem.into_response(),
+            Self::Other(status, detail) => {
+                let mut response = status.into_response();
+                let field = None;
+                response
+                    .extensions_mut()
+                    .insert(Explanation { field, detail });
+                response
+            }
+        }
+    }
+}
+
+type Answer = Result<Response, Failure>;
+
+/// Returns an error in the form of E2B.
+pub fn refuse(status: StatusCode, why: &Explanation, form: Form<'_>) -> Response {
+    let status = match status {
+        StatusCode::UNPROCESSABLE_ENTITY => StatusCode::BAD_REQUEST,
+        status => status,
+    };
+    if form.is_stream {
+        return connect::failed(status, &why.detail);
+    }
+    let is_call =
+        form.path.starts_with("/e2b/filesystem.") || form.path.starts_with("/e2b/process.");
+    let code = if is_call {
+        json!(connect::code(status))
+    } else {
+        json!(status.as_u16())
+    };
+    (status, Json(json!({ "code": code, "message": why.detail }))).into_response()
+}
+
+async fn missing() -> Failure {
+    Failure::new(
+        StatusCode::NOT_IMPLEMENTED,
+        "Quorun does not have this call of E2B",
+    )
+}
+
+/// Returns the sandbox that a request is sent to. Its clients take the status 502 as its end.
+async fn inside(guest: &Guest, headers: &HeaderMap) -> Result<Found, Failure> {
+    let id = headers.get("e2b-sandbox-id");
+    let id = id.and_then(|id| id.to_str().ok()).ok_or_else(|| {
+        let text = "the header E2b-Sandbox-Id is missing; set E2B_SANDBOX_URL";
+        Failure::new(StatusCode::BAD_REQUEST, text)
+    })?;
+    let found = sandbox::find(guest, id).await?;
+    let running = found.filter(|found| found.sandbox.is_running(guest));
+    running.ok_or_else(|| sandbox::unknown(StatusCode::BAD_GATEWAY, id))
+}
+
+async fn health(guest: Guest, headers: HeaderMap) -> Answer {
+    inside(&guest, &headers).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
+}

@@ -1,0 +1,365 @@
+//! The tools that language models can call.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use axum::body::Body;
+use http::HeaderMap;
+use quorun_api::session::RunRequest;
+use quorun_api::submission::LimitsRequest;
+use quorun_engine::jobs::Details;
+use quorun_ledger::{IdempotencyKey, JobId};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+
+use super::results::{of_job, of_run, shortened, text};
+use quorun_http::app::App;
+use quorun_http::error::ApiError;
+use quorun_http::request::admission;
+use quorun_http::submission::guest::{Guest, Program};
+use quorun_http::v1::sessions::{self, run};
+
+/// Maximum size of a file that a tool reads, in bytes.
+const MAX_READ: u64 = 8 << 20;
+/// Maximum time for a tool.
+const PATIENCE: Duration = Duration::from_secs(300);
+
+/// A tool.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tool {
+    RunCode,
+    CreateSession,
+    RunInSession,
+    ReadFile,
+    WriteFile,
+    CloseSession,
+    ListLanguages,
+}
+
+const TOOLS: [(Tool, &str, &str); 7] = [
+    (
+        Tool::RunCode,
+        "run_code",
+        "Run a program in a new sandbox without network, and return its output. Nothing is kept afterwards; use a session for several steps.",
+    ),
+    (
+        Tool::CreateSession,
+        "create_session",
+        "Create a session: a sandbox that keeps files and variables between runs. It is kept for a day after its last use.",
+    ),
+    (
+        Tool::RunInSession,
+        "run_in_session",
+        "Run code in a session, with the files and variables of the runs before. The value of the last expression, plots and tables are returned.",
+    ),
+    (
+        Tool::ReadFile,
+        "read_file",
+        "Read a text file of a session.",
+    ),
+    (
+        Tool::WriteFile,
+        "write_file",
+        "Write a text file of a session.",
+    ),
+    (
+        Tool::CloseSession,
+        "close_session",
+        "Remove a session with its files.",
+    ),
+    (
+        Tool::ListLanguages,
+        "list_languages",
+        "List the languages that programs can be written in, with versions.",
+    ),
+];
+
+impl Tool {
+    /// Returns the tool with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        let tool = TOOLS.iter().find(|(_, known, _)| *known == name);
+        tool.map(|(tool, ..)| *tool)
+    }
+
+    /// Returns the schema of the tool's arguments.
+    fn schema(self, languages: &[&str]) -> Value {
+        let text = |about: &str| json!({ "type": "string", "description": about });
+        let session = || text("The id that create_session has returned");
+        let timeout = || json!({ "type": "integer", "minimum": 1, "description": "Time limit in milliseconds; 10000 by default" });
+        let path = || text("Path of the file, relative to the session's folder");
+        let (properties, required): (Value, &[&str]) = match self {
+            Self::RunCode => (
+                json!({
+                    "language": { "type": "string", "enum": languages },
+                    "code": text("The whole program"),
+                    "stdin": text("Standard input"),
+                    "files": { "type": "object", "additionalProperties": { "type": "string" }, "description": "Text files in the program's folder, by name" },
+                    "timeout_ms": timeout(),
+                }),
+                &["language", "code"],
+            ),
+            Self::CreateSession => (
+                json!({ "language": { "type": "string", "enum": run::LANGUAGES, "default": "python" } }),
+                &[],
+            ),
+            Self::RunInSession => (
+                json!({ "session_id": session(), "code": text("The code to run"), "timeout_ms": timeout() }),
+                &["session_id", "code"],
+            ),
+            Self::ReadFile => (
+                json!({ "session_id": session(), "path": path() }),
+                &["session_id", "path"],
+            ),
+            Self::WriteFile => (
+                json!({ "session_id": session(), "path": path(), "content": text("The whole content") }),
+                &["session_id", "path", "content"],
+            ),
+            Self::CloseSession => (json!({ "session_id": session() }), &["session_id"]),
+            Self::ListLanguages => (json!({}), &[]),
+        };
+        json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false })
+    }
+}
+
+/// Returns the descriptions of all tools.
+pub fn list(app: &App) -> Vec<Value> {
+    let current = app.languages.current();
+    let languages: Vec<&str> = current
+        .all()
+        .filter(|known| !known.disabled)
+        .map(|known| known.language.name.as_str())
+        .collect();
+    let tools = TOOLS.iter().map(|(tool, name, about)| {
+        let reads = matches!(tool, Tool::ReadFile | Tool::ListLanguages);
+        json!({
+            "name": name,
+            "description": about,
+            "inputSchema": tool.schema(&languages),
+            "annotations": { "readOnlyHint": reads, "openWorldHint": false },
+        })
+    });
+    tools.collect()
+}
+
+/// Arguments of all tools.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct RunCode {
+    language: String,
+    code: String,
+    stdin: String,
+    files: BTreeMap<String, String>,
+    timeout_ms: Option<u64>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct InSession {
+    session_id: String,
+    language: Option<String>,
+    code: String,
+    path: String,
+    content: String,
+    timeout_ms: Option<u64>,
+}
+
+/// Result of a call, or the job that goes on as a task.
+pub enum Answer {
+    Result(Value),
+    Task(Box<Details>),
+}
+
+/// A call of a tool.
+pub struct Call {
+    pub guest: Guest,
+    /// Key by which the client repeats the call.
+    pub key: Option<IdempotencyKey>,
+    /// Job of the call, once it has one.
+    pub started: Arc<Mutex<Option<JobId>>>,
+    /// Time at which the call becomes a task.
+    pub until: Option<Instant>,
+}
+
+impl Call {
+    /// Runs a tool. Whatever is wrong is a result, because clients need not show errors of the
+    /// protocol to the model, which could mend them.
+    pub async fn run(&self, tool: Tool, arguments: Map<String, Value>) -> Answer {
+        let answer = async {
+            if tool == Tool::RunCode {
+                self.run_code(read(tool, arguments)?).await
+            } else {
+                self.in_session(tool, read(tool, arguments)?)
+                    .await
+                    .map(Answer::Result)
+            }
+        };
+        answer
+            .await
+            .unwrap_or_else(|problem| Answer::Result(text(problem.detail(), true)))
+    }
+
+    fn limits(&self, timeout_ms: Option<u64>) -> LimitsRequest {
+        let most = &self.guest.app.options.ceilings.limits;
+        let wall_ms = timeout_ms.unwrap_or(10_000).clamp(1, most.wall_ms);
+        LimitsRequest {
+            cpu_ms: Some(wall_ms.min(most.cpu_ms)),
+            wall_ms: Some(wall_ms),
+            ..LimitsRequest::default()
+        }
+    }
+
+    async fn run_code(&self, arguments: RunCode) -> Result<Answer, ApiError> {
+        let guest = &self.guest;
+        let rules = self.guest.app.rules();
+        let source = rules.language(&arguments.language)?.source.clone();
+        let mut files = vec![(source, arguments.code.into_bytes())];
+        files.extend(
+            arguments
+                .files
+                .into_iter()
+                .map(|(name, text)| (name, text.into_bytes())),
+        );
+        let program = Program {
+            language: arguments.language,
+            files,
+            stdin: arguments.stdin.into_bytes(),
+            limits: self.limits(arguments.timeout_ms),
+            labels: vec!["mcp".to_owned()],
+            ..Program::default()
+        };
+        let headers = HeaderMap::new();
+        let client = (guest.client, &guest.caller);
+        let admitted =
+            admission::admit(&self.guest.app, client, &headers, Body::empty(), 0, false).await?;
+        let accepted = guest
+            .submit(admitted.0.place, program, self.key.clone())
+            .await?;
+        self.start(accepted.job);
+        let deadline = Instant::now() + PATIENCE;
+        let deadline = self.until.unwrap_or(deadline);
+        match self.guest.app.jobs.wait(accepted.job, deadline).await? {
+            Some(details) => Ok(Answer::Result(of_job(&details))),
+            None if self.until.is_none() => {
+                let job = accepted.job;
+                let late = format!(
+                    "the program has not ended within {PATIENCE:?}, and goes on as job {job}"
+                );
+                Ok(Answer::Result(text(&late, true)))
+            }
+            None => Ok(Answer::Task(Box::new(
+                self.guest.app.jobs.get(accepted.job, true).await?,
+            ))),
+        }
+    }
+
+    fn start(&self, job: JobId) {
+        *self.started.lock().unwrap_or_else(PoisonError::into_inner) = Some(job);
+    }
+
+    async fn in_session(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
+        let guest = &self.guest;
+        let id = arguments.session_id.as_str();
+        match tool {
+            Tool::CreateSession => {
+                let settings = run::Settings {
+                    language: arguments.language.unwrap_or_else(|| "python".to_owned()),
+                    idle_s: sessions::IDLE_S,
+                    labels: vec!["mcp".to_owned()],
+                    ..run::Settings::default()
+                };
+                let head = run::create(guest, settings, run::Step::default()).await?;
+                run::finished(guest, head.job, Instant::now() + PATIENCE).await?;
+                let id = head.session.to_string();
+                let mut result = text(&format!("session_id: {id}"), false);
+                result["structuredContent"] = json!({ "session_id": id });
+                Ok(result)
+            }
+            Tool::RunInSession => {
+                let request = RunRequest {
+                    code: Some(arguments.code),
+                    limits: self.limits(arguments.timeout_ms),
+                    ..RunRequest::default()
+                };
+                let deadline = Instant::now() + PATIENCE;
+                let key = self.key.clone();
+                let head = sessions::begin(guest, id, request, key, deadline).await?;
+                self.start(head.job);
+                let details = sessions::run_at(guest, head, deadline).await?;
+                Ok(of_run(&run::shown(guest, head, &details).await?, &details))
+            }
+            Tool::ReadFile => {
+                let (archive, file) = sessions::files::find(guest, id, &arguments.path).await?;
+                if file.size > MAX_READ {
+                    let said = format!(
+                        "the file has {} bytes; run code that reads a part of it",
+                        file.size
+                    );
+                    return Ok(text(&said, true));
+                }
+                let content = archive.content(&file, 0, file.size).await?;
+                Ok(match std::str::from_utf8(&content) {
+                    Ok(content) => text(&shortened(content), false),
+                    Err(_) => text("the file is not text", true),
+                })
+            }
+            Tool::WriteFile => {
+                let content = arguments.content.into_bytes();
+                let size = content.len();
+                sessions::files::write_file(guest, id, &arguments.path, content.into()).await?;
+                Ok(text(
+                    &format!("{size} bytes written to {}", arguments.path),
+                    false,
+                ))
+            }
+            Tool::CloseSession => {
+                sessions::close(guest, id).await?;
+                Ok(text("the session is closed", false))
+            }
+            Tool::ListLanguages | Tool::RunCode => {
+                let current = self.guest.app.languages.current();
+                let known = current.all().filter(|known| !known.disabled);
+                let lines =
+                    known.map(|known| format!("{}: {}", known.language.name, known.language.title));
+                Ok(text(&lines.collect::<Vec<_>>().join("\n"), false))
+            }
+        }
+    }
+}
+
+/// Reads the arguments of a tool. The error names the one that is wrong.
+fn read<T: DeserializeOwned>(tool: Tool, arguments: Map<String, Value>) -> Result<T, ApiError> {
+    let schema = tool.schema(&[]);
+    let mut required = schema["required"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
+    if let Some(name) = required.find(|name| !arguments.contains_key(*name)) {
+        return Err(ApiError::invalid(name, format!("{name} is missing")));
+    }
+    serde_path_to_error::deserialize(Value::Object(arguments))
+        .map_err(|error| ApiError::invalid("arguments", shortened(&error.to_string())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn required_arguments_are_properties() {
+        for (tool, name, _) in TOOLS {
+            let schema = tool.schema(&["python"]);
+            for required in schema["required"].as_array().unwrap() {
+                assert!(
+                    schema["properties"]
+                        .get(required.as_str().unwrap())
+                        .is_some(),
+                    "{name}"
+                );
+            }
+            assert_eq!(Tool::named(name), Some(tool));
+        }
+    }
+}

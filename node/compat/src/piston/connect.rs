@@ -1,0 +1,339 @@
+//! `/api/v2/connect`: a WebSocket to a program that runs.
+
+use std::time::Duration;
+
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
+use axum::response::Response;
+use futures::StreamExt as _;
+use http::{HeaderMap, StatusCode};
+use quorun_api::submission::LimitsRequest;
+use quorun_engine::input_channel::InputEvent;
+use quorun_engine::jobs::Details;
+use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
+use quorun_engine::stream_cursor::StreamCursor;
+use quorun_executor::Stream as Std;
+use quorun_ledger::{Commands, JobId, JobState, NodeId, Verdict};
+use serde_json::{Map, Value, json};
+use tokio::sync::{mpsc, watch};
+
+use super::request::Request;
+use super::{PATIENCE, Runtime, runtimes};
+use crate::Refusal;
+use crate::ended::{Ended, signal_name, signal_number};
+use quorun_http::app::App;
+use quorun_http::error::ApiError;
+use quorun_http::request::admission::{self, Admission};
+use quorun_http::submission::guest::{Guest, Program};
+use quorun_http::v1::jobs::attach;
+
+/// Time for the first message to arrive.
+const INIT: Duration = Duration::from_secs(1);
+/// Number of messages from the client that are not forwarded yet.
+const MESSAGES: usize = 16;
+
+/// Close codes of Piston.
+const ALREADY_INITIALIZED: u16 = 4000;
+const INIT_TIMEOUT: u16 = 4001;
+const NOTIFIED_ERROR: u16 = 4002;
+const NOT_INITIALIZED: u16 = 4003;
+const ONLY_STDIN: u16 = 4004;
+const INVALID_SIGNAL: u16 = 4005;
+const COMPLETED: u16 = 4999;
+
+pub async fn connect(guest: Guest, upgrade: WebSocketUpgrade) -> Response {
+    let limit = guest.app.options.ceilings.largest_json();
+    let upgrade = upgrade.max_message_size(limit).max_frame_size(limit);
+    upgrade.on_upgrade(move |socket| async move {
+        let mut socket = socket;
+        let (code, reason) = match serve(&guest, &mut socket).await {
+            Ok(end) => end,
+            Err(Stopped::Gone) => return,
+            Err(Stopped::Refused(refusal)) => {
+                let message = match refusal {
+                    Refusal::Error(problem) => problem.detail().into(),
+                    Refusal::Own(_, body) => body["message"].clone(),
+                };
+                let _ = send(&mut socket, &json!({ "type": "error", "message": message })).await;
+                (NOTIFIED_ERROR, "Notified Error")
+            }
+        };
+        let frame = CloseFrame {
+            code,
+            reason: reason.into(),
+        };
+        let _ = socket.send(Message::Close(Some(frame))).await;
+        let rest = async { while let Some(Ok(_)) = socket.next().await {} };
+        let _ = tokio::time::timeout(INIT, rest).await;
+    })
+}
+
+/// Reason why a connection ends early.
+enum Stopped {
+    /// The client has left.
+    Gone,
+    Refused(Refusal),
+}
+
+impl<E: Into<Refusal>> From<E> for Stopped {
+    fn from(error: E) -> Self {
+        Self::Refused(error.into())
+    }
+}
+
+type End = (u16, &'static str);
+
+async fn send(socket: &mut WebSocket, message: &Value) -> Result<(), Stopped> {
+    let sent = socket.send(Message::text(message.to_string())).await;
+    sent.map_err(|_| Stopped::Gone)
+}
+
+/// Returns the next message of the client.
+async fn receive(socket: &mut WebSocket) -> Result<Map<String, Value>, Stopped> {
+    loop {
+        let message = socket.next().await.and_then(Result::ok);
+        let message = match message.ok_or(Stopped::Gone)? {
+            Message::Text(text) => serde_json::from_str(&text),
+            Message::Binary(bytes) => serde_json::from_slice(&bytes),
+            Message::Ping(_) | Message::Pong(_) => continue,
+            Message::Close(_) => return Err(Stopped::Gone),
+        };
+        return message.map_err(|error| {
+            let reason =
+                json!({ "message": format!("a message should be a JSON object: {error}") });
+            Refusal::own(StatusCode::BAD_REQUEST, reason).into()
+        });
+    }
+}
+
+/// Returns the first message, or `None` if the client sends input before it.
+async fn init(socket: &mut WebSocket) -> Result<Option<Map<String, Value>>, Stopped> {
+    loop {
+        let message = receive(socket).await?;
+        match message.get("type").and_then(Value::as_str) {
+            Some("init") => return Ok(Some(message)),
+            Some("data" | "signal") => return Ok(None),
+            _ => {}
+        }
+    }
+}
+
+async fn serve(guest: &Guest, socket: &mut WebSocket) -> Result<End, Stopped> {
+    let Ok(first) = tokio::time::timeout(INIT, init(socket)).await else {
+        return Ok((INIT_TIMEOUT, "Initialization Timeout"));
+    };
+    let Some(first) = first? else {
+        return Ok((NOT_INITIALIZED, "Not yet initialized"));
+    };
+    let request = Request::of(first);
+    let runtimes = runtimes(&guest.app).await;
+    let runtime = request.runtime(&runtimes)?;
+    let limits = &guest.app.options.ceilings.limits;
+    let started =
+        json!({ "type": "runtime", "language": runtime.name, "version": runtime.version });
+    let program = || request.program(runtime, limits);
+    program()?;
+    send(socket, &started).await?;
+    if runtime.compiled && !compile(guest, runtime, program()?, socket).await? {
+        return Ok((COMPLETED, "Job Completed"));
+    }
+    send(socket, &json!({ "type": "stage", "stage": "run" })).await?;
+    let program = program()?;
+    let program = Program {
+        interactive: true,
+        stdin: Vec::new(),
+        limits: LimitsRequest {
+            output_kb: Some(limits.output_kb),
+            ..program.limits
+        },
+        ..program
+    };
+    let (job, _waits) = submit(guest, program).await?;
+    talk(&guest.app, job, socket).await
+}
+
+async fn submit(
+    guest: &Guest,
+    program: Program,
+) -> Result<(JobId, Option<quorun_engine::admission::Permit>), ApiError> {
+    let headers = HeaderMap::new();
+    let client = (guest.client, &guest.caller);
+    let body = axum::body::Body::empty();
+    let admitted = admission::admit(&guest.app, client, &headers, body, 0, true).await?;
+    let (Admission { place, waits }, _) = admitted;
+    let accepted = guest.submit(place, program, None).await?;
+    Ok((accepted.job, waits))
+}
+
+/// Compiles the program in a job of its own, which leaves it in the cache for the run. Returns whether
+/// it was compiled.
+async fn compile(
+    guest: &Guest,
+    runtime: &Runtime,
+    program: Program,
+    socket: &mut WebSocket,
+) -> Result<bool, Stopped> {
+    let app = &guest.app;
+    send(socket, &json!({ "type": "stage", "stage": "compile" })).await?;
+    let language = app.languages.current();
+    let known = language.find(&runtime.language);
+    let program = Program {
+        commands: Some(Commands {
+            compile: known.and_then(|known| known.language.compile.clone()),
+            run: vec!["true".to_owned()],
+        }),
+        args: Vec::new(),
+        ..program
+    };
+    let (job, _waits) = submit(guest, program).await?;
+    let deadline = std::time::Instant::now() + PATIENCE;
+    let Some(details) = app.jobs.wait(job, deadline).await? else {
+        return Err(Stopped::Gone);
+    };
+    let Some(ended) = Ended::of(&details) else {
+        return Err(Stopped::Gone);
+    };
+    let compiled = ended.verdict != Verdict::CompileError;
+    for (stream, text) in ended
+        .compile
+        .iter()
+        .flat_map(|c| [("stdout", &c.stdout), ("stderr", &c.stderr)])
+    {
+        if !text.is_empty() {
+            send(socket, &data(stream, text)).await?;
+        }
+    }
+    let code = ended
+        .compile
+        .map_or(Some(i32::from(!compiled)), |compile| compile.exit_code);
+    let signal = ended
+        .compile
+        .and_then(|compile| compile.signal)
+        .map(signal_name);
+    let exit = json!({ "type": "exit", "stage": "compile", "code": code, "signal": signal });
+    send(socket, &exit).await?;
+    Ok(compiled)
+}
+
+fn data(stream: &str, text: &[u8]) -> Value {
+    json!({ "type": "data", "stream": stream, "data": String::from_utf8_lossy(text) })
+}
+
+/// Forwards input and output until the program has ended.
+async fn talk(app: &App, job: JobId, socket: &mut WebSocket) -> Result<End, Stopped> {
+    let (to_program, from_client) = mpsc::channel(MESSAGES);
+    let (runs, place) = watch::channel::<Option<(NodeId, u32)>>(None);
+    let mut input = std::pin::pin!(attach::talk(app, job, place, from_client));
+    let followed = app
+        .jobs
+        .follow(job, StreamCursor::from_id(None), FollowUntil::End);
+    let mut followed = std::pin::pin!(followed);
+    loop {
+        let event = tokio::select! {
+            event = followed.next() => event,
+            end = &mut input => {
+                let reason = json!({ "message": end.reason });
+                return Err(Refusal::own(StatusCode::SERVICE_UNAVAILABLE, reason).into());
+            }
+            message = receive(socket) => {
+                if let Err(Stopped::Refused(_)) = &message {
+                    app.jobs.cancel(job).await?;
+                }
+                match heard(&message?) {
+                    // If the program does not read, it is this message that waits.
+                    Ok(Some(event)) => {
+                        let _ = to_program.send(event).await;
+                    }
+                    Ok(None) => {}
+                    Err(end) => {
+                        app.jobs.cancel(job).await?;
+                        return Ok(end);
+                    }
+                }
+                continue;
+            }
+        };
+        let Some(event) = event else {
+            return Err(Stopped::Gone);
+        };
+        match event?.0 {
+            JobEvent::State {
+                state: JobState::Running,
+                attempt,
+                node: Some(node),
+            } => {
+                runs.send_if_modified(|known| {
+                    known.replace((node, attempt)) != Some((node, attempt))
+                });
+            }
+            JobEvent::Output {
+                stream, data: text, ..
+            } => {
+                let name = match stream {
+                    Std::Stdout => "stdout",
+                    Std::Stderr => "stderr",
+                };
+                send(socket, &data(name, &text)).await?;
+            }
+            JobEvent::Finished(details) => {
+                send(socket, &exit(&details)).await?;
+                return Ok((COMPLETED, "Job Completed"));
+            }
+            _ => {}
+        }
+    }
+}
+
+fn exit(details: &Details) -> Value {
+    let ended = Ended::of(details);
+    let code = ended.and_then(|ended| ended.exit_code());
+    let signal = ended
+        .and_then(|ended| ended.outcome.signal)
+        .map(signal_name);
+    json!({ "type": "exit", "stage": "run", "code": code, "signal": signal })
+}
+
+/// Converts a message to the program. Returns `None` if its type is unknown, and the close code if it
+/// is not valid.
+fn heard(message: &Map<String, Value>) -> Result<Option<InputEvent>, End> {
+    let text = |name: &str| {
+        message
+            .get(name)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
+    Ok(Some(match text("type") {
+        "data" if text("stream") == "stdin" => InputEvent::Stdin(text("data").to_owned().into()),
+        "data" => return Err((ONLY_STDIN, "Can only write to stdin")),
+        "signal" => {
+            let signal = signal_number(text("signal"));
+            InputEvent::Signal(signal.ok_or((INVALID_SIGNAL, "Invalid signal"))?)
+        }
+        "init" => return Err((ALREADY_INITIALIZED, "Already Initialized")),
+        _ => return Ok(None),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_are_checked() {
+        let heard = |message: Value| heard(message.as_object().unwrap());
+        let said = heard(json!({ "type": "data", "stream": "stdin", "data": "a\n" }));
+        assert_eq!(said, Ok(Some(InputEvent::Stdin("a\n".into()))));
+        let signal = heard(json!({ "type": "signal", "signal": "SIGTERM" }));
+        assert_eq!(signal, Ok(Some(InputEvent::Signal(15))));
+        assert_eq!(heard(json!({ "type": "other" })), Ok(None));
+        for (message, code) in [
+            (
+                json!({ "type": "data", "stream": "stdout", "data": "" }),
+                4004,
+            ),
+            (json!({ "type": "signal", "signal": "TERM" }), 4005),
+            (json!({ "type": "init" }), 4000),
+        ] {
+            assert_eq!(heard(message).map_err(|(code, _)| code), Err(code));
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! The API of Piston 3.1, under `/api/v2`.
+
+mod connect;
+mod request;
+
+use std::time::{Duration, Instant};
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use http::{HeaderMap, StatusCode};
+use quorun_engine::jobs::Details;
+use quorun_ledger::{Outcome, StepLimits, Verdict};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::ended::{Ended, signal_name};
+use crate::languages::{LANGUAGES, version};
+use crate::{Answer, Refusal};
+use quorun_http::app::App;
+use quorun_http::error::{ApiError, ErrorType, Explanation};
+use quorun_http::render::json::Json;
+use quorun_http::submission::guest::{Guest, Program};
+use quorun_http::v1::languages::{node_reports, shown};
+use request::{Request, accepts};
+
+/// Maximum time to wait for a program.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+/// Returns the routes. The public server has them in the folder `piston`.
+pub fn routes() -> Router<App> {
+    let all = || {
+        Router::new()
+            .route("/runtimes", get(list))
+            .route("/execute", post(execute))
+            .route("/connect", get(connect::connect))
+            .route("/packages", get(packages).post(install).delete(uninstall))
+    };
+    Router::new()
+        .nest("/api/v2", all())
+        .nest("/api/v2/piston", all())
+}
+
+/// Returns an error in the form of Piston.
+pub fn refuse_request(status: StatusCode, why: &Explanation) -> Response {
+    let (status, message) = match status {
+        StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
+            (StatusCode::NOT_FOUND, "Not Found")
+        }
+        StatusCode::UNPROCESSABLE_ENTITY | StatusCode::PAYLOAD_TOO_LARGE => {
+            (StatusCode::BAD_REQUEST, why.detail.as_str())
+        }
+        status => (status, why.detail.as_str()),
+    };
+    (status, Json(json!({ "message": message }))).into_response()
+}
+
+/// A language as Piston shows it.
+#[derive(Clone, Debug)]
+struct Runtime {
+    /// Name in Piston.
+    name: String,
+    version: String,
+    aliases: Vec<String>,
+    /// Name in Quorun.
+    language: String,
+    /// Name of a source file, and the extensions that it may have.
+    source: String,
+    extensions: Vec<String>,
+    limits: StepLimits,
+    compiled: bool,
+    /// True if a node can run it now.
+    offered: bool,
+}
+
+impl Runtime {
+    fn is_called(&self, name: &str) -> bool {
+        let mut names = std::iter::once(&self.name).chain(&self.aliases);
+        names.any(|known| known.eq_ignore_ascii_case(name))
+    }
+}
+
+/// Returns the languages of the cluster. A language that the table does not have keeps its name.
+async fn runtimes(app: &App) -> Vec<Runtime> {
+    app.images.determine_versions();
+    let reports = node_reports(app, false).await;
+    let current = app.languages.current();
+    let known = current.all().filter(|known| !known.disabled);
+    let runtimes = known.map(|known| {
+        let language = shown(app, &current, known, &reports);
+        let names = LANGUAGES.iter();
+        let mut names = names.filter(|names| names.language == language.name);
+        let names = names.find(|names| names.piston.is_some());
+        let installed = language.installed_version.unwrap_or(language.title);
+        let own = [language.name.clone()];
+        let aliases = names.map_or(language.aliases, |names| names.aliases.clone());
+        let name = names.and_then(|names| names.piston.clone());
+        let name = name.unwrap_or_else(|| language.name.clone());
+        let aliases = aliases
+            .into_iter()
+            .chain(own)
+            .filter(|alias| *alias != name);
+        let mut aliases: Vec<String> = aliases.collect();
+        aliases.dedup();
+        Runtime {
+            version: version(&installed),
+            aliases,
+            language: language.name,
+            source: language.source,
+            extensions: language.extensions,
+            limits: StepLimits {
+                cpu_ms: language.limits.cpu_ms,
+                wall_ms: language.limits.wall_ms,
+            },
+            compiled: language.compiled,
+            offered: language.offered,
+            name,
+        }
+    });
+    runtimes.collect()
+}
+
+fn refuse(status: StatusCode, message: impl Into<Value>) -> Refusal {
+    Refusal::own(status, json!({ "message": message.into() }))
+}
+
+async fn list(State(app): State<App>) -> Response {
+    let runtimes = runtimes(&app).await.into_iter();
+    let runtimes = runtimes.filter(|runtime| runtime.offered).map(|runtime| {
+        json!({ "language": runtime.name, "version": runtime.version, "aliases": runtime.aliases })
+    });
+    Json(runtimes.collect::<Vec<Value>>()).into_response()
+}
+
+async fn execute(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
+    let app = &guest.app;
+    let (admission, bytes) = guest.read(&headers, body, true).await?;
+    let request = Request::read(&bytes)?;
+    drop(bytes);
+    let runtimes = runtimes(app).await;
+    let runtime = request.runtime(&runtimes)?;
+    let program = Program {
+        output_order: true,
+        ..request.program(runtime, &app.options.ceilings.limits)?
+    };
+    let mut accepted = guest.submit(admission.place, program, None).await?;
+    let details = tokio::select! {
+        details = app.jobs.finish(&mut accepted, Instant::now() + PATIENCE) => details?,
+        () = app.shutdown_grace_over() => None,
+    };
+    let Some(details) = details else {
+        let text = format!("job {} goes on at another node", accepted.job);
+        return Err(ApiError::new(ErrorType::NodeEnding, text).retry().into());
+    };
+    Ok(Json(result(runtime, &details)).into_response())
+}
+
+/// Returns the result of an execution. If the program was not compiled, the run is a copy of the
+/// compile step.
+fn result(runtime: &Runtime, details: &Details) -> Value {
+    let mut shown = json!({ "language": runtime.name, "version": runtime.version });
+    let Some(ended) = Ended::of(details) else {
+        return shown;
+    };
+    if let Some(compile) = ended.compile {
+        let failed = ended.verdict == Verdict::CompileError;
+        let verdict = match failed {
+            true if ended.is_compiler_late() => Verdict::TimeLimit,
+            true => Verdict::RuntimeError,
+            false => Verdict::Accepted,
+        };
+        let outcome = Outcome {
+            verdict,
+            exit_code: compile.exit_code,
+            signal: compile.signal,
+            cpu_us: compile.cpu_us,
+            wall_us: compile.wall_us,
+            memory_kb: compile.memory_kb,
+            message: ended.outcome.message.clone().filter(|_| failed),
+            judged: None,
+        };
+        shown["compile"] = stage(&Ended {
+            verdict,
+            outcome: &outcome,
+            stdout: &compile.stdout,
+            stderr: &compile.stderr,
+            order: &[],
+            only_stderr_truncated: false,
+            compile: None,
+        });
+        if failed {
+            shown["run"] = shown["compile"].clone();
+            return shown;
+        }
+    }
+    shown["run"] = stage(&ended);
+    shown
+}
+
+/// Returns the result of one step.
+fn stage(ended: &Ended<'_>) -> Value {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let (code, signal) = (ended.exit_code(), ended.outcome.signal);
+    let killed = Some("SIGKILL".to_owned());
+    let said = ended.outcome.message.clone();
+    let (status, code, signal, message) = match ended.verdict {
+        Verdict::Accepted | Verdict::WrongAnswer => (None, Some(0), None, None),
+        Verdict::TimeLimit => {
+            let wall = if ended.is_over_wall() {
+                " (wall clock)"
+            } else {
+                ""
+            };
+            let message = format!("Time limit exceeded{wall}");
+            (Some("TO"), None, killed, Some(message))
+        }
+        Verdict::OutputLimit => {
+            let (status, stream) = if ended.only_stderr_truncated {
+                ("EL", "stderr")
+            } else {
+                ("OL", "stdout")
+            };
+            let message = format!("{stream} length exceeded");
+            (Some(status), None, killed, Some(message))
+        }
+        Verdict::InternalError | Verdict::Cancelled => (Some("XX"), None, None, said),
+        Verdict::MemoryLimit if code.is_none() => (Some("SG"), None, killed, said),
+        Verdict::RuntimeError | Verdict::CompileError | Verdict::MemoryLimit => {
+            match (code, signal) {
+                (Some(code), _) => {
+                    let message = format!("Exited with error status {code}");
+                    (Some("RE"), Some(code), None, Some(message))
+                }
+                (None, Some(signal)) => {
+                    let message = format!("Caught fatal signal {signal}");
+                    (Some("SG"), None, Some(signal_name(signal)), Some(message))
+                }
+                (None, None) => (Some("RE"), Some(1), None, said),
+            }
+        }
+    };
+    json!({
+        "stdout": text(ended.stdout),
+        "stderr": text(ended.stderr),
+        "output": text(&ended.both_streams()),
+        "code": code,
+        "signal": signal,
+        "message": message,
+        "status": status,
+        "cpu_time": ended.outcome.cpu_us / 1000,
+        "wall_time": ended.outcome.wall_us / 1000,
+        "memory": ended.outcome.memory_kb * 1000,
+    })
+}
+
+async fn packages(State(app): State<App>) -> Response {
+    let runtimes = runtimes(&app).await.into_iter();
+    let packages = runtimes.filter(|runtime| runtime.offered).map(|runtime| {
+        json!({ "language": runtime.name, "language_version": runtime.version, "installed": true })
+    });
+    Json(packages.collect::<Vec<Value>>()).into_response()
+}
+
+/// A package that a request names.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Package {
+    language: String,
+    version: String,
+}
+
+/// Answers a request to change a package. All languages of the cluster are installed, and its
+/// administrators change them.
+async fn package(app: &App, body: &[u8], text: impl Fn(&str) -> String) -> Refusal {
+    let Package { language, version } = serde_json::from_slice(body).unwrap_or_default();
+    let name = format!("{language}-{version}");
+    let runtimes = runtimes(app).await;
+    let mut called = runtimes.iter().filter(|known| known.is_called(&language));
+    if called.any(|runtime| accepts(runtime, &version)) {
+        return refuse(StatusCode::INTERNAL_SERVER_ERROR, text(&name));
+    }
+    let message = format!("Requested package {name} does not exist");
+    refuse(StatusCode::NOT_FOUND, message)
+}
+
+async fn install(State(app): State<App>, body: bytes::Bytes) -> Refusal {
+    package(&app, &body, |_| "Already installed".to_owned()).await
+}
+
+async fn uninstall(State(app): State<App>, body: bytes::Bytes) -> Refusal {
+    let text =
+        |name: &str| format!("{name} belongs to the cluster; an administrator can disable it");
+    package(&app, &body, text).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stages_have_statuses_of_piston() {
+        let outcome = |verdict, exit_code, signal| Outcome {
+            exit_code,
+            signal,
+            ..Outcome::without_run(verdict, "why")
+        };
+        for (outcome, expected) in [
+            (
+                outcome(Verdict::Accepted, Some(0), None),
+                json!([null, 0, null, null]),
+            ),
+            (
+                outcome(Verdict::RuntimeError, Some(3), None),
+                json!(["RE", 3, null, "Exited with error status 3"]),
+            ),
+            (
+                outcome(Verdict::RuntimeError, None, Some(11)),
+                json!(["SG", null, "SIGSEGV", "Caught fatal signal 11"]),
+            ),
+            (
+                outcome(Verdict::TimeLimit, None, Some(9)),
+                json!(["TO", null, "SIGKILL", "Time limit exceeded"]),
+            ),
+            (
+                outcome(Verdict::OutputLimit, None, Some(9)),
+                json!(["OL", null, "SIGKILL", "stdout length exceeded"]),
+            ),
+            (
+                outcome(Verdict::MemoryLimit, None, Some(9)),
+                json!(["SG", null, "SIGKILL", "why"]),
+            ),
+            (
+                outcome(Verdict::InternalError, None, None),
+                json!(["XX", null, null, "why"]),
+            ),
+        ] {
+            let shown = stage(&Ended::new(&outcome, &quorun_ledger::Output::default()));
+            let fields = ["status", "code", "signal", "message"].map(|name| shown[name].clone());
+            assert_eq!(json!(fields), expected);
+        }
+    }
+}

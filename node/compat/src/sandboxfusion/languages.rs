@@ -1,0 +1,94 @@
+//! Languages of SandboxFusion, and their commands. They are data, in `languages.toml`.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use quorun_engine::language_registry::{RegisteredLanguage, Snapshot};
+use quorun_ledger::{Commands, Language};
+use serde::Deserialize;
+
+/// Stands for all but the first word of the language's own command.
+const ARGUMENTS: &str = "{arguments}";
+
+/// A language as SandboxFusion runs it.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Runner {
+    /// Name in Quorun.
+    pub language: String,
+    /// True if answers have the result of the compiler apart from that of the program.
+    #[serde(default)]
+    pub compiled: bool,
+    /// Name of the source file, if it is not that of the language.
+    pub source: Option<String>,
+    /// Commands that replace those of the language.
+    compile: Option<Vec<String>>,
+    run: Option<Vec<String>>,
+}
+
+impl Runner {
+    /// Returns the language if the cluster has it.
+    pub fn known<'a>(&self, languages: &'a Snapshot) -> Option<&'a RegisteredLanguage> {
+        let mut all = languages.all();
+        all.find(|known| known.language.name == self.language && !known.disabled)
+    }
+
+    /// Returns the commands that replace those of the language, if any do.
+    pub fn commands(&self, language: &Language) -> Option<Commands> {
+        if self.compile.is_none() && self.run.is_none() {
+            return None;
+        }
+        let command = |own: &Option<Vec<String>>, of_language: &[String]| match own {
+            Some(own) => own
+                .iter()
+                .flat_map(|word| match word.as_str() {
+                    ARGUMENTS => of_language.get(1..).unwrap_or_default(),
+                    _ => std::slice::from_ref(word),
+                })
+                .cloned()
+                .collect(),
+            None => of_language.to_vec(),
+        };
+        let compile = command(
+            &self.compile,
+            language.compile.as_deref().unwrap_or_default(),
+        );
+        Some(Commands {
+            compile: Some(compile).filter(|words| !words.is_empty()),
+            run: command(&self.run, &language.run),
+        })
+    }
+}
+
+/// All languages by their names in SandboxFusion, including those that the cluster does not have.
+pub static RUNNERS: LazyLock<BTreeMap<String, Runner>> = LazyLock::new(|| {
+    // A test reads the same text.
+    toml::from_str(include_str!("languages.toml")).unwrap_or_default()
+});
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorun_http::submission::sample;
+
+    #[test]
+    fn commands_contain_arguments_of_language() {
+        let table: Result<BTreeMap<String, Runner>, _> =
+            toml::from_str(include_str!("languages.toml"));
+        assert_eq!(table.unwrap().len(), 29);
+        let rules = sample::rules();
+        let commands = |name: &str| {
+            let runner = &RUNNERS[name];
+            let known = runner.known(&rules.languages).unwrap();
+            runner.commands(&known.language)
+        };
+        assert!(commands("python").is_none());
+        let java = commands("java").unwrap();
+        assert_eq!(java.run[..2], ["java", "-ea"]);
+        assert_eq!(java.run.last().unwrap(), "{stem}");
+        assert_eq!(java.compile.unwrap().last().unwrap(), "{source}");
+        let rust = commands("rust").unwrap();
+        assert_eq!(rust.run, ["./main"]);
+        assert!(commands("go_test").unwrap().compile.is_none());
+    }
+}

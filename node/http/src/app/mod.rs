@@ -1,0 +1,141 @@
+//! State that all handlers share.
+
+pub(crate) mod clusters;
+pub(crate) mod language_reports;
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorun_consensus::{ClusterId, Handle};
+use quorun_engine::admission::AdmissionControl;
+use quorun_engine::files::{Files, Problems};
+use quorun_engine::history::History;
+use quorun_engine::image_manager::ImageManager;
+use quorun_engine::jobs::Jobs;
+use quorun_engine::language_registry::LanguageRegistry;
+use quorun_engine::limits::Ceilings;
+use quorun_engine::liveness::Liveness;
+use quorun_engine::membership::Membership;
+use quorun_engine::metrics::Metrics;
+use quorun_engine::network;
+use quorun_engine::rejudgings::Rejudgings;
+use quorun_engine::settings::ClusterSettings;
+use quorun_executor::Executor;
+use quorun_ledger::NodeId;
+use tokio_util::sync::CancellationToken;
+
+use crate::access::config::Access;
+use crate::submission::rules::Rules;
+use clusters::Federation;
+use language_reports::ReportCache;
+
+/// Grace period between the start of a node's shutdown and the response to a client that still
+/// waits for the end of its job.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(6);
+
+/// Shared state of all handlers. Every layer clones it for every request, so cloning is cheap.
+#[derive(Clone)]
+pub struct App(Arc<AppState>);
+
+/// Settings of the HTTP API.
+#[derive(Debug)]
+pub struct Options {
+    /// Id of this node.
+    pub id: NodeId,
+    /// Cluster that this node belongs to.
+    pub cluster: ClusterId,
+    /// Access rules.
+    pub access: Access,
+    /// Upper bounds of what a submission may request.
+    pub ceilings: Ceilings,
+    /// Permission to pull missing images: of the languages set in the ledger, and of those in the
+    /// node's file.
+    pub pulls: (bool, bool),
+    /// Permits callbacks to addresses outside the public internet.
+    pub private_callbacks: bool,
+    /// Maximum number of sessions of an owner.
+    pub sessions_per_owner: u64,
+    /// File to which administrative calls are appended.
+    pub audit_log: Option<std::path::PathBuf>,
+    /// Share of the requests without a `traceparent` that are traced. `None` disables traces.
+    pub trace_percent: Option<u8>,
+    /// Clusters that share an address with this one.
+    pub federation: Option<Arc<Federation>>,
+    /// Hosts that jobs may reach.
+    pub network: Arc<network::Rules>,
+}
+
+/// State behind [`App`].
+pub struct AppState {
+    /// Settings of the HTTP API.
+    pub options: Options,
+    /// Language registry.
+    pub languages: LanguageRegistry,
+    /// Image manager: the languages that this node can run.
+    pub images: ImageManager,
+    /// Recent reports of the other nodes about their languages.
+    pub language_reports: ReportCache,
+    /// Submission and lookup of jobs.
+    pub jobs: Jobs,
+    /// Stored files.
+    pub files: Files,
+    /// Problems that submissions are judged by.
+    pub problems: Problems,
+    /// Jobs that are judged again.
+    pub rejudgings: Rejudgings,
+    /// Raft group.
+    pub consensus: Handle,
+    /// Membership of this node in the cluster.
+    pub membership: Membership,
+    /// Liveness of the nodes.
+    pub liveness: Liveness,
+    /// Settings that apply to the whole cluster.
+    pub settings: ClusterSettings,
+    /// Executor of this node's jobs.
+    pub executor: Executor,
+    /// Recent history of the cluster.
+    pub history: History,
+    /// Admission control of this node.
+    pub admission: AdmissionControl,
+    /// Metrics of this node.
+    pub metrics: Metrics,
+    /// Cancelled when this node begins to shut down. Clients that wait for a job are then referred
+    /// to another node.
+    pub closing: CancellationToken,
+}
+
+impl Deref for App {
+    type Target = AppState;
+
+    fn deref(&self) -> &AppState {
+        &self.0
+    }
+}
+
+impl From<AppState> for App {
+    fn from(state: AppState) -> Self {
+        Self(Arc::new(state))
+    }
+}
+
+impl App {
+    /// Returns the rules that submissions are validated against.
+    pub(crate) fn rules(&self) -> Rules<'_> {
+        Rules {
+            languages: self.languages.current(),
+            ceilings: &self.options.ceilings,
+            retention: self.settings.current().retention,
+            private_callbacks: self.options.private_callbacks,
+            hosts: &self.options.network,
+            problems: Default::default(),
+        }
+    }
+
+    /// Returns when the grace period of the shutdown is over and a client that still waits needs a
+    /// response.
+    pub(crate) async fn shutdown_grace_over(&self) {
+        self.closing.cancelled().await;
+        tokio::time::sleep(SHUTDOWN_GRACE).await;
+    }
+}

@@ -1,0 +1,112 @@
+//! Audit log: who has made which administrative call, and how it ended.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use axum::extract::{ConnectInfo, MatchedPath, Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use http::Method;
+use quorun_engine::admission::Client;
+use quorun_engine::clock::now_ms;
+use serde::Serialize;
+use tracing::error;
+
+use super::authorization;
+use crate::access::Caller;
+use crate::access::tokens::Role;
+use crate::app::App;
+use crate::render::values;
+
+/// Maximum number of characters of a path in the log.
+const MAX_PATH: usize = 512;
+
+/// A line of the log. It is written when it is dropped, which also happens if the client leaves before
+/// the answer.
+#[derive(Serialize)]
+struct Call<'a> {
+    #[serde(skip)]
+    file: &'a Path,
+    time: String,
+    node: u64,
+    client: Option<String>,
+    owner: Option<String>,
+    token: Option<String>,
+    method: String,
+    path: String,
+    status: Option<u16>,
+}
+
+impl Drop for Call<'_> {
+    fn drop(&mut self) {
+        let line = serde_json::to_string(self).unwrap_or_default();
+        // Opening it each time lets the file be rotated.
+        if let Err(error) =
+            open(self.file).and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()))
+        {
+            error!(%error, line, "the audit log cannot be written");
+        }
+    }
+}
+
+/// Opens the audit log, and creates it if necessary.
+///
+/// # Errors
+/// Returns an error if the file cannot be written.
+pub fn open(file: &Path) -> io::Result<File> {
+    OpenOptions::new()
+        .create(true)
+        .append(true)
+        .mode(0o600)
+        .open(file)
+}
+
+/// Middleware that records calls that need an admin, and those by which an admin can change what belongs to
+/// others. Calls without a valid token are left out, so that strangers cannot fill the disk.
+pub async fn record(State(app): State<App>, request: Request, next: Next) -> Response {
+    let mut call = describe(&app, &request);
+    let response = next.run(request).await;
+    if let Some(call) = &mut call {
+        call.status = Some(response.status().as_u16());
+    }
+    response
+}
+
+fn describe<'a>(app: &'a App, request: &Request) -> Option<Call<'a>> {
+    let (method, route) = (
+        request.method(),
+        request.extensions().get::<MatchedPath>()?.as_str(),
+    );
+    let is_admins = authorization::role(method, route) == Some(Role::Admin);
+    let reaches_others = method == Method::DELETE
+        || method == Method::POST
+            && (route == "/v1/jobs/cancel" || route.starts_with("/v1/rejudgings"));
+    if !is_admins && !reaches_others {
+        return None;
+    }
+    let token = match authorization::caller(&app.options.access, request.headers())? {
+        Caller::Bearer(token) if !is_admins && token.role != Role::Admin => return None,
+        Caller::Bearer(token) => Some(token),
+        Caller::Anybody => None,
+    };
+    let client = request.extensions().get::<ConnectInfo<Client>>();
+    // Clients of other APIs may have their token in the query.
+    let path = request
+        .uri()
+        .path_and_query()
+        .filter(|_| route.starts_with("/v1/"));
+    let path = path.map_or(request.uri().path(), |path| path.as_str());
+    Some(Call {
+        file: app.options.audit_log.as_deref()?,
+        time: values::time(now_ms()),
+        node: app.options.id,
+        client: client.map(|client| client.0.to_string()),
+        owner: token.as_ref().map(|token| token.name.clone()),
+        token: token.map(|token| token.id()),
+        method: method.to_string(),
+        path: path.chars().take(MAX_PATH).collect(),
+        status: None,
+    })
+}

@@ -1,0 +1,590 @@
+//! Authentication and authorization. Both need only the head of a request, before its handler runs.
+//!
+//! [`requirement`] is the table of the roles. A call that it does not list needs an admin, so a new
+//! call is closed until it is opened on purpose. The job that a path names is checked here as well,
+//! so no handler can forget it. A job of another owner gives the same error, after the same read of
+//! the ledger, as a job that does not exist.
+//!
+//! Without tokens, every client may do everything, but a web page in a user's browser must not act
+//! for that user. Browsers send the page's `Origin`, and a request from another origin is rejected
+//! unless the origin is listed.
+
+use std::time::Instant;
+
+use axum::RequestExt as _;
+use axum::extract::{Extension, MatchedPath, Query, RawPathParams, Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use http::uri::Authority;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+
+use quorun_engine::retry_after::seconds;
+
+use super::siblings::FromSibling;
+use super::token_protocol;
+use crate::access::Caller;
+use crate::access::config::{Access, Origins};
+use crate::access::hosts::HostNames;
+use crate::access::rate::{Policy, Standing};
+use crate::access::tokens::{Role, Table};
+use crate::app::App;
+use crate::error::{ApiError, ErrorType};
+use crate::request::body;
+use crate::request::path_parameters::job_id;
+use crate::request::query::{Parameters, allows_stale};
+
+/// Name of the rate limit in `RateLimit-Policy` and `RateLimit`.
+const POLICY: &str = "requests";
+pub const RATE_LIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
+pub const RATE_LIMIT: HeaderName = HeaderName::from_static("ratelimit");
+
+/// Authorization that a call needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Requirement {
+    /// None: every client gets a response.
+    Nothing,
+    /// A token with this role or a higher one.
+    Role(Role),
+}
+
+/// Minimum role for a call of [another API](crate::OtherApis), which is not in the table.
+#[derive(Clone, Copy, Debug)]
+pub struct NeededRole(pub Role);
+
+/// Returns the authorization that a call needs, by its method and its matched route.
+fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requirement {
+    let looks = matches!(*method, Method::GET | Method::HEAD);
+    let role = match route {
+        // The pages on which users enter their token.
+        Some("/docs/{file}" | "/console/{file}") if looks => return Requirement::Nothing,
+        // Errors link to these pages, so a client without a valid token must be able to read them.
+        Some("/errors" | "/errors/{type}") if looks => return Requirement::Nothing,
+        Some("/" | "/healthz" | "/readyz" | "/openapi.json" | "/docs") => {
+            return Requirement::Nothing;
+        }
+        Some("/metrics") if open_metrics => return Requirement::Nothing,
+        Some("/metrics" | "/v1/languages" | "/v1/cluster" | "/v1/queue") if looks => Role::Read,
+        Some("/v1/cluster/history" | "/v1/token") if looks => Role::Read,
+        Some("/lang/{language}") => Role::Submit,
+        Some("/v1/jobs") if looks => Role::Read,
+        Some("/v1/jobs") => Role::Submit,
+        // The handlers check each job that these requests name.
+        Some("/v1/jobs/wait") => Role::Read,
+        // The handlers look only for files of the caller's owner.
+        Some("/v1/files" | "/v1/files/{sha256}") if looks => Role::Read,
+        Some("/v1/files" | "/v1/files/{sha256}") => Role::Submit,
+        // The handlers look only for problems that the caller reaches.
+        Some("/v1/problems" | "/v1/problems/{name}") if looks => Role::Read,
+        Some("/v1/problems/{name}") => Role::Submit,
+        // The handlers look only for rejudgings and jobs of the caller's owner.
+        Some("/v1/rejudgings" | "/v1/rejudgings/{id}" | "/v1/rejudgings/{id}/jobs") if looks => {
+            Role::Read
+        }
+        Some("/v1/rejudgings" | "/v1/rejudgings/{id}" | "/v1/rejudgings/{id}/apply") => {
+            Role::Submit
+        }
+        Some("/v1/jobs/batch" | "/v1/jobs/cancel") => Role::Submit,
+        Some("/v1/languages/{name}") if looks => Role::Read,
+        // Attaching can send input to the program.
+        Some("/v1/jobs/{id}/attach") => Role::Submit,
+        // The handlers look only for sessions that the caller reaches.
+        Some(route) if route.starts_with("/v1/sessions") && looks => Role::Read,
+        Some(route) if route.starts_with("/v1/sessions") => Role::Submit,
+        // `only_own_jobs` checks the job that these paths name.
+        Some(route) if is_job_route(route) && looks => Role::Read,
+        Some(route) if is_job_route(route) => Role::Submit,
+        // Every token may learn that a path does not exist.
+        None => Role::Read,
+        Some(_) => Role::Admin,
+    };
+    Requirement::Role(role)
+}
+
+/// Returns the minimum role for a call on a cluster with tokens, or `None` if it needs no token.
+pub fn role(method: &Method, route: &str) -> Option<Role> {
+    match requirement(method, Some(route), false) {
+        Requirement::Nothing => None,
+        Requirement::Role(role) => Some(role),
+    }
+}
+
+fn is_job_route(route: &str) -> bool {
+    route
+        .strip_prefix("/v1/jobs/{id}")
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Middleware that rejects unauthorized requests and adds a [`Caller`] to the extensions of the
+/// others.
+pub async fn authorize(State(app): State<App>, mut request: Request, next: Next) -> Response {
+    let route = request.extensions().get::<MatchedPath>().cloned();
+    let route = route.as_ref().map(MatchedPath::as_str);
+    token_protocol::take(request.headers_mut());
+    let access = &app.options.access;
+    let requirement = match request.extensions().get() {
+        Some(NeededRole(role)) => Requirement::Role(*role),
+        None => requirement(request.method(), route, access.open_metrics),
+    };
+    let (caller, rate) = match identify(access, requirement, &request) {
+        Ok(identified) => identified,
+        Err(refusal) => return refusal.answer(request).await,
+    };
+    request.extensions_mut().insert(caller);
+    with_rate_limit(next.run(request).await, rate)
+}
+
+/// Middleware that rejects requests for the jobs of other owners.
+pub async fn only_own_jobs(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let route = request.extensions().get::<MatchedPath>();
+    if route.is_some_and(|route| is_job_route(route.as_str()))
+        && caller.only().is_some()
+        && let Err(problem) = check_owner(&app, &caller, &mut request).await
+    {
+        return Refusal::new(problem).answer(request).await;
+    }
+    next.run(request).await
+}
+
+/// Returns who has sent a request, unless it lacks a valid token.
+pub fn caller(access: &Access, headers: &HeaderMap) -> Option<Caller> {
+    let Some(tokens) = &access.tokens else {
+        return Some(Caller::Anybody);
+    };
+    let mut headers = headers.clone();
+    token_protocol::take(&mut headers);
+    bearer(&tokens.now(), &headers).ok()
+}
+
+/// Returns an error if the job in the path does not exist or the caller may not see it. The read is
+/// linearizable unless the query asks for `consistency=stale`. An id that cannot be parsed is an
+/// error.
+async fn check_owner(app: &App, caller: &Caller, request: &mut Request) -> Result<(), ApiError> {
+    let params = request.extract_parts::<RawPathParams>().await;
+    let params = params.map_err(|error| {
+        ApiError::new(
+            ErrorType::MalformedPath,
+            format!("a part of the path cannot be read: {}", error.body_text()),
+        )
+        .with("field", "path")
+    })?;
+    let named = params.iter().find(|(name, _)| *name == "id");
+    let id = job_id(named.map_or("", |(_, text)| text))?;
+    let parameters = Parameters::new(Query::try_from_uri(request.uri()));
+    // The handler reports a query that is malformed.
+    let stale = parameters.and_then(|parameters| allows_stale(&parameters));
+    let stale = stale.unwrap_or(false);
+    let seen = app.jobs.check_visible(id, stale, |job| caller.sees(job));
+    Ok(seen.await?)
+}
+
+type Rate = Option<(Policy, Standing)>;
+
+/// Identifies the caller, and counts the request against the rate limit of its token.
+fn identify(
+    access: &Access,
+    requirement: Requirement,
+    request: &Request,
+) -> Result<(Caller, Rate), Refusal> {
+    let headers = request.headers();
+    let Some(tokens) = &access.tokens else {
+        if requirement != Requirement::Nothing {
+            check_host(access.hosts, &access.origins, request)?;
+            check_origin(&access.origins, request)?;
+        }
+        return Ok((Caller::Anybody, None));
+    };
+    let Requirement::Role(least) = requirement else {
+        return Ok((Caller::Anybody, None));
+    };
+    let caller = bearer(&tokens.now(), headers)?;
+    let Caller::Bearer(token) = &caller else {
+        return Ok((caller, None));
+    };
+    let rate = match &token.requests {
+        None => None,
+        Some(bucket) => {
+            let policy = bucket.policy();
+            let standing = bucket
+                .take(Instant::now())
+                .map_err(|wait| Refusal::rate_limited(policy, seconds(wait)))?;
+            Some((policy, standing))
+        }
+    };
+    if token.role < least {
+        let problem = ApiError::new(
+            ErrorType::NotAllowed,
+            format!(
+                "this takes a token with the role {}; this one has {}",
+                least.name(),
+                token.role.name()
+            ),
+        )
+        .with("role", token.role.name())
+        .with("needed", least.name());
+        let refusal = Refusal::new(problem).challenge("Bearer error=\"insufficient_scope\"");
+        return Err(refusal.rate(rate));
+    }
+    Ok((caller, rate))
+}
+
+/// Returns the caller whose token the request carries.
+fn bearer(tokens: &Table, headers: &HeaderMap) -> Result<Caller, Refusal> {
+    let missing = |detail: &str| {
+        let problem = ApiError::new(ErrorType::NoToken, detail);
+        Refusal::new(problem).challenge("Bearer")
+    };
+    let mut given = headers.get_all(header::AUTHORIZATION).iter();
+    let (Some(value), None) = (given.next(), given.next()) else {
+        return Err(missing(
+            "this cluster wants a token: send one header Authorization: Bearer TOKEN (curl -H 'Authorization: Bearer TOKEN', quorun --token-file FILE); whoever runs the cluster gives tokens out",
+        ));
+    };
+    let (scheme, token) = value.as_bytes().split_at(value.len().min(7));
+    if !scheme.eq_ignore_ascii_case(b"Bearer ") {
+        return Err(missing(
+            "the Authorization header should be Bearer TOKEN; there are no other schemes",
+        ));
+    }
+    match tokens.find(token.trim_ascii()) {
+        Some(token) => Ok(Caller::Bearer(token.clone())),
+        None => {
+            let problem = ApiError::new(
+                ErrorType::UnknownToken,
+                "invalid token; it may have been revoked or truncated",
+            );
+            Err(Refusal::new(problem).challenge("Bearer error=\"invalid_token\""))
+        }
+    }
+}
+
+/// Returns the host and the port that the client has requested.
+fn requested_host(request: &Request) -> Option<&[u8]> {
+    let authority = request.uri().authority().map(|a| a.as_str().as_bytes());
+    let host = request.headers().get(header::HOST);
+    authority.or(host.map(HeaderValue::as_bytes))
+}
+
+/// Returns an error if a request names a host that is neither among `hosts` nor that of a listed
+/// origin.
+fn check_host(hosts: HostNames, origins: &Origins, request: &Request) -> Result<(), Refusal> {
+    let Some(asked) = requested_host(request) else {
+        return Ok(());
+    };
+    let authority = Authority::try_from(asked).ok();
+    let host = authority.as_ref().map_or("", Authority::host);
+    if hosts.admits(host, request.headers()) || origins.name(host) {
+        return Ok(());
+    }
+    Err(Refusal::new(ApiError::new(ErrorType::ForeignOrigin,
+        "this node has no tokens and listens for this machine alone, so it should be asked for by an address or as localhost; --cors-origin lists other names that it has",
+    )
+    .with("field", header::HOST.as_str())
+    .with("value", String::from_utf8_lossy(asked))))
+}
+
+/// Returns whether an origin is this node, under the name by which the client has asked for it.
+pub fn is_own_origin(origin: &HeaderValue, request: &Request) -> bool {
+    let mut parts = origin.as_bytes().split(|byte| *byte == b'/');
+    let host = parts.nth(2).zip(requested_host(request));
+    host.is_some_and(|(theirs, ours)| theirs.eq_ignore_ascii_case(ours))
+}
+
+/// Returns an error if the request comes from a web page of another origin that is neither listed
+/// nor a node of the cluster.
+fn check_origin(origins: &Origins, request: &Request) -> Result<(), Refusal> {
+    let Some(origin) = request.headers().get(header::ORIGIN) else {
+        return Ok(());
+    };
+    let is_sibling = request.extensions().get::<FromSibling>().is_some();
+    if is_sibling || is_own_origin(origin, request) || origins.admits(origin) {
+        return Ok(());
+    }
+    Err(Refusal::new(ApiError::new(ErrorType::ForeignOrigin,
+        "the request comes from a web page of another origin, and this node has no tokens by which it could know who sent it; --cors-origin lists the origins that may",
+    )
+    .with("field", header::ORIGIN.as_str())
+    .with("value", String::from_utf8_lossy(origin.as_bytes()))))
+}
+
+/// Error response to an unauthorized request.
+struct Refusal {
+    /// Boxed, because it is far larger than the `Ok` value of the functions that return it.
+    problem: Box<ApiError>,
+    challenge: Option<&'static str>,
+    rate: Rate,
+}
+
+impl Refusal {
+    fn new(problem: ApiError) -> Self {
+        Self {
+            problem: Box::new(problem),
+            challenge: None,
+            rate: None,
+        }
+    }
+
+    fn rate_limited(policy: Policy, wait_s: u64) -> Self {
+        let problem = ApiError::new(ErrorType::RateLimited,
+            format!(
+                "this token may make {} requests a second at each node, and {} at once after a pause; the next one in {wait_s} s",
+                policy.per_second, policy.burst
+            ),
+        )
+        .with("field", "requests")
+        .with("limit", policy.per_second)
+        .retry_after(wait_s);
+        let standing = Standing {
+            left: 0,
+            more_in_s: wait_s,
+        };
+        Self::new(problem).rate(Some((policy, standing)))
+    }
+
+    /// Sets `WWW-Authenticate`, which tells the client how to authenticate.
+    const fn challenge(mut self, challenge: &'static str) -> Self {
+        self.challenge = Some(challenge);
+        self
+    }
+
+    const fn rate(mut self, rate: Rate) -> Self {
+        self.rate = rate;
+        self
+    }
+
+    async fn answer(self, request: Request) -> Response {
+        let (parts, body) = request.into_parts();
+        let problem = body::reject(*self.problem, &parts.headers, body).await;
+        let mut response = problem.into_response();
+        if let Some(challenge) = self.challenge {
+            let challenge = HeaderValue::from_static(challenge);
+            response
+                .headers_mut()
+                .insert(header::WWW_AUTHENTICATE, challenge);
+        }
+        with_rate_limit(response, self.rate)
+    }
+}
+
+/// Adds the headers with the state of the token's rate limit.
+fn with_rate_limit(mut response: Response, rate: Rate) -> Response {
+    let Some((policy, standing)) = rate else {
+        return response;
+    };
+    let fields = [
+        (
+            RATE_LIMIT_POLICY,
+            format!("\"{POLICY}\";q={};w={}", policy.burst, policy.window_s()),
+        ),
+        (
+            RATE_LIMIT,
+            format!("\"{POLICY}\";r={};t={}", standing.left, standing.more_in_s),
+        ),
+    ];
+    for (name, text) in fields {
+        if let Ok(value) = HeaderValue::from_str(&text) {
+            response.headers_mut().insert(name, value);
+        }
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::access::tokens::generate;
+
+    #[test]
+    fn unlisted_calls_need_admin() {
+        let of = |method: Method, route| requirement(&method, Some(route), false);
+        let (read, submit, admin) = (
+            Requirement::Role(Role::Read),
+            Requirement::Role(Role::Submit),
+            Requirement::Role(Role::Admin),
+        );
+        for (method, route, expected) in [
+            (Method::GET, "/healthz", Requirement::Nothing),
+            (Method::GET, "/errors", Requirement::Nothing),
+            (Method::GET, "/errors/{type}", Requirement::Nothing),
+            (Method::POST, "/errors", admin),
+            (Method::GET, "/metrics", read),
+            (Method::GET, "/v1/cluster", read),
+            (Method::GET, "/v1/cluster/history", read),
+            (Method::GET, "/v1/token", read),
+            (Method::GET, "/v1/languages", read),
+            (Method::GET, "/v1/languages/{name}", read),
+            (Method::PUT, "/v1/languages/{name}", admin),
+            (Method::PATCH, "/v1/languages/{name}", admin),
+            (Method::DELETE, "/v1/languages/{name}", admin),
+            (Method::POST, "/v1/cluster", admin),
+            (Method::POST, "/v1/cluster/nodes", admin),
+            (Method::GET, "/v1/cluster/settings", admin),
+            (Method::GET, "/v1/cluster/backup", admin),
+            (Method::POST, "/lang/{language}", submit),
+            (Method::GET, "/v1/jobs", read),
+            (Method::POST, "/v1/jobs", submit),
+            (Method::DELETE, "/v1/jobs", submit),
+            (Method::POST, "/v1/jobs/batch", submit),
+            (Method::POST, "/v1/jobs/cancel", submit),
+            (Method::POST, "/v1/jobs/wait", read),
+            (Method::GET, "/v1/queue", read),
+            (Method::POST, "/v1/queue", admin),
+            (Method::GET, "/v1/jobs/{id}", read),
+            (Method::DELETE, "/v1/jobs/{id}", submit),
+            (Method::GET, "/v1/jobs/{id}/events", read),
+            (Method::GET, "/v1/jobs/{id}/attach", submit),
+            (Method::GET, "/api/v2/runtimes", read),
+            (Method::POST, "/api/v2/execute", submit),
+            (Method::GET, "/api/v2/connect", submit),
+            (Method::GET, "/api/v2/piston/connect", submit),
+            (Method::GET, "/v1/jobsomething", admin),
+            (Method::GET, "/v1/jobs/{id}more", admin),
+            (Method::GET, "/v1/secrets", admin),
+        ] {
+            assert_eq!(of(method.clone(), route), expected, "{method} {route}");
+        }
+        assert_eq!(
+            requirement(&Method::GET, Some("/metrics"), true),
+            Requirement::Nothing
+        );
+        assert_eq!(requirement(&Method::GET, None, false), read);
+    }
+
+    fn table(sha256: &str) -> Table {
+        let text = format!("[[token]]\nname = \"a\"\nrole = \"read\"\nsha256 = \"{sha256}\"");
+        Table::parse(&text, &Table::default()).unwrap()
+    }
+
+    #[test]
+    fn token_needs_one_bearer_header() {
+        let new = generate().unwrap();
+        let tokens = table(&new.sha256);
+        let with = |values: &[String]| {
+            let mut headers = HeaderMap::new();
+            for value in values {
+                headers.append(header::AUTHORIZATION, value.parse().unwrap());
+            }
+            bearer(&tokens, &headers)
+        };
+        let token = &new.token;
+        for right in [
+            format!("Bearer {token}"),
+            format!("bearer {token}"),
+            format!("Bearer   {token}"),
+        ] {
+            assert!(with(&[right]).is_ok());
+        }
+        for (wrong, challenge) in [
+            (vec![], "Bearer"),
+            (vec![token.clone()], "Bearer"),
+            (vec![String::new()], "Bearer"),
+            (vec![format!("Basic {token}")], "Bearer"),
+            (vec![format!("Bearer{token}")], "Bearer"),
+            (vec![format!("Bearer {token}"); 2], "Bearer"),
+            (vec!["Bearer ".to_owned()], "Bearer error=\"invalid_token\""),
+            (
+                vec![format!("Bearer {token} {token}")],
+                "Bearer error=\"invalid_token\"",
+            ),
+            (
+                vec![format!("Bearer {token}x")],
+                "Bearer error=\"invalid_token\"",
+            ),
+        ] {
+            let refusal = with(&wrong).err().unwrap();
+            assert_eq!(refusal.challenge, Some(challenge), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn node_without_tokens_rejects_foreign_pages() {
+        let from = |origin: &str, host: &str, listed: Origins| {
+            let request = Request::builder()
+                .header(header::HOST, host)
+                .header(header::ORIGIN, origin)
+                .body(axum::body::Body::empty())
+                .unwrap();
+            check_origin(&listed, &request).is_ok()
+        };
+        assert!(from(
+            "http://localhost:8080",
+            "localhost:8080",
+            Origins::None
+        ));
+        assert!(from(
+            "http://LOCALHOST:8080",
+            "localhost:8080",
+            Origins::None
+        ));
+        for origin in [
+            "http://evil.example",
+            "http://localhost:8081",
+            "http://localhost",
+            "null",
+            "",
+            "//localhost:8080",
+        ] {
+            let passes = from(origin, "localhost:8080", Origins::None);
+            assert_eq!(passes, origin == "//localhost:8080", "{origin}");
+        }
+        let listed = Origins::Listed(vec![HeaderValue::from_static("http://judge.example")]);
+        assert!(from("http://judge.example", "localhost:8080", listed));
+    }
+
+    #[test]
+    fn loopback_node_rejects_foreign_hosts() {
+        let by = |host: &str, listed: &Origins| {
+            let request = Request::builder()
+                .header(header::HOST, host)
+                .body(axum::body::Body::empty())
+                .unwrap();
+            check_host(HostNames::Loopback, listed, &request).is_ok()
+        };
+        for host in [
+            "localhost",
+            "LocalHost:8080",
+            "a.localhost:1",
+            "127.0.0.1:8080",
+            "[::1]:8080",
+            "[::1]",
+        ] {
+            assert!(by(host, &Origins::None), "{host}");
+        }
+        for host in [
+            "evil.example",
+            "evil.example:8080",
+            "localhost.evil.example",
+            "127.0.0.1.evil.example",
+            "",
+            "a b",
+        ] {
+            assert!(!by(host, &Origins::None), "{host}");
+        }
+        let listed = Origins::Listed(vec![HeaderValue::from_static("http://judge.example:81")]);
+        assert!(by("judge.example:8080", &listed) && !by("other.example", &listed));
+        let nobody = Request::builder().body(axum::body::Body::empty()).unwrap();
+        assert!(check_host(HostNames::Loopback, &Origins::None, &nobody).is_ok());
+    }
+
+    proptest! {
+        #[test]
+        fn no_header_panics(value in prop::collection::vec(32..=255_u8, 0..300)) {
+            let mut headers = HeaderMap::new();
+            if let Ok(value) = HeaderValue::from_bytes(&value) {
+                headers.insert(header::AUTHORIZATION, value);
+            }
+            prop_assert!(bearer(&table(&"0".repeat(64)), &headers).is_err());
+        }
+
+        #[test]
+        fn no_path_panics(path in ".*") {
+            let _ = is_job_route(&path);
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! Layers that every request passes before its handler. [`router`](crate::router) has their order.
+
+pub mod audit;
+pub(crate) mod authorization;
+pub(crate) mod cors;
+pub(crate) mod response_memory;
+pub(crate) mod siblings;
+pub(crate) mod token_protocol;
+pub(crate) mod traces;

@@ -1,0 +1,9 @@
+//! Parts of responses that several calls share.
+
+pub(crate) mod delivery;
+pub(crate) mod etag;
+pub mod job;
+pub mod json;
+pub(crate) mod resubmission;
+pub(crate) mod results;
+pub mod values;

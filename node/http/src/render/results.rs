@@ -1,0 +1,224 @@
+//! Representation of test results, output files and the submitted program.
+
+use quorun_api::event::TestEvent;
+use quorun_api::job::{
+    Connections, Job, OutputFile, SubmittedFile, TestResult, TestResultLimits, Truncated,
+};
+use quorun_api::judging::GroupResult;
+use quorun_api::words;
+use quorun_ledger::job::network;
+use quorun_ledger::{self as ledger, Content, Points, Score, SourceFile, TestCase};
+
+use super::values::{Encoding, us_to_ms, verdict};
+use crate::submission::content::{shown_file, shown_text};
+
+/// Encoding and optional parts of a job's representation.
+#[derive(Clone, Debug, Default)]
+pub struct ViewOptions {
+    /// Encoding of program output and files.
+    pub encoding: Encoding,
+    /// Submitted test cases, if the client requested them.
+    pub cases: Option<Vec<TestCase>>,
+    /// Files of the program, name of the file that is run, and the language's name for a single
+    /// source file, if the client requested the program.
+    pub program: Option<(Vec<SourceFile>, String, Option<String>)>,
+}
+
+/// Converts a score to a number from 0 to 1.
+pub fn score(score: Score) -> f64 {
+    f64::from(score.millionths()) / f64::from(Score::FULL.millionths())
+}
+
+/// Returns connections of a job to a host.
+pub fn connections(connections: &network::Connections) -> Connections {
+    Connections {
+        count: connections.count,
+        host: connections.host.clone(),
+        outcome: match connections.outcome {
+            network::ConnectionOutcome::Connected => words::ConnectionOutcome::Connected,
+            network::ConnectionOutcome::Refused => words::ConnectionOutcome::Refused,
+            network::ConnectionOutcome::Failed => words::ConnectionOutcome::Failed,
+            network::ConnectionOutcome::OverLimit => words::ConnectionOutcome::OverLimit,
+        },
+        port: connections.port,
+        received: connections.received,
+        sent: connections.sent,
+    }
+}
+
+/// Adds the program as it was submitted: `source`, or `source_files` and `entrypoint`.
+pub fn add_program(job: &mut Job, show: &ViewOptions) {
+    let Some((files, entrypoint, usual)) = &show.program else {
+        return;
+    };
+    if let [file] = &files[..]
+        && let Content::Inline(content) = &file.content
+        && Some(&file.name) == usual.as_ref()
+    {
+        (job.source, job.source_base64) = show.encoding.output(content);
+        return;
+    }
+    let files = files.iter().map(|file| {
+        let (content, content_base64, sha256) = shown_file(&file.content, show.encoding);
+        SubmittedFile {
+            content,
+            content_base64,
+            sha256,
+            name: file.name.clone(),
+        }
+    });
+    job.source_files = Some(files.collect());
+    job.entrypoint = Some(entrypoint.clone());
+}
+
+/// Returns the test cases that were run and those that a compile error prevented, or all of them if
+/// the client requested the submitted test cases.
+pub fn tests(
+    results: &[ledger::TestResult],
+    groups: &[ledger::GroupResult],
+    not_run: &[(Option<String>, bool)],
+    show: &ViewOptions,
+) -> Vec<TestResult> {
+    let group = |index: Option<u32>| Some(groups.get(index? as usize)?.name.clone());
+    let Some(cases) = &show.cases else {
+        let not_run = not_run.iter().map(|(name, hidden)| TestResult {
+            hidden: *hidden,
+            name: name.clone(),
+            ..TestResult::default()
+        });
+        let ran = results.iter().map(|result| TestResult {
+            group: group(result.group),
+            ..test(result, show)
+        });
+        return ran.chain(not_run).collect();
+    };
+    let shown = cases.iter().enumerate().map(|(n, case)| {
+        let ran = match results.get(n) {
+            Some(result) => test(result, show),
+            None => TestResult {
+                hidden: case.hidden,
+                name: case.name.clone(),
+                ..TestResult::default()
+            },
+        };
+        let (stdin, stdin_base64, stdin_sha256) = shown_text(&case.stdin, show.encoding);
+        let (expected, expected_base64, expected_sha256) = match &case.expected {
+            Some(expected) => {
+                let (text, base64, sha256) = shown_text(expected, show.encoding);
+                (text.map(Some), base64, sha256)
+            }
+            None => (Some(None), None, None),
+        };
+        TestResult {
+            expected,
+            expected_base64,
+            expected_sha256,
+            group: group(case.group),
+            limits: Some(TestResultLimits {
+                cpu_ms: case.cpu_ms,
+                wall_ms: case.wall_ms,
+            }),
+            stdin,
+            stdin_base64,
+            stdin_sha256,
+            weight: Some(case.weight),
+            ..ran
+        }
+    });
+    shown.collect()
+}
+
+/// Returns the results of the test groups.
+pub fn groups(groups: &[ledger::GroupResult]) -> Vec<GroupResult> {
+    let shown = groups.iter().map(|group| GroupResult {
+        max_points: group.earned.most.get(),
+        name: group.name.clone(),
+        points: group.earned.points.get(),
+        verdict: group.verdict.map(verdict),
+    });
+    shown.collect()
+}
+
+/// Returns the event for a test case that has just ended, without its output.
+pub fn ended(attempt: u32, index: u32, result: &ledger::TestResult) -> TestEvent {
+    let outcome = &result.outcome;
+    TestEvent {
+        attempt,
+        cpu_ms: us_to_ms(outcome.cpu_us),
+        exit_code: outcome.exit_code,
+        hidden: result.hidden,
+        index,
+        memory_kb: outcome.memory_kb,
+        message: message(result, result.hidden),
+        name: result.name.clone(),
+        score: score(result.score()),
+        signal: outcome.signal,
+        verdict: verdict(outcome.verdict),
+        wall_ms: us_to_ms(outcome.wall_us),
+    }
+}
+
+/// Returns the reason of the verdict, with the message of the checker unless that is secret.
+fn message(result: &ledger::TestResult, secret: bool) -> Option<String> {
+    let words = result.checker.as_ref().filter(|_| !secret);
+    match (&result.outcome.message, words) {
+        (Some(message), Some(words)) => Some(format!("{message}: {words}")),
+        (message, words) => message.as_ref().or(words).cloned(),
+    }
+}
+
+fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
+    if result.skipped {
+        return TestResult {
+            hidden: result.hidden,
+            name: result.name.clone(),
+            ..TestResult::default()
+        };
+    }
+    let secret = result.hidden && show.cases.is_none();
+    let outcome = &result.outcome;
+    let mut shown = TestResult {
+        cpu_ms: Some(us_to_ms(outcome.cpu_us)),
+        exit_code: Some(outcome.exit_code),
+        hidden: result.hidden,
+        memory_kb: Some(outcome.memory_kb),
+        message: Some(message(result, secret)),
+        name: result.name.clone(),
+        points: result.points.map(Points::get),
+        score: Some(score(result.score())),
+        signal: Some(outcome.signal),
+        team_message: result.team_message.clone(),
+        verdict: Some(verdict(outcome.verdict)),
+        wall_ms: Some(us_to_ms(outcome.wall_us)),
+        ..TestResult::default()
+    };
+    if !secret {
+        (shown.stdout, shown.stdout_base64) = show.encoding.output(&result.stdout);
+        (shown.stderr, shown.stderr_base64) = show.encoding.output(&result.stderr);
+        shown.truncated = Some(Truncated {
+            stderr: result.stderr_truncated,
+            stdout: result.stdout_truncated,
+        });
+    }
+    shown
+}
+
+/// Returns the requested output files.
+pub fn files(files: &[ledger::OutputFile], show: &ViewOptions) -> Vec<OutputFile> {
+    let shown = files.iter().map(|file| {
+        let mut shown = OutputFile {
+            missing: file.missing.clone(),
+            name: file.name.clone(),
+            ..OutputFile::default()
+        };
+        if file.missing.is_none() {
+            (shown.content, shown.content_base64) = show.encoding.file(&file.content);
+            shown.size = Some(file.size);
+            shown.truncated = Some(file.truncated);
+            shown.sha256 = file.stored.map(|hash| hash.to_string());
+            shown.not_stored.clone_from(&file.not_stored);
+        }
+        shown
+    });
+    shown.collect()
+}

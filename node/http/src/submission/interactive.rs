@@ -1,0 +1,59 @@
+//! Interactive part of a submission: the terminal, and conflicts with other fields.
+
+use quorun_api::attach;
+use quorun_ledger::{Terminal, TestCase};
+
+use crate::error::ApiError;
+
+/// Maximum number of rows and of columns.
+pub const MAX_TERMINAL_SIZE: u64 = 1000;
+
+/// Validates the size of a terminal. `field` is its name in errors.
+pub fn terminal_size(field: &str, asked: &attach::Terminal) -> Result<Terminal, ApiError> {
+    let one = |name: &str, value: u64| {
+        let field = format!("{field}.{name}");
+        u16::try_from(value)
+            .ok()
+            .filter(|_| (1..=MAX_TERMINAL_SIZE).contains(&value))
+            .ok_or_else(|| {
+                ApiError::invalid(
+                    &field,
+                    format!("{field} is {value}; it should be 1 to {MAX_TERMINAL_SIZE}"),
+                )
+                .with("value", value)
+                .with("limit", if value == 0 { 1 } else { MAX_TERMINAL_SIZE })
+            })
+    };
+    Ok(Terminal {
+        rows: one("rows", asked.rows)?,
+        columns: one("columns", asked.columns)?,
+    })
+}
+
+/// Returns an error if an interactive job has test cases.
+pub fn check(interactive: bool, tests: &[TestCase]) -> Result<(), ApiError> {
+    if interactive && !tests.is_empty() {
+        return Err(ApiError::invalid(
+            "interactive",
+            "nobody talks to test cases: send interactive or tests, not both",
+        )
+        .with("value", true));
+    }
+    Ok(())
+}
+
+/// Returns the terminal of a submission, or an error if there is one and the job is not
+/// interactive.
+pub fn terminal(
+    interactive: bool,
+    asked: Option<&attach::Terminal>,
+) -> Result<Option<Terminal>, ApiError> {
+    match asked {
+        None => Ok(None),
+        Some(_) if !interactive => Err(ApiError::invalid(
+            "terminal",
+            "a terminal is for somebody who talks to the program: send \"interactive\": true with it",
+        )),
+        Some(asked) => terminal_size("terminal", asked).map(Some),
+    }
+}

@@ -1,0 +1,201 @@
+//! Validation of the files of a program.
+
+use std::path::Path;
+
+use quorun_api::bounded::BoundedVec;
+use quorun_api::submission::FilesRequest;
+use quorun_ledger::{Language, SourceFile};
+use quorun_text as text;
+
+use super::content::content;
+use super::rules::{Rules, SOURCE_SETTING};
+use crate::error::{ApiError, ErrorType, quoted};
+
+/// Maximum length of a file name, in bytes.
+const MAX_FILE_NAME: usize = 255;
+
+impl Rules<'_> {
+    /// Returns the files of a program, and the name of the file that is run or compiled.
+    pub fn program(
+        &self,
+        source: Option<String>,
+        files: Option<FilesRequest>,
+        entrypoint: Option<String>,
+        language: &Language,
+    ) -> Result<(Vec<SourceFile>, String), ApiError> {
+        let files = self.files(source, files, entrypoint.as_deref(), language)?;
+        let entrypoint = entrypoint.unwrap_or_else(|| files[0].name.clone());
+        if !files.iter().any(|file| file.name == entrypoint) {
+            return Err(ApiError::invalid(
+                "entrypoint",
+                format!(
+                    "entrypoint {} is not the name of one of the files",
+                    quoted(&entrypoint)
+                ),
+            )
+            .with("value", entrypoint));
+        }
+        Ok((files, entrypoint))
+    }
+
+    fn files(
+        &self,
+        source: Option<String>,
+        files: Option<FilesRequest>,
+        entrypoint: Option<&str>,
+        language: &Language,
+    ) -> Result<Vec<SourceFile>, ApiError> {
+        let field = if files.is_some() { "files" } else { "source" };
+        let files = match (source, files) {
+            (Some(source), None) => vec![SourceFile {
+                name: language.source.clone(),
+                content: text::unix(source).into(),
+            }],
+            (None, Some(BoundedVec(files))) => {
+                let mut named = Vec::with_capacity(files.len());
+                for (n, file) in files.into_iter().enumerate() {
+                    let field = format!("files[{n}]");
+                    file_name(&format!("{field}.name"), &file.name)?;
+                    // Only program files get Unix line endings. Other files are data and stay
+                    // unchanged.
+                    let is_program = match entrypoint {
+                        Some(entrypoint) => file.name == entrypoint,
+                        None => n == 0,
+                    } || has_extension(&file.name, language);
+                    let text = match file.content {
+                        Some(text) if is_program => Some(text::unix(text)),
+                        text => text,
+                    };
+                    let content = content(
+                        &format!("{field}.content"),
+                        text,
+                        file.content_base64,
+                        (&format!("{field}.sha256"), file.sha256),
+                    )?;
+                    let content = content.ok_or_else(|| {
+                        let detail = format!("{field} needs content, content_base64 or sha256");
+                        ApiError::invalid(&field, detail)
+                    })?;
+                    check_distinct(&format!("{field}.name"), &named, &file.name)?;
+                    named.push(SourceFile {
+                        name: file.name,
+                        content,
+                    });
+                }
+                named
+            }
+            (Some(_), Some(_)) => {
+                return Err(ApiError::invalid(
+                    "source",
+                    "send source or files, not both",
+                ));
+            }
+            (None, None) => {
+                return Err(ApiError::invalid("source", "source (or files) is missing"));
+            }
+        };
+        if files.is_empty() {
+            let problem = ApiError::invalid("files", "files is empty; at least one is needed");
+            return Err(problem.with("value", 0).with("limit", 1));
+        }
+        let size: usize = files.iter().map(|file| file.content.inline().len()).sum();
+        if size == 0 && files.iter().all(|file| file.content.stored().is_none()) {
+            return Err(empty_source());
+        }
+        if size > self.ceilings.source_bytes {
+            return Err(
+                ApiError::too_large(field, self.ceilings.source_bytes as u64)
+                    .with("value", size)
+                    .set_by(SOURCE_SETTING),
+            );
+        }
+        Ok(files)
+    }
+}
+
+/// Validates files that are data, or that are added to programs. Their content stays as it is.
+pub fn data_files(
+    field: &str,
+    BoundedVec(files): FilesRequest,
+) -> Result<Vec<SourceFile>, ApiError> {
+    let mut named: Vec<SourceFile> = Vec::with_capacity(files.len());
+    for (n, file) in files.into_iter().enumerate() {
+        let field = format!("{field}[{n}]");
+        file_name(&format!("{field}.name"), &file.name)?;
+        let hash_field = format!("{field}.sha256");
+        let own = (hash_field.as_str(), file.sha256);
+        let content = content(
+            &format!("{field}.content"),
+            file.content,
+            file.content_base64,
+            own,
+        )?;
+        let content = content.ok_or_else(|| {
+            let detail = format!("{field} needs content, content_base64 or sha256");
+            ApiError::invalid(&field, detail)
+        })?;
+        let name = file.name;
+        check_distinct(&format!("{field}.name"), &named, &name)?;
+        named.push(SourceFile { name, content });
+    }
+    Ok(named)
+}
+
+/// Returns an error if a file cannot exist beside the others.
+fn check_distinct(field: &str, others: &[SourceFile], name: &str) -> Result<(), ApiError> {
+    let taken = |other: &&SourceFile| {
+        other.name == name || is_below(&other.name, name) || is_below(name, &other.name)
+    };
+    let Some(other) = others.iter().find(taken) else {
+        return Ok(());
+    };
+    let (other, own) = (quoted(&other.name), quoted(name));
+    let detail = format!("{other} and {own} cannot both be there");
+    Err(ApiError::invalid(field, detail).with("value", name))
+}
+
+/// Returns whether a file has one of the language's file extensions.
+fn has_extension(name: &str, language: &Language) -> bool {
+    let extension = Path::new(name).extension();
+    extension.is_some_and(|own| {
+        language
+            .extensions
+            .iter()
+            .any(|e| own.eq_ignore_ascii_case(e))
+    })
+}
+
+/// Error for a request without a program.
+pub fn empty_source() -> ApiError {
+    ApiError::new(
+        ErrorType::EmptySource,
+        "the source is empty; send the program's text as the body",
+    )
+    .with("field", "source")
+}
+
+/// Validates a file name: it must be a relative path that stays inside the job's folder.
+pub fn file_name(field: &str, name: &str) -> Result<(), ApiError> {
+    let sound = !name.is_empty()
+        && !name.starts_with('-') // an interpreter would take it for an option
+        && name.len() <= MAX_FILE_NAME
+        && !name.contains('\0')
+        && name.split('/').all(|part| !matches!(part, "" | "." | ".."));
+    if sound {
+        return Ok(());
+    }
+    Err(ApiError::invalid(
+        field,
+        format!(
+            "{field} should be a relative path of at most {MAX_FILE_NAME} bytes without empty, . or .. parts, and not begin with -"
+        ),
+    )
+    .with("value", name)
+    .with("limit", MAX_FILE_NAME))
+}
+
+/// Returns whether `path` is inside `folder`, so that the two cannot both be files.
+pub fn is_below(path: &str, folder: &str) -> bool {
+    path.strip_prefix(folder)
+        .is_some_and(|rest| rest.starts_with('/'))
+}

@@ -1,0 +1,173 @@
+//! `GET /v1/cluster`: the nodes, the queue, and the state of this node's copy of the ledger.
+
+pub(crate) mod backup;
+pub(crate) mod history;
+pub(crate) mod members;
+
+use std::collections::{BTreeMap, HashMap};
+
+use axum::extract::State;
+use quorun_api::cluster::{Cluster, ClusterNode, FilesHeld, JobsHeld, Sandboxes};
+use quorun_api::words::Role;
+use quorun_engine::jobs::Error;
+use quorun_engine::ledger;
+use quorun_ledger::requirement::format_label;
+use quorun_ledger::{Node, NodeId};
+use quorun_proto::v1::PeerReport;
+
+use crate::app::App;
+use crate::error::ApiError;
+use crate::render::json::Json;
+
+// The command line knows the engine's limit through the API's crate.
+const _: () = assert!(quorun_api::cluster::MAX_VOTERS == quorun_engine::reconciler::MAX_VOTERS);
+
+/// Get the state of the cluster
+#[utoipa::path(
+    get, path = "/v1/cluster", operation_id = "get_cluster", tag = "cluster",
+    description = "The nodes, the leader, the queue, and how far this node's copy of the ledger is.",
+    responses((status = 200, description = "The cluster", body = Cluster, example = json!({
+        "cluster_id": "01900000-0000-7000-8000-000000000000", "node": 1, "leader": 1, "term": 3, "waits_for": [], "voters_changing": false,
+        "identity": "5f0c2a9e-71d4-4b86-9c35-e2a7d80b6f13",
+        "nodes": [{
+            "id": 1, "http": "127.0.0.1:8080", "peer": "127.0.0.1:7000", "role": "voter", "alive": true, "ready": true,
+            "reason": null, "draining": false, "lost": false, "labels": ["gpu", "memory=64g"], "slots": 2, "busy": 0,
+            "sandboxes": { "warm": 2, "busy": 0, "starting": 0, "discarded": 3, "discarded_by": { "worn": 3 } },
+            "disk_free_mb": 51_200, "disk_short": false, "files": { "files": 3, "bytes": 52_428_800 }, "applied_index": 117, "version": "0.1.0",
+        }],
+        "queue": { "jobs": 0, "bytes": 0 }, "running": 0, "finished": { "jobs": 12, "bytes": 9120 },
+        "files": { "files": 3, "bytes": 52_428_800 }, "fenced": 0,
+        "applied_index": 117, "state_hash": "6f1ed002ab5595859014ebf0951522d9",
+    }))),
+    extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
+)]
+pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, ApiError> {
+    let read = ledger::read(&app.consensus, |view| {
+        Ok((
+            view.nodes()?,
+            view.counters()?,
+            view.all_files()?,
+            view.identity()?,
+        ))
+    });
+    let (nodes, counters, files, identity) = read.await.map_err(Error::from)?;
+    let consensus = app.consensus.clone();
+    let (applied, hash) = tokio::task::spawn_blocking(move || consensus.state())
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .ok_or(Error::Stopped)?;
+    let status = app.consensus.status().borrow().clone();
+    let known: BTreeMap<NodeId, Node> = nodes.into_iter().map(|n| (n.id, n)).collect();
+    let reports: BTreeMap<NodeId, PeerReport> = app
+        .membership
+        .peers()
+        .await
+        .into_iter()
+        .filter_map(|peer| peer.report.as_ref().map(|r| r.id).map(|id| (id, peer)))
+        .collect();
+    let shown = BTreeMap::from_iter(status.nodes())
+        .into_iter()
+        .map(|(id, member)| {
+            let node = known.get(id);
+            let peer = reports.get(id);
+            let report = peer.and_then(|p| p.report.as_ref());
+            ClusterNode {
+                id: *id,
+                http: node.map(|n| n.http.clone()),
+                peer: member.peer.clone(),
+                role: if status.voters.contains(id) {
+                    Role::Voter
+                } else if status.executors.contains_key(id) {
+                    Role::Executor
+                } else {
+                    Role::Learner
+                },
+                alive: *id == app.options.id || peer.is_some_and(|p| p.alive),
+                ready: report.is_some_and(|r| r.ready),
+                reason: report
+                    .map(|r| r.not_ready_reason.clone())
+                    .filter(|r| !r.is_empty()),
+                draining: node.is_some_and(|n| n.draining),
+                lost: node.is_some_and(|n| n.lost),
+                labels: node
+                    .iter()
+                    .flat_map(|n| &n.labels)
+                    .map(|(name, value)| format_label(name, value))
+                    .collect(),
+                slots: node.map(|n| n.slots),
+                busy: node.map(|n| n.busy),
+                storing: node.map(|n| n.storing.len() as u64).filter(|n| *n > 0),
+                sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
+                disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
+                disk_short: report.is_some_and(|r| r.disk_short || r.disk_low),
+                files: report.and_then(|r| r.files.as_ref()).map(|held| FilesHeld {
+                    files: held.files,
+                    bytes: held.bytes,
+                }),
+                applied_index: report.map(|r| r.applied_index),
+                version: node.map(|n| n.version.clone()),
+            }
+        });
+    Ok(Json(Cluster {
+        cluster_id: app.options.cluster.to_string(),
+        identity: identity.map(|identity| identity.to_string()),
+        node: app.options.id,
+        leader: status.leader.filter(|_| app.liveness.in_touch()),
+        term: status.term,
+        waits_for: app.consensus.waits_for().into_iter().collect(),
+        voters_changing: status.changing,
+        nodes: shown.collect(),
+        queue: JobsHeld {
+            jobs: counters.queued,
+            bytes: counters.queued_bytes,
+        },
+        running: counters.running,
+        finished: JobsHeld {
+            jobs: counters.finished,
+            bytes: counters.finished_bytes,
+        },
+        files: FilesHeld {
+            files: files.files,
+            bytes: files.bytes,
+        },
+        fenced: counters.fenced,
+        applied_index: applied,
+        state_hash: hash.to_string(),
+    }))
+}
+
+/// Returns the counts of a report, with each `discarded.REASON` in `discarded_by`.
+fn sandboxes(counts: &HashMap<String, u64>) -> Sandboxes {
+    let count = |name: &str| counts.get(name).copied();
+    let reasons = counts.iter().filter_map(|(name, count)| {
+        let reason = name.strip_prefix("discarded.")?;
+        Some((reason.to_owned(), *count))
+    });
+    Sandboxes {
+        busy: count("busy"),
+        discarded: count("discarded"),
+        discarded_by: reasons.collect(),
+        forks: count("forks"),
+        sessions: count("sessions"),
+        starting: count("starting"),
+        warm: count("warm"),
+        zygotes: count("zygotes"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn reasons_are_listed_after_total() {
+        let counts = [("warm", 2), ("discarded", 3), ("discarded.worn", 3)];
+        let counts = counts.map(|(name, count)| (name.to_owned(), count));
+        let shown = sandboxes(&HashMap::from(counts));
+        let expected = json!({ "warm": 2, "discarded": 3, "discarded_by": { "worn": 3 } });
+        assert_eq!(json!(shown), expected);
+    }
+}

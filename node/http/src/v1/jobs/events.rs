@@ -1,0 +1,200 @@
+//! `GET /v1/jobs/{id}/events`: a job as server-sent events, from its current state to its end.
+//!
+//! The events and their data are:
+//!
+//! - `state`: `{state, attempt, node}`
+//! - `output`: `{attempt, stream, offset, text}`, with `base64` instead of `text` if the bytes are
+//!   not UTF-8
+//! - `test`: `{attempt, index, verdict, …}`
+//! - `replaced`: `{attempt, by}`. The events of the attempt are void, because another one has
+//!   replaced it.
+//! - `finished`: the job, as in `GET /v1/jobs/{id}`
+//! - `error`: the problem details of the error
+//! - `shown`: `{attempt}`. With `follow=false`, the stream has reached the present.
+//!
+//! The last three end the stream. Each event except `error` has an id with the position in the
+//! stream. A client that sends the last id it received continues from there, at any node.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::extract::rejection::PathRejection;
+use axum::extract::{ConnectInfo, Path, State};
+use axum::response::sse::{Event, KeepAlive};
+use axum::response::{IntoResponse, Response, Sse};
+use futures::StreamExt;
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use quorun_api::event::{OutputEvent, ReplacedEvent, ShownEvent, StateEvent};
+use quorun_engine::admission::Client;
+use quorun_engine::jobs::Error;
+use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
+use quorun_engine::stream_cursor::{Position, StreamCursor};
+use quorun_ledger::JobState;
+
+use crate::app::App;
+use crate::error::ApiError;
+use crate::render;
+use crate::render::json::text;
+use crate::render::results;
+use crate::render::values::{Encoding, state, stream};
+use crate::request::admission;
+use crate::request::path_parameters::{job_id, path};
+use crate::request::query::{Parameters, RawQuery};
+
+/// Interval of keep-alive comments, which prevent proxies from closing an idle connection.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// Header with the id of the last event that the client received.
+const LAST_EVENT_ID: &str = "last-event-id";
+
+/// Query parameters.
+#[derive(Debug)]
+pub struct Params {
+    last_event_id: Option<String>,
+    /// False if the stream ends when it has reached the present; true by default.
+    follow: Option<bool>,
+}
+
+/// Follow a job
+#[utoipa::path(
+    get, path = "/v1/jobs/{id}/events", operation_id = "follow_job", tag = "live",
+    description = "Server-sent events, from the job's state now to its end. The data of each is JSON: of `state` a `StateEvent`, of `output` an `OutputEvent`, of `test` a `TestEvent`, of `replaced` a `ReplacedEvent`; of `finished` the `Job`, of `shown` a `ShownEvent`, and of `error` an object with a `detail`. Nothing comes after the last three; `shown` comes with `follow=false` only.\n\nEach event but `error` has an id. A client that sends the last one it got goes on behind it, at any node, whatever node has died.",
+    params(
+        ("id" = String, Path, format = Uuid, description = "The job"),
+        ("last_event_id" = Option<String>, Query, description = "The id of the last event that came; the header goes before it"),
+        ("follow" = Option<bool>, Query, description = "With `false` the stream ends when all has been sent that there is, with `shown` where the job goes on"),
+        ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event that came"),
+    ),
+    responses(
+        (status = 200, description = "The events", body = String, content_type = "text/event-stream",
+            example = json!("event: state\nid: 1-0-0\ndata: {\"attempt\":1,\"node\":2,\"state\":\"running\"}\n\n")),
+        (status = 204, description = "The job has ended, and all of its events have come"),
+    ),
+    extensions(("x-problems" = json!(["unknown-job", "no-quorum", "node-failing"]))),
+)]
+pub async fn events(
+    State(app): State<App>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    id: Result<Path<String>, PathRejection>,
+    query: RawQuery,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
+    let id = job_id(&path(id)?)?;
+    let query = read(query)?;
+    let until = match query.follow {
+        Some(false) => FollowUntil::Now,
+        None | Some(true) => FollowUntil::End,
+    };
+    let last = query.last_event_id(&headers);
+    // Only this read asks the cluster. From here on, the stream follows this node's copy of the
+    // ledger.
+    let details = app.jobs.get(id, false).await?;
+    let heard = StreamCursor::from_id(last.as_deref());
+    let end = last
+        .and_then(|id| id.parse::<Position>().ok())
+        .filter(|position| position.ended);
+    let job = &details.job;
+    if job.state == JobState::Finished && end.is_some_and(|end| end.attempt == job.attempt) {
+        // This status tells an `EventSource` in a browser not to reconnect.
+        return Ok(StatusCode::NO_CONTENT.into_response());
+    }
+    let waits = admission::waiting_slot(&app, client)?;
+    let events = app.jobs.follow(id, heard, until).map(move |item| {
+        let _waits = &waits;
+        Ok::<_, Infallible>(event(item))
+    });
+    let mut response = Sse::new(events)
+        .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
+        .into_response();
+    // Reverse proxies must not buffer the events.
+    let headers = response.headers_mut();
+    headers.insert(
+        header::HeaderName::from_static("x-accel-buffering"),
+        HeaderValue::from_static("no"),
+    );
+    Ok(response)
+}
+
+/// Parses the query parameters.
+pub fn read(query: RawQuery) -> Result<Params, ApiError> {
+    let parameters = Parameters::new(query)?;
+    Ok(Params {
+        last_event_id: parameters.one("last_event_id")?.map(ToOwned::to_owned),
+        follow: parameters.flag("follow")?,
+    })
+}
+
+impl Params {
+    /// Returns the id of the last event that the client received.
+    ///
+    /// The header takes precedence, because an `EventSource` updates it when it reconnects. A
+    /// header that is not UTF-8 becomes an invalid id, which is handled like any other invalid id.
+    pub fn last_event_id(self, headers: &HeaderMap) -> Option<String> {
+        let sent = headers.get(LAST_EVENT_ID).map(HeaderValue::as_bytes);
+        let id = sent
+            .map(|id| String::from_utf8_lossy(id).into_owned())
+            .or(self.last_event_id);
+        id.filter(|id| !id.is_empty())
+    }
+}
+
+fn event(item: Result<StreamEvent, Error>) -> Event {
+    let (followed, position) = match item {
+        Ok(told) => told,
+        Err(error) => {
+            let problem = ApiError::from(error).to_json();
+            return Event::default().event("error").data(problem.to_string());
+        }
+    };
+    let (name, data) = shown(followed);
+    let event = Event::default().event(name).id(position.to_string());
+    event.data(data)
+}
+
+/// Returns the name of an event and its data.
+fn shown(followed: JobEvent) -> (&'static str, String) {
+    match followed {
+        JobEvent::State {
+            state: word,
+            attempt,
+            node,
+        } => {
+            let state = state(word);
+            let event = StateEvent {
+                attempt,
+                node,
+                state,
+            };
+            ("state", text(&event))
+        }
+        JobEvent::Output {
+            attempt,
+            stream: of,
+            offset,
+            data,
+        } => {
+            let (utf8, base64) = Encoding::Text.file(&data);
+            let event = OutputEvent {
+                attempt,
+                base64,
+                offset,
+                stream: stream(of),
+                text: utf8,
+            };
+            ("output", text(&event))
+        }
+        JobEvent::Case {
+            attempt,
+            index,
+            result,
+        } => ("test", text(&results::ended(attempt, index, &result))),
+        JobEvent::Replaced(replaced) => {
+            let event = ReplacedEvent {
+                attempt: replaced.attempt,
+                by: replaced.by,
+            };
+            ("replaced", text(&event))
+        }
+        JobEvent::Finished(details) => ("finished", text(&render::job::details(&details))),
+        JobEvent::Shown { attempt } => ("shown", text(&ShownEvent { attempt })),
+    }
+}

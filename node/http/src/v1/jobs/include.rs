@@ -1,0 +1,131 @@
+//! `?include=`: optional parts of a job in a response.
+
+use quorun_api::job::Job;
+use quorun_engine::admission::Client;
+use quorun_engine::jobs::Details;
+use quorun_ledger as ledger;
+use serde_json::json;
+
+use crate::app::App;
+use crate::error::ApiError;
+use crate::render;
+use crate::render::resubmission;
+use crate::render::results::ViewOptions;
+use crate::render::values::Encoding;
+use crate::request::query::Parameters;
+
+/// Maximum stored size of the jobs that one response shows whole, in bytes. The first job may
+/// exceed it.
+const WHOLE_BYTES: u64 = 16 << 20;
+
+/// Requested parts of a job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Include {
+    /// Program.
+    source: bool,
+    /// All test cases, as submitted.
+    tests: bool,
+    /// Output of the program. A response about a single job always has it.
+    output: bool,
+    /// Request that submitted the job.
+    submission: bool,
+}
+
+impl Include {
+    /// Parses the `include` parameter.
+    pub fn read(parameters: &Parameters) -> Result<Self, ApiError> {
+        let should = "source, tests, output or submission, or several of them with commas between";
+        let parts = parameters.set("include", should, |word| {
+            ["source", "tests", "output", "submission"]
+                .into_iter()
+                .find(|part| *part == word)
+        })?;
+        Ok(Self {
+            source: parts.contains("source"),
+            tests: parts.contains("tests"),
+            output: parts.contains("output"),
+            submission: parts.contains("submission"),
+        })
+    }
+
+    fn is_anything(self) -> bool {
+        self != Self::default()
+    }
+}
+
+/// Returns a single job with the requested parts.
+pub async fn show_job(
+    app: &App,
+    details: &Details,
+    encoding: Encoding,
+    include: Include,
+) -> Result<Job, ApiError> {
+    let mut show = ViewOptions {
+        encoding,
+        ..ViewOptions::default()
+    };
+    let mut submission = None;
+    if include.source || include.tests || include.submission {
+        let mut spec = app.jobs.submitted(details.job.id).await?;
+        submission = include
+            .submission
+            .then(|| json!(resubmission::request(&spec)));
+        if include.source {
+            let language = app.languages.of_job(&spec);
+            let language = language.map(|language| language.source);
+            show.program = Some((spec.files.clone(), spec.entrypoint.clone(), language));
+        }
+        if include.tests {
+            app.problems.complete(&mut spec).await?;
+            show.cases = Some(spec.tests);
+        }
+    }
+    Ok(Job {
+        submission,
+        ..render::job::details_as(details, &show)
+    })
+}
+
+/// Returns jobs as in lists, or whole jobs if any parts were requested.
+///
+/// A job comes as a summary marked `left_out` if it does not fit into the response, or if it has
+/// expired since it was found.
+pub async fn show_jobs(
+    app: &App,
+    client: Client,
+    include: Include,
+    jobs: &[ledger::Job],
+) -> Result<Vec<Job>, ApiError> {
+    if !include.is_anything() {
+        return Ok(jobs.iter().map(render::job::summary).collect());
+    }
+    let mut held = 0;
+    let whole = jobs.iter().enumerate().take_while(|(n, job)| {
+        held += job.weight;
+        *n == 0 || held <= WHOLE_BYTES
+    });
+    let whole = whole.count();
+    let bytes = jobs[..whole].iter().map(|job| job.weight).sum();
+    let _held = app
+        .admission
+        .acquire_response(client, bytes)
+        .inspect_err(|full| app.metrics.refused(full))?;
+    let mut shown = Vec::with_capacity(jobs.len());
+    for job in &jobs[..whole] {
+        let one = match app.jobs.local(job.id).await? {
+            Some(details) => show_job(app, &details, Encoding::Text, include).await.ok(),
+            None => None,
+        };
+        shown.push(one.unwrap_or_else(|| left_out(job)));
+    }
+    shown.extend(jobs[whole..].iter().map(left_out));
+    Ok(shown)
+}
+
+/// Returns the summary of a job whose requested parts are left out.
+pub fn left_out(job: &ledger::Job) -> Job {
+    Job {
+        left_out: true,
+        ..render::job::summary(job)
+    }
+}

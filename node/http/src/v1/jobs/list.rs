@@ -1,0 +1,240 @@
+//! `GET /v1/jobs`: lists of jobs, and their filters.
+
+use axum::Extension;
+use axum::extract::{ConnectInfo, State};
+use quorun_api::job::JobList;
+use quorun_api::words;
+use quorun_engine::admission::Client;
+use quorun_ledger::{JobFilter, JobState, Priority, Verdict};
+
+use super::include::{self, Include};
+use crate::access::Caller;
+use crate::app::App;
+use crate::error::ApiError;
+use crate::render;
+use crate::render::json::Json;
+use crate::request::cursor;
+use crate::request::query::{Parameters, RawQuery, allows_stale};
+use crate::request::schemas;
+use crate::submission::rules::Rules;
+
+/// Default number of jobs on a page.
+const PAGE: usize = 50;
+/// Maximum number of jobs on a page.
+pub const MAX_PAGE: usize = 500;
+/// Maximum number of labels in a filter. No job has more.
+const MAX_LABELS: usize = 16;
+
+/// What a verdict in a request should be.
+pub const VERDICTS: &str = "one of accepted, wrong_answer, compile_error, runtime_error, time_limit, memory_limit, output_limit, cancelled and internal_error";
+
+/// List jobs
+#[utoipa::path(
+    get, path = "/v1/jobs", operation_id = "list_jobs", tag = "jobs",
+    description = "Without what they printed, the newest first. A page looks at no more than 10,000 jobs, so it may be short, even empty, and have a cursor. A cursor belongs to its filter and order.",
+    params(
+        ("state" = Option<Vec<words::JobState>>, Query, style = Form, explode = false, description = "Jobs in one of these states"),
+        ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs in one of these languages"),
+        ("label" = Option<Vec<String>>, Query, max_items = 16, description = "Jobs that have all of these labels"),
+        ("verdict" = Option<Vec<words::Verdict>>, Query, style = Form, explode = false, description = "Jobs that ended in one of these ways"),
+        ("node" = Option<Vec<u64>>, Query, style = Form, explode = false, description = "Jobs of one of these nodes"),
+        ("priority" = Option<Vec<words::Priority>>, Query, style = Form, explode = false, description = "Jobs of one of these priorities"),
+        ("submitted_after" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted then or later, in UTC"),
+        ("submitted_before" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted earlier, in UTC"),
+        ("order" = Option<schemas::Order>, Query, description = "Which end comes first"),
+        ("limit" = Option<u64>, Query, minimum = 1, maximum = 500, description = "Jobs on the page; 50 if not said"),
+        ("cursor" = Option<String>, Query, description = "The `next_cursor` of the page before"),
+        ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
+        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the jobs whole: with what they printed, their programs, and test cases as they were submitted"),
+    ),
+    responses((status = 200, description = "A page", body = JobList,
+        example = json!({ "jobs": [render::job::example_in_list()], "next_cursor": null }))),
+    extensions(("x-problems" = json!(["unknown-language", "no-quorum", "node-failing"]))),
+)]
+pub async fn list(
+    State(app): State<App>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    Extension(caller): Extension<Caller>,
+    query: RawQuery,
+) -> Result<Json<JobList>, ApiError> {
+    let parameters = Parameters::new(query)?;
+    let stale = allows_stale(&parameters)?;
+    let mut filter = filter(&app.rules(), &parameters)?;
+    filter.owner = caller.only().map(ToOwned::to_owned);
+    filter.oldest_first = match parameters.word("order")?.as_deref() {
+        None | Some("newest") => false,
+        Some("oldest") => true,
+        Some(other) => {
+            let should = "newest (the default) or oldest";
+            return Err(ApiError::no_such("order", other, should));
+        }
+    };
+    let limit = limit(&parameters, PAGE, MAX_PAGE)?;
+    let behind = match parameters.one("cursor")? {
+        None => None,
+        Some(text) => Some(cursor::read(text, &filter)?),
+    };
+    let include = Include::read(&parameters)?;
+    let page = app.jobs.list(filter.clone(), behind, limit, stale).await?;
+    Ok(Json(JobList {
+        jobs: include::show_jobs(&app, client, include, &page.jobs).await?,
+        next_cursor: page.next.map(|id| cursor::after(id, &filter)),
+    }))
+}
+
+/// Parses the filter of a query.
+pub fn filter(rules: &Rules<'_>, parameters: &Parameters) -> Result<JobFilter, ApiError> {
+    let mut filter = JobFilter {
+        states: parameters.set("state", "queued, running or finished", state)?,
+        verdicts: parameters.set("verdict", VERDICTS, Verdict::named)?,
+        nodes: parameters.set("node", "the number of a node", |text| text.parse().ok())?,
+        priorities: parameters.set("priority", "high, normal or low", Priority::named)?,
+        labels: parameters.all("label").map(ToOwned::to_owned).collect(),
+        from_ms: time(parameters, "submitted_after")?,
+        until_ms: time(parameters, "submitted_before")?,
+        ..JobFilter::default()
+    };
+    let labels = filter.labels.len() as u64;
+    if filter.labels.len() > MAX_LABELS {
+        return Err(ApiError::over_limit("label", labels, MAX_LABELS as u64));
+    }
+    if filter.labels.contains("") {
+        return Err(
+            ApiError::invalid("label", "label is empty; no job has such a label").with("value", ""),
+        );
+    }
+    for name in parameters
+        .all("language")
+        .flat_map(|names| names.split(','))
+    {
+        filter.languages.insert(rules.language(name)?.name.clone());
+    }
+    if let (Some(from), Some(until)) = (filter.from_ms, filter.until_ms)
+        && from >= until
+    {
+        return Err(ApiError::invalid(
+            "submitted_before",
+            "submitted_before is not later than submitted_after, so no job can be in between",
+        )
+        .with("value", parameters.one("submitted_before")?));
+    }
+    Ok(filter)
+}
+
+fn state(name: &str) -> Option<JobState> {
+    [JobState::Queued, JobState::Running, JobState::Finished]
+        .into_iter()
+        .find(|state| state.as_str() == name)
+}
+
+/// Parses a parameter that is a time, as Unix milliseconds.
+pub fn time(parameters: &Parameters, name: &str) -> Result<Option<u64>, ApiError> {
+    moment(name, parameters.one(name)?)
+}
+
+/// Parses a field that is a time, as Unix milliseconds.
+pub fn moment(name: &str, text: Option<&str>) -> Result<Option<u64>, ApiError> {
+    let Some(text) = text else {
+        return Ok(None);
+    };
+    humantime::parse_rfc3339(text)
+        .ok()
+        .and_then(|time| time.duration_since(std::time::UNIX_EPOCH).ok())
+        .and_then(|since| u64::try_from(since.as_millis()).ok())
+        .map(Some)
+        .ok_or_else(|| {
+            let should = "a time in UTC such as 2026-01-01T00:00:00Z";
+            ApiError::no_such(name, text, should)
+        })
+}
+
+/// Parses the `limit` parameter.
+pub fn limit(parameters: &Parameters, default: usize, most: usize) -> Result<usize, ApiError> {
+    let Some(text) = parameters.one("limit")? else {
+        return Ok(default);
+    };
+    text.parse()
+        .ok()
+        .filter(|limit| (1..=most).contains(limit))
+        .ok_or_else(|| {
+            ApiError::no_such("limit", text, &format!("1 to {most}")).with("limit", most)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::extract::Query;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::fuzz;
+
+    const NAMES: &[&str] = &[
+        "state",
+        "language",
+        "label",
+        "verdict",
+        "node",
+        "priority",
+        "submitted_after",
+        "submitted_before",
+        "limit",
+        "cursor",
+    ];
+
+    fn read(query: &http::Uri) -> Result<(), ApiError> {
+        let parameters = Parameters::new(Query::try_from_uri(query))?;
+        let filter = filter(&fuzz::rules(), &parameters)?;
+        allows_stale(&parameters)?;
+        limit(&parameters, PAGE, MAX_PAGE)?;
+        if let Some(cursor) = parameters.one("cursor")? {
+            cursor::read(cursor, &filter)?;
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn invalid_filters_are_named() {
+        for (query, field) in [
+            ("cursor=".to_owned(), "cursor"),
+            ("cursor=x".to_owned(), "cursor"),
+            ("cursor=a&cursor=b".to_owned(), "cursor"),
+            ("state=done".to_owned(), "state"),
+            ("state=".to_owned(), "state"),
+            ("verdict=ok".to_owned(), "verdict"),
+            ("priority=1".to_owned(), "priority"),
+            ("node=-1".to_owned(), "node"),
+            ("limit=0".to_owned(), "limit"),
+            ("limit=501".to_owned(), "limit"),
+            ("limit=many".to_owned(), "limit"),
+            ("limit=1&limit=2".to_owned(), "limit"),
+            ("label=".to_owned(), "label"),
+            ("submitted_after=yesterday".to_owned(), "submitted_after"),
+            (
+                "submitted_before=1960-01-01T00:00:00Z".to_owned(),
+                "submitted_before",
+            ),
+            (
+                "submitted_after=2026-01-02T00:00:00Z&submitted_before=2026-01-01T00:00:00Z"
+                    .to_owned(),
+                "submitted_before",
+            ),
+            ("consistency=maybe".to_owned(), "consistency"),
+            ("label=a&".repeat(101), "query"),
+            ((0..17).map(|n| format!("label={n}&")).collect(), "label"),
+            ("language=klingon".to_owned(), "language"),
+        ] {
+            let uri = format!("/?{query}").parse().unwrap();
+            fuzz::assert_names(read(&uri), field, &query);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_filter_is_accepted_or_explained(query in fuzz::queries(NAMES)) {
+            if let Err(problem) = read(&query) {
+                fuzz::assert_actionable(&problem);
+            }
+        }
+    }
+}

@@ -1,0 +1,250 @@
+//! `/v1/jobs`: submission and lookup of single jobs.
+
+pub mod attach;
+pub(crate) mod attempts;
+pub(crate) mod batch;
+pub(crate) mod callback;
+pub(crate) mod cancel;
+pub(crate) mod events;
+pub(crate) mod ids;
+pub(crate) mod include;
+pub mod list;
+pub(crate) mod plain;
+pub(crate) mod queue;
+pub(crate) mod wait;
+
+use std::time::Instant;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{ConnectInfo, Path, State};
+use axum::response::{IntoResponse, Response};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use quorun_api::job::Job;
+use quorun_api::submission::JobRequest;
+use quorun_engine::admission::Client;
+use quorun_engine::jobs::{Details, Error};
+use quorun_ledger::{JobId, JobState};
+
+use super::languages;
+use crate::access::Caller;
+use crate::app::App;
+use crate::error::ApiError;
+use crate::render;
+use crate::render::json::Json;
+use crate::render::values::Encoding;
+use crate::request::admission::{self, Admission};
+use crate::request::body;
+use crate::request::idempotency::idempotency;
+use crate::request::path_parameters::{job_id, path};
+use crate::request::query::{Parameters, RawQuery, allows_stale, wait_time};
+use crate::request::schemas;
+use crate::submission::{content, problem_rules};
+use include::Include;
+
+/// Submit a job
+#[utoipa::path(
+    post, path = "/v1/jobs", operation_id = "submit_job", tag = "jobs",
+    description = "Once it was answered, the job will be finished whatever single node dies. With an `Idempotency-Key` a retry is safe: the same request with the same key, at any node, joins the first job.",
+    params(
+        ("wait" = Option<f64>, Query, minimum = 0,
+            description = "Wait so many seconds for the end of the job; 300 if more is asked for"),
+        ("encoding" = Option<schemas::EncodingWord>, Query, description = "How bytes stand in the answer"),
+        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the program, and test cases whole"),
+        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
+            description = "Makes a retry safe; printable ASCII"),
+    ),
+    request_body(content = JobRequest, examples(
+        ("run" = (summary = "A program with its input", value = json!({
+            "language": "python", "source": "print(input()[::-1])", "stdin": "olleh", "limits": { "cpu_ms": 1000 },
+            "labels": ["first"],
+        }))),
+        ("judge" = (summary = "A program that is judged", value = json!({
+            "language": "python", "source": "a, b = map(int, input().split())\nprint(a + b)",
+            "tests": [
+                { "name": "small", "stdin": "1 2\n", "expected": "3\n" },
+                { "name": "large", "stdin": "1000000 2000000\n", "expected": "3000000\n", "weight": 3, "hidden": true },
+            ],
+            "checker": "tokens",
+        }))),
+        ("files" = (summary = "Several files, and one that comes back", value = json!({
+            "language": "bash",
+            "files": [{ "name": "main.sh", "content": ". ./lib.sh\ngreet > out.txt" }, { "name": "lib.sh", "content": "greet() { echo hello; }" }],
+            "entrypoint": "main.sh", "outputs": ["out.txt"],
+        }))),
+    )),
+    responses(
+        (status = 202, description = "Accepted; with `wait`, the time is up", body = Job,
+            headers(("Location" = String, description = "Where the job is")), example = json!(render::job::example_of_queued())),
+        (status = 200, description = "With `wait`: the job has finished", body = Job,
+            headers(("Location" = String, description = "Where the job is")), example = json!(render::job::example())),
+    ),
+    extensions(("x-problems" = json!([
+        "unknown-language", "unknown-file", "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "idempotency-conflict", "older-nodes", "owner-busy", "queue-full",
+        "disk-full", "cluster-unreachable", "no-quorum", "unconfirmed", "node-failing",
+    ]))),
+)]
+pub async fn submit(
+    State(app): State<App>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    Extension(caller): Extension<Caller>,
+    query: RawQuery,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    let parameters = Parameters::new(query)?;
+    let patience = wait_time(parameters.one("wait")?)?;
+    let (encoding, include) = (encoding(&parameters)?, Include::read(&parameters)?);
+    let mut rules = app.rules();
+    let waits = patience.is_some();
+    let (admission, bytes) =
+        admission::admit_json(&app, (client, &caller), &headers, body, waits).await?;
+    let Admission {
+        place,
+        waits: _waits,
+    } = admission;
+    let request: JobRequest = body::json(&bytes)?;
+    let key = idempotency(&headers, || rules.asked(&bytes))?;
+    drop(bytes);
+    let names = request.problem.iter().chain(&request.test_set).cloned();
+    rules.problems = problem_rules::find(&app, &caller, names.collect()).await?;
+    let mut spec = rules.check(request)?;
+    content::find_stored(&app, &caller, (&mut spec, key.as_ref())).await?;
+    let mut accepted = match app.jobs.submit(place, spec, key).await {
+        Ok(accepted) => accepted,
+        Err(error) => return Err(languages::rejection(&app, error).await),
+    };
+    if let Some(patience) = patience {
+        let finished = app.jobs.finish(&mut accepted, Instant::now() + patience);
+        if let Some(details) = unless_closing(&app, finished).await? {
+            let job = include::show_job(&app, &details, encoding, include).await?;
+            return Ok(answer(StatusCode::OK, accepted.job, job));
+        }
+    }
+    let details = app.jobs.accepted(&mut accepted).await?;
+    let job = include::show_job(&app, &details, encoding, include).await?;
+    Ok(answer(StatusCode::ACCEPTED, accepted.job, job))
+}
+
+/// Returns the finished job, or `None` if the wait has timed out or this node is shutting down. The
+/// client can then continue to wait at another node.
+pub async fn unless_closing(
+    app: &App,
+    finished: impl Future<Output = Result<Option<Details>, Error>>,
+) -> Result<Option<Details>, ApiError> {
+    tokio::select! {
+        details = finished => Ok(details?),
+        () = app.closing.cancelled() => Ok(None),
+    }
+}
+
+/// Get a job
+#[utoipa::path(
+    get, path = "/v1/jobs/{id}", operation_id = "get_job", tag = "jobs",
+    description = "With `wait`, once it has finished, the time is up, or the node is about to end (then ask another one).",
+    params(
+        ("id" = String, Path, format = Uuid, description = "The job"),
+        ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
+        ("wait" = Option<f64>, Query, minimum = 0,
+            description = "Wait so many seconds for the end of the job; 300 if more is asked for"),
+        ("encoding" = Option<schemas::EncodingWord>, Query, description = "How bytes stand in the answer"),
+        ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the program, and test cases whole"),
+    ),
+    responses((status = 200, description = "The job", body = Job, example = json!(render::job::example()))),
+    extensions(("x-problems" = json!(["unknown-job", "no-quorum", "node-failing"]))),
+)]
+pub async fn get(
+    State(app): State<App>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    id: Result<Path<String>, PathRejection>,
+    query: RawQuery,
+) -> Result<Response, ApiError> {
+    let parameters = Parameters::new(query)?;
+    let id = job_id(&path(id)?)?;
+    let stale = allows_stale(&parameters)?;
+    let patience = wait_time(parameters.one("wait")?)?;
+    let (encoding, include) = (encoding(&parameters)?, Include::read(&parameters)?);
+    let mut details = app.jobs.get(id, stale).await?;
+    if let Some(patience) = patience
+        && details.job.state != JobState::Finished
+    {
+        let _waits = admission::waiting_slot(&app, client)?;
+        let finished = app.jobs.wait(id, Instant::now() + patience);
+        details = match unless_closing(&app, finished).await? {
+            Some(details) => details,
+            None => app.jobs.get(id, stale).await?,
+        };
+    }
+    let job = include::show_job(&app, &details, encoding, include).await?;
+    Ok(Json(job).into_response())
+}
+
+fn answer(status: StatusCode, id: JobId, job: Job) -> Response {
+    let mut response = (status, Json(job)).into_response();
+    if let Ok(location) = HeaderValue::from_str(&format!("/v1/jobs/{id}")) {
+        response.headers_mut().insert(header::LOCATION, location);
+    }
+    response
+}
+
+fn encoding(parameters: &Parameters) -> Result<Encoding, ApiError> {
+    match parameters.word("encoding")?.as_deref() {
+        None | Some("text") => Ok(Encoding::Text),
+        Some("base64") => Ok(Encoding::Base64),
+        Some(other) => Err(ApiError::no_such(
+            "encoding",
+            other,
+            "text (the default) or base64",
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use axum::extract::Query;
+
+    use super::*;
+    use super::{events, plain};
+    use crate::fuzz;
+
+    fn submission(query: &http::Uri) -> Result<(), ApiError> {
+        let parameters = Parameters::new(Query::try_from_uri(query))?;
+        wait_time(parameters.one("wait")?)?;
+        encoding(&parameters)?;
+        Include::read(&parameters).map(drop)
+    }
+
+    fn look(query: &http::Uri) -> Result<(), ApiError> {
+        let parameters = Parameters::new(Query::try_from_uri(query))?;
+        allows_stale(&parameters)?;
+        wait_time(parameters.one("wait")?)?;
+        encoding(&parameters)?;
+        Include::read(&parameters).map(drop)
+    }
+
+    proptest! {
+        #[test]
+        fn any_query_is_accepted_or_explained(
+            query in fuzz::queries(&["wait", "encoding", "consistency", "include", "stdin", "stream", "last_event_id", "follow"]),
+            headers in fuzz::headers(&["last-event-id"]),
+        ) {
+            let last = events::read(Query::try_from_uri(&query)).map(|query| query.last_event_id(&headers));
+            if let Ok(last) = &last {
+                // Any event id, valid or not, must give a position to start the stream from.
+                let _ = quorun_engine::stream_cursor::StreamCursor::from_id(last.as_deref());
+            }
+            let read = [
+                submission(&query),
+                look(&query),
+                plain::read(Query::try_from_uri(&query)).map(drop),
+                last.map(drop),
+            ];
+            for problem in read.into_iter().filter_map(Result::err) {
+                fuzz::assert_actionable(&problem);
+            }
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Handlers of Quorun's own API. Each parses a request, calls the engine, and renders the result.
+
+pub(crate) mod cluster;
+pub mod files;
+pub mod jobs;
+pub mod languages;
+pub(crate) mod problems;
+pub(crate) mod rejudgings;
+pub mod sessions;
+pub(crate) mod token;

@@ -1,0 +1,108 @@
+//! `include=content` of a problem: the request that stored it.
+
+use std::collections::BTreeMap;
+
+use quorun_api::bounded::{BoundedMap, BoundedVec};
+use quorun_api::problems::ProblemRequest;
+use quorun_api::submission::{JobRequest, LimitsRequest};
+use quorun_ledger::{Manifest, ProblemLimits};
+
+use crate::render::resubmission;
+
+/// Name of the included files for languages that have none of their own.
+pub const DEFAULT: &str = "default";
+
+/// Returns a request that stores the same problem.
+pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
+    let JobRequest {
+        tests,
+        checker,
+        interactor,
+        groups,
+        parallel,
+        passes,
+        requires,
+        stop_on_failure,
+        ..
+    } = resubmission::request(&manifest.judging);
+    let ProblemLimits {
+        cpu_ms,
+        wall_ms,
+        memory_kb,
+        output_kb,
+        source_kb,
+        time_factors,
+    } = &manifest.limits;
+    let factors = time_factors.iter();
+    let factors = factors.map(|(language, factor)| (language.clone(), f64::from(*factor) / 1000.0));
+    let included = manifest.included.iter().map(|(language, files)| {
+        let language = Some(&**language).filter(|name| !name.is_empty());
+        let name = language.unwrap_or(DEFAULT).to_owned();
+        (name, resubmission::files(files))
+    });
+    ProblemRequest {
+        title,
+        tests: tests.unwrap_or_default(),
+        stop_on_failure,
+        checker,
+        interactor,
+        groups,
+        parallel,
+        passes,
+        limits: LimitsRequest {
+            cpu_ms: *cpu_ms,
+            wall_ms: *wall_ms,
+            memory_kb: *memory_kb,
+            output_kb: *output_kb,
+            ..LimitsRequest::default()
+        },
+        time_factors: BoundedMap(factors.collect()),
+        source_kb: *source_kb,
+        languages: BoundedVec(manifest.languages.clone()),
+        requires,
+        included: BoundedMap(included.collect::<BTreeMap<_, _>>()),
+        answers: manifest.answers,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::fuzz;
+
+    #[test]
+    fn request_stores_the_same_problem() {
+        let program = json!({ "language": "python", "source": "print(1)" });
+        let rich = json!({
+            "title": "Sum",
+            "tests": [
+                { "name": "a", "stdin": "1", "expected": "1", "group": "s/1", "args": ["x"], "weight": 2 },
+                { "stdin_base64": "/w==", "hidden": true, "files": [{ "name": "f", "content": "g" }] },
+            ],
+            "checker": { "type": "floats", "absolute": 0.5 },
+            "groups": [{ "name": "s/1", "points": 30, "aggregation": "min" }],
+            "stop_on_failure": true,
+            "limits": { "cpu_ms": 700, "memory_kb": 65536 },
+            "time_factors": { "python": 2.5 },
+            "source_kb": 9,
+            "languages": ["python", "c"],
+            "included": { "python": [{ "name": "h.py", "content": "" }], "default": [{ "name": "h", "content": "x" }] },
+            "answers": true,
+            "requires": ["gpu", "memory>=32g"],
+        });
+        let talking = json!({ "tests": [{}], "interactor": program, "passes": 2, "parallel": 4 });
+        let checked = json!({ "tests": [{}], "checker": { "type": "program", "language": "python", "source": "x" } });
+        for problem in [rich, talking, checked] {
+            let stored = |request: &serde_json::Value| {
+                let request: ProblemRequest = serde_json::from_value(request.clone()).unwrap();
+                let title = request.title.clone();
+                (title, fuzz::rules().problem(request).unwrap())
+            };
+            let (title, manifest) = stored(&problem);
+            let again = json!(request(title.clone(), &manifest));
+            assert_eq!(stored(&again), (title, manifest), "{again}");
+        }
+    }
+}

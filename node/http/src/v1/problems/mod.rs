@@ -1,0 +1,268 @@
+//! `/v1/problems`: problems that submissions are judged by. (Errors are in [`problem`](crate::error).)
+
+pub(crate) mod content;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{ConnectInfo, Path, State};
+use axum::response::{IntoResponse, Response};
+use http::{HeaderMap, StatusCode};
+use quorun_api::problems::{self as api, ProblemList, ProblemRequest};
+use quorun_engine::admission::{Client, Resource};
+use quorun_engine::files::Error;
+use quorun_ledger::{self as ledger, ListedProblem};
+use serde_json::json;
+use utoipa::ToSchema;
+
+use super::jobs::list as lists;
+use crate::access::Caller;
+use crate::app::App;
+use crate::error::{ApiError, ErrorType, quoted};
+use crate::render::json::Json;
+use crate::render::values;
+use crate::request::path_parameters::path;
+use crate::request::query::{Parameters, RawQuery, allows_stale};
+use crate::request::{body, cursor, schemas};
+use crate::submission::inherited;
+use crate::submission::inherited::owner;
+use crate::submission::rules::JSON_SETTINGS;
+
+/// Default number of problems on a page.
+const PAGE: usize = 50;
+/// Maximum number of problems on a page.
+const MAX_PAGE: usize = 500;
+/// Maximum length of a name, in bytes.
+const MAX_NAME: usize = 128;
+
+/// Store a problem
+#[utoipa::path(
+    put, path = "/v1/problems/{name}", operation_id = "put_problem", tag = "problems",
+    description = "Submissions name it in `problem`. Jobs that were accepted before are judged by the version of that time.",
+    params(("name" = String, Path, min_length = 1, max_length = 128, pattern = "^[A-Za-z0-9][A-Za-z0-9_.-]*$", description = "Name of the problem")),
+    request_body(content = ProblemRequest, example = json!({
+        "title": "Sum", "tests": [{ "name": "1", "stdin": "1 2\n", "expected": "3\n" }],
+        "checker": "tokens", "limits": { "cpu_ms": 1000 }, "time_factors": { "python": 3.0 },
+    })),
+    responses(
+        (status = 201, description = "Stored", body = api::Problem, example = json!(example())),
+        (status = 200, description = "The owner's problem with this name was replaced, or is the same", body = api::Problem, example = json!(example())),
+    ),
+    extensions(("x-problems" = json!([
+        "unknown-language", "unknown-file", "file-quota", "file-not-stored", "too-many-problems", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
+    ]))),
+)]
+pub async fn put(
+    State(app): State<App>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    Extension(caller): Extension<Caller>,
+    name: Result<Path<String>, PathRejection>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    let limit = app.options.ceilings.largest_json();
+    let memory = body::length(&headers).map_or(limit as u64, |length| length.min(limit as u64));
+    let memory = app.admission.acquire(client, Resource::BodyBytes, memory);
+    let _memory = match memory {
+        Ok(memory) => memory,
+        Err(full) => {
+            app.metrics.refused(&full);
+            return Err(body::reject(full.into(), &headers, body).await);
+        }
+    };
+    let bytes = body::read(&headers, body, limit).await;
+    let bytes = bytes.map_err(|problem| problem.set_by(JSON_SETTINGS))?;
+    let name = valid_name("name", path(name)?)?;
+    let mut request: ProblemRequest = body::json(&bytes)?;
+    drop(bytes);
+    let title = request.title.take();
+    let mut manifest = app.rules().problem(request)?;
+    crate::submission::content::find_files(&app, &caller, manifest.stored_files_mut()).await?;
+    let owner = owner(&caller);
+    let stored = app.problems.store(&owner, &name, title, &manifest);
+    let (problem, created) = stored.await?;
+    let status = if created {
+        StatusCode::CREATED
+    } else {
+        StatusCode::OK
+    };
+    Ok((status, Json(show(owner, name, problem))).into_response())
+}
+
+/// Get a problem
+#[utoipa::path(
+    get, path = "/v1/problems/{name}", operation_id = "get_problem", tag = "problems",
+    params(
+        ("name" = String, Path, description = "Name of the problem"),
+        ("include" = Option<Part>, Query, description = "`content` adds what was stored, with the test cases"),
+        ("owner" = Option<String>, Query, description = "For admins: owner of the problem, if it is not that of the token; empty for none"),
+    ),
+    responses((status = 200, description = "The problem", body = api::Problem, example = json!(example()))),
+    extensions(("x-problems" = json!(["unknown-problem", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
+)]
+pub async fn get(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    name: Result<Path<String>, PathRejection>,
+    query: RawQuery,
+) -> Result<Json<api::Problem>, ApiError> {
+    let parameters = Parameters::new(query)?;
+    let parts = parameters.set("include", "content", |word| {
+        (word == "content").then_some(())
+    })?;
+    let name = path(name)?;
+    let (owner, problem) = find(&app, &caller, &name, &parameters).await?;
+    let mut content = None;
+    if !parts.is_empty() {
+        let manifest = app.problems.manifest(problem.content.manifest).await?;
+        let title = problem.content.title.clone();
+        content = Some(json!(content::request(title, &manifest)));
+    }
+    Ok(Json(api::Problem {
+        content,
+        ..show(owner, name, problem)
+    }))
+}
+
+/// Returns the problem that a request names, with its owner. Each owner has its own names, so an admin
+/// has to name the owner of another's problem.
+async fn find(
+    app: &App,
+    caller: &Caller,
+    name: &str,
+    parameters: &Parameters,
+) -> Result<(String, ledger::Problem), ApiError> {
+    match parameters.one("owner")? {
+        // The byte 0 separates the parts of the ledger's keys.
+        Some(owner) if caller.reaches(owner) && !owner.contains('\0') => {
+            Ok((owner.to_owned(), app.problems.get(owner, name).await?))
+        }
+        Some(_) => Err(Error::NoProblem(name.to_owned()).into()),
+        None => match inherited::problem(app, caller, name).await {
+            Err(error @ Error::NoProblem(_)) if caller.inherits() && caller.only().is_none() => {
+                let detail = format!("{error}; for that of another owner, add ?owner=NAME");
+                Err(ApiError::new(ErrorType::UnknownProblem, detail).with("problem", name))
+            }
+            found => Ok(found?),
+        },
+    }
+}
+
+/// Optional part of a problem.
+#[derive(ToSchema)]
+#[schema(rename_all = "snake_case", as = ProblemPart)]
+#[expect(dead_code, reason = "it describes a parameter, and is never made")]
+pub enum Part {
+    Content,
+}
+
+/// Remove a problem
+#[utoipa::path(
+    delete, path = "/v1/problems/{name}", operation_id = "remove_problem", tag = "problems",
+    description = "Jobs that were accepted before are still judged by it. Its files are kept for a time, as all files.",
+    params(
+        ("name" = String, Path, description = "Name of the problem"),
+        ("owner" = Option<String>, Query, description = "For admins: owner of the problem, if it is not that of the token; empty for none"),
+    ),
+    responses((status = 204, description = "Removed")),
+    extensions(("x-problems" = json!(["unknown-problem", "no-quorum", "unconfirmed", "node-failing"]))),
+)]
+pub async fn remove(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    name: Result<Path<String>, PathRejection>,
+    query: RawQuery,
+) -> Result<StatusCode, ApiError> {
+    let name = path(name)?;
+    let (owner, _) = find(&app, &caller, &name, &Parameters::new(query)?).await?;
+    app.problems.remove(&owner, &name).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// List problems
+#[utoipa::path(
+    get, path = "/v1/problems", operation_id = "list_problems", tag = "problems",
+    description = "Sorted by owner and name.",
+    params(
+        ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Problems on a page; 50 by default"),
+        ("cursor" = Option<String>, Query, description = "`next_cursor` of the page before"),
+        ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),
+    ),
+    responses((status = 200, description = "A page", body = ProblemList,
+        example = json!({ "next_cursor": null, "problems": [example()] }))),
+    extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
+)]
+pub async fn list(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    query: RawQuery,
+) -> Result<Json<ProblemList>, ApiError> {
+    let parameters = Parameters::new(query)?;
+    let stale = allows_stale(&parameters)?;
+    let limit = lists::limit(&parameters, PAGE, MAX_PAGE)?;
+    let only = caller.only().map(ToOwned::to_owned);
+    let behind = match parameters.one("cursor")? {
+        None => None,
+        Some(text) => Some(cursor::read_position(text, &only)?),
+    };
+    let page = app
+        .problems
+        .list(only.clone(), behind, limit, stale)
+        .await?;
+    let problems = page.problems.into_iter().map(|listed| {
+        let ListedProblem {
+            owner,
+            name,
+            problem,
+        } = listed;
+        show(owner, name, problem)
+    });
+    Ok(Json(ProblemList {
+        problems: problems.collect(),
+        next_cursor: page
+            .next
+            .map(|position| cursor::after_position(&position, &only)),
+    }))
+}
+
+/// Validates the name of a problem.
+pub fn valid_name(field: &str, name: String) -> Result<String, ApiError> {
+    let valid = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
+    if name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(valid)
+        && name.len() <= MAX_NAME
+    {
+        return Ok(name);
+    }
+    let detail = format!(
+        "{} should be 1 to {MAX_NAME} letters, digits, dots, hyphens and underscores, and begin with a letter or digit",
+        quoted(&name)
+    );
+    Err(ApiError::invalid(field, detail).with("value", name))
+}
+
+fn show(owner: String, name: String, problem: ledger::Problem) -> api::Problem {
+    api::Problem {
+        changed_at: values::time(problem.changed_ms),
+        content: None,
+        created_at: values::time(problem.created_ms),
+        name,
+        owner: Some(owner).filter(|owner| !owner.is_empty()),
+        tests: problem.content.tests,
+        title: problem.content.title,
+        version: problem.version,
+    }
+}
+
+fn example() -> api::Problem {
+    api::Problem {
+        changed_at: values::time(1_767_312_000_000),
+        content: None,
+        created_at: values::time(1_767_225_600_000),
+        name: "sum".to_owned(),
+        owner: Some("judge".to_owned()),
+        tests: 12,
+        title: Some("Sum".to_owned()),
+        version: 2,
+    }
+}

@@ -1,0 +1,219 @@
+//! The files of a session, as its kernel saves them (`sandbox/kernel/saved.py`).
+
+use std::fmt::Display;
+
+use axum::body::Body;
+use bytes::Bytes;
+use quorun_executor::kernel::{PARTS, STATE};
+use quorun_ledger::{Content, SourceFile};
+use serde::{Deserialize, Deserializer};
+
+use crate::app::App;
+use crate::error::{ApiError, ErrorType};
+
+/// Maximum size of an index, in bytes.
+const MAX_INDEX: u64 = 16 << 20;
+/// Maximum size of a piece that is sent at once, in bytes.
+pub const PIECE: u64 = 1 << 20;
+/// Types of files in their mode.
+const TYPE: u32 = 0o170_000;
+const REGULAR: u32 = 0o100_000;
+const FOLDER: u32 = 0o040_000;
+const LINK: u32 = 0o120_000;
+
+#[derive(Debug, Deserialize)]
+struct Index {
+    files: Vec<Entry>,
+}
+
+/// A file, folder or link.
+#[derive(Debug, Deserialize)]
+pub struct Entry {
+    #[serde(rename = "path", with = "serde_bytes")]
+    pub name: Vec<u8>,
+    /// The name as text.
+    #[serde(skip)]
+    pub path: String,
+    pub mode: u32,
+    pub size: u64,
+    /// Time of the last change, in Unix nanoseconds.
+    #[serde(deserialize_with = "nearest_time")]
+    pub mtime: u64,
+    /// Name of the part with the content, unless it is in the state.
+    part: Option<String>,
+    /// Place of the content there.
+    #[serde(default)]
+    offset: u64,
+}
+
+impl Entry {
+    /// Returns the folder that all others are in.
+    pub const fn home() -> Self {
+        Self {
+            name: Vec::new(),
+            path: String::new(),
+            mode: FOLDER | 0o755,
+            size: 0,
+            mtime: 0,
+            part: None,
+            offset: 0,
+        }
+    }
+
+    /// Returns whether it is a regular file.
+    pub const fn is_file(&self) -> bool {
+        self.mode & TYPE == REGULAR
+    }
+
+    pub const fn is_folder(&self) -> bool {
+        self.mode & TYPE == FOLDER
+    }
+
+    /// Returns whether it is a symbolic link, whose content is its target.
+    pub const fn is_link(&self) -> bool {
+        self.mode & TYPE == LINK
+    }
+}
+
+/// Reads a time. A file can have one before 1970 or after 2554, which becomes the nearest in range.
+fn nearest_time<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+    let time = i128::deserialize(from)?;
+    Ok(u64::try_from(time.max(0)).unwrap_or(u64::MAX))
+}
+
+/// Returns a name as bytes. Python writes those that are no text as surrogates.
+fn bytes(mut name: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(name.len());
+    while let [first, rest @ ..] = name {
+        let (byte, rest) = match name {
+            [0xed, 0xb2, byte, rest @ ..] => (*byte, rest),
+            [0xed, 0xb3, byte, rest @ ..] => (byte.wrapping_add(0x40), rest),
+            _ => (*first, rest),
+        };
+        bytes.push(byte);
+        name = rest;
+    }
+    bytes
+}
+
+/// The state after a run.
+pub struct Archive {
+    app: App,
+    state: Vec<SourceFile>,
+}
+
+impl Archive {
+    pub const fn new(app: App, state: Vec<SourceFile>) -> Self {
+        Self { app, state }
+    }
+
+    /// Reads a part of one of the files that make up the state.
+    async fn read(&self, name: &str, from: u64, size: u64) -> Result<Bytes, ApiError> {
+        let damaged = || ApiError::new(ErrorType::Internal, "the files of the session are damaged");
+        let file = self.state.iter().find(|file| file.name == name);
+        let stored = match &file.ok_or_else(damaged)?.content {
+            Content::Inline(bytes) => {
+                let range = usize::try_from(from)
+                    .ok()
+                    .zip(usize::try_from(from.saturating_add(size)).ok());
+                let (from, to) = range.ok_or_else(damaged)?;
+                let part = (to <= bytes.len()).then(|| bytes.slice(from..to));
+                return part.ok_or_else(damaged);
+            }
+            Content::Stored(stored) => stored,
+        };
+        let mut opened = self.app.files.open(stored.hash).await?;
+        let mut part = Vec::new();
+        while (part.len() as u64) < size {
+            let piece = opened.read(from + part.len() as u64).await?;
+            if piece.is_empty() {
+                return Err(damaged());
+            }
+            let left = usize::try_from(size).unwrap_or(usize::MAX) - part.len();
+            part.extend_from_slice(&piece[..left.min(piece.len())]);
+        }
+        Ok(part.into())
+    }
+
+    /// Reads a part of a file of the session.
+    pub async fn content(&self, file: &Entry, from: u64, size: u64) -> Result<Bytes, ApiError> {
+        let from = file.offset.saturating_add(from);
+        match &file.part {
+            Some(part) => self.read(&format!("{PARTS}{part}"), from, size).await,
+            None => self.read(STATE, from, size).await,
+        }
+    }
+
+    /// Returns a file of the session as the body of a response.
+    pub fn body(self, file: Entry) -> Body {
+        let pieces = futures::stream::try_unfold((self, file, 0), async |(archive, file, sent)| {
+            let size = (file.size - sent).min(PIECE);
+            if size == 0 {
+                return Ok(None);
+            }
+            match archive.content(&file, sent, size).await {
+                Ok(piece) => Ok(Some((piece, (archive, file, sent + size)))),
+                Err(problem) => Err(problem.detail().to_owned()),
+            }
+        });
+        Body::from_stream(pieces)
+    }
+
+    /// Returns the files, folders and links.
+    pub async fn entries(&self) -> Result<Vec<Entry>, ApiError> {
+        let length = self.read(STATE, 0, 8).await?;
+        let length = length[..].try_into().map_or(0, u64::from_be_bytes);
+        if length > MAX_INDEX {
+            let most = MAX_INDEX >> 20;
+            return Err(unlisted(format!(
+                "their list is larger than {most} MiB; remove some"
+            )));
+        }
+        entries(&self.read(STATE, 8, length).await?)
+    }
+}
+
+/// Returns the entries of an index. A program can write any index.
+pub(super) fn entries(index: &[u8]) -> Result<Vec<Entry>, ApiError> {
+    let Index { mut files } = serde_json::from_slice(index).map_err(unlisted)?;
+    let mut offset = index.len() as u64 + 8;
+    for file in &mut files {
+        file.name = bytes(&file.name);
+        file.path = String::from_utf8_lossy(&file.name).into_owned();
+        if file.part.is_none() {
+            file.offset = offset;
+            offset = offset.saturating_add(file.size);
+        }
+    }
+    Ok(files)
+}
+
+fn unlisted(reason: impl Display) -> ApiError {
+    let text = format!("the files of the session cannot be listed: {reason}");
+    ApiError::new(ErrorType::Internal, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_bytes() {
+        let entry = |name: &str| {
+            let text = format!(r#"{{"path": "{name}", "mode": 33188, "size": 0, "mtime": 0}}"#);
+            bytes(&serde_json::from_str::<Entry>(&text).unwrap().name)
+        };
+        assert_eq!(entry("a/\\u00e4"), "a/ä".as_bytes());
+        assert_eq!(entry("\\udc80\\udcbf\\udcc0\\udcffz"), b"\x80\xbf\xc0\xffz");
+    }
+
+    #[test]
+    fn times_out_of_range_are_read() {
+        for (time, nearest) in [("-1000000000", 0), ("99000000000000000000", u64::MAX)] {
+            let index = format!(
+                r#"{{"files": [{{"path": "a", "mode": 33188, "size": 0, "mtime": {time}}}]}}"#
+            );
+            assert_eq!(entries(index.as_bytes()).unwrap()[0].mtime, nearest);
+        }
+    }
+}
