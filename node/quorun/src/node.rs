@@ -66,7 +66,8 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let election = Duration::from_millis(config.settings.election_ms);
     let folder = identity::lock(&config.settings.data)?;
     if let Some(file) = &config.settings.audit_log {
-        http::audit::open(file).with_context(|| format!("--audit-log {}", file.display()))?;
+        http::middleware::audit::open(file)
+            .with_context(|| format!("--audit-log {}", file.display()))?;
     }
     let peer_listener = listen(config.peer, "peers", "--peer")?;
     let http_listener = listen(config.settings.http, "clients", "--http")?;

@@ -2,6 +2,7 @@
 
 pub(crate) mod clusters;
 pub(crate) mod language_reports;
+mod state;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -121,7 +122,7 @@ impl From<AppState> for App {
 
 impl App {
     /// Returns the rules that submissions are validated against.
-    pub(crate) fn rules(&self) -> Rules<'_> {
+    pub fn rules(&self) -> Rules<'_> {
         Rules {
             languages: self.languages.current(),
             ceilings: &self.options.ceilings,
@@ -134,7 +135,7 @@ impl App {
 
     /// Returns when the grace period of the shutdown is over and a client that still waits needs a
     /// response.
-    pub(crate) async fn shutdown_grace_over(&self) {
+    pub async fn shutdown_grace_over(&self) {
         self.closing.cancelled().await;
         tokio::time::sleep(SHUTDOWN_GRACE).await;
     }

@@ -1,0 +1,32 @@
+//! Parts of the node that a handler can take as its `State`, so that it sees only what it needs.
+
+use axum::extract::FromRef;
+
+use super::App;
+
+/// Lets handlers take these fields of [`AppState`](super::AppState). Cloning them is cheap.
+macro_rules! parts {
+    ($($field:ident: $kind:ty,)*) => {$(
+        impl FromRef<App> for $kind {
+            fn from_ref(app: &App) -> Self {
+                app.$field.clone()
+            }
+        }
+    )*};
+}
+
+parts! {
+    admission: quorun_engine::admission::AdmissionControl,
+    consensus: quorun_consensus::Handle,
+    executor: quorun_executor::Executor,
+    files: quorun_engine::files::Files,
+    history: quorun_engine::history::History,
+    jobs: quorun_engine::jobs::Jobs,
+    languages: quorun_engine::language_registry::LanguageRegistry,
+    liveness: quorun_engine::liveness::Liveness,
+    membership: quorun_engine::membership::Membership,
+    metrics: quorun_engine::metrics::Metrics,
+    problems: quorun_engine::files::Problems,
+    rejudgings: quorun_engine::rejudgings::Rejudgings,
+    settings: quorun_engine::settings::ClusterSettings,
+}
