@@ -66,6 +66,15 @@ struct ImageState {
 type VersionKey = (String, Vec<String>, BTreeMap<String, String>);
 type Versions = BTreeMap<VersionKey, Option<String>>;
 
+/// Languages whose missing images are pulled.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Pulls {
+    /// Languages that are defined in the ledger.
+    pub of_ledger: bool,
+    /// Languages of the node's file.
+    pub of_file: bool,
+}
+
 /// Image manager of this node. Cheap to clone.
 #[derive(Clone)]
 pub struct ImageManager {
@@ -77,9 +86,7 @@ struct Inner {
     consensus: Handle,
     executor: Executor,
     registry: LanguageRegistry,
-    /// Permission to pull missing images: for languages of the ledger, and for languages of the
-    /// node's file.
-    pulls: (bool, bool),
+    pulls: Pulls,
     /// States by image reference, or by [`Target::needs`] if the executor does not use images.
     states: Mutex<BTreeMap<String, ImageState>>,
     runnable: watch::Sender<BTreeSet<String>>,
@@ -123,16 +130,13 @@ impl Target {
 impl ImageManager {
     /// Creates an image manager that has not checked anything yet. Until the first check, the
     /// languages of the file count as runnable.
-    ///
-    /// `pulls` says whether images are pulled for languages of the ledger, and for languages of the
-    /// file.
     #[must_use]
     pub fn new(
         node: NodeId,
         consensus: Handle,
         executor: Executor,
         registry: LanguageRegistry,
-        pulls: (bool, bool),
+        pulls: Pulls,
     ) -> Self {
         let file = registry.file().iter();
         let runnable = file.map(|language| language.name.clone()).collect();
@@ -279,8 +283,8 @@ impl Inner {
 
     /// Returns whether the language's image is pulled if it is missing.
     fn pulls(&self, target: &Target) -> bool {
-        let (set, file) = self.pulls;
-        let allowed = if target.of_file { file } else { set };
+        let Pulls { of_ledger, of_file } = self.pulls;
+        let allowed = if target.of_file { of_file } else { of_ledger };
         allowed && self.executor.has_images()
     }
 

@@ -75,33 +75,51 @@ struct Inner {
     under_way: Arc<(AtomicU64, AtomicU64)>,
 }
 
+/// Parts of the node that [`Jobs`] uses.
+pub struct Parts {
+    /// Id of this node.
+    pub node: NodeId,
+    /// Handle of the consensus.
+    pub consensus: Handle,
+    /// Notifications about jobs.
+    pub watchers: Watchers,
+    /// Worker, which starts runs of sessions early.
+    pub worker: Box<dyn RunSubmitter>,
+    /// Output logs of the attempts that run here.
+    pub outputs: OutputLogs,
+    /// Input channels of the interactive attempts that run here.
+    pub inputs: InputChannels,
+    /// Bound of the queue.
+    pub queue: QueueBound,
+    /// Free space on this node's disk.
+    pub disk: DiskSpace,
+    /// Metrics of this node.
+    pub metrics: Metrics,
+    /// Rates of the cluster.
+    pub throughput: Throughput,
+    /// Languages of the cluster.
+    pub registry: LanguageRegistry,
+}
+
 impl Jobs {
-    /// Creates the handle of node `node`.
+    /// Creates the handle.
     #[must_use]
-    pub fn new(
-        node: NodeId,
-        consensus: Handle,
-        (watchers, worker): (Watchers, Box<dyn RunSubmitter>),
-        (outputs, inputs): (OutputLogs, InputChannels),
-        queue: QueueBound,
-        disk: DiskSpace,
-        (metrics, throughput, registry): (Metrics, Throughput, LanguageRegistry),
-    ) -> Self {
+    pub fn new(parts: Parts) -> Self {
         Self {
             inner: Arc::new(Inner {
-                node,
-                consensus,
-                watchers,
-                worker,
+                node: parts.node,
+                consensus: parts.consensus,
+                watchers: parts.watchers,
+                worker: parts.worker,
                 run_streams: Arc::default(),
-                outputs,
-                inputs,
-                queue,
-                disk,
-                metrics,
+                outputs: parts.outputs,
+                inputs: parts.inputs,
+                queue: parts.queue,
+                disk: parts.disk,
+                metrics: parts.metrics,
                 retry_estimator: RetryEstimator::default(),
-                throughput,
-                registry,
+                throughput: parts.throughput,
+                registry: parts.registry,
                 under_way: Arc::default(),
             }),
         }

@@ -16,6 +16,7 @@ use quorun_cli::local::ExecutorKind;
 use quorun_consensus::{ClusterId, Member, PeerAccess};
 use quorun_engine::admission::Bounds;
 use quorun_engine::files::{FileLimits, Objects};
+use quorun_engine::image_manager::Pulls;
 use quorun_engine::limits::{Ceilings, split_host_port};
 use quorun_engine::traces::Collector;
 use quorun_engine::{callbacks, languages};
@@ -62,9 +63,8 @@ pub struct Config {
     pub languages: Vec<Language>,
     /// Languages of the extra images. None if the node has a language file.
     pub extra_languages: Vec<Language>,
-    /// `true` if missing images are pulled: first for languages of the ledger, then for those of
-    /// the file.
-    pub pulls: (bool, bool),
+    /// Languages whose missing images are pulled.
+    pub pulls: Pulls,
     /// Raft heartbeat interval.
     pub heartbeat: Duration,
     /// Maximum values for submissions.
@@ -92,6 +92,11 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns the time without a report after which a node is lost.
+    pub const fn node_timeout(&self) -> Duration {
+        Duration::from_millis(self.settings.node_timeout_ms)
+    }
+
     /// Checks the settings as a whole and fills in the defaults that depend on others.
     ///
     /// # Errors
@@ -143,7 +148,10 @@ impl Config {
                 .unwrap_or_else(|| advertised(settings.http, &own_host)),
             slots,
             labels: labels(&settings.label)?,
-            pulls: (pulls, pulls && settings.languages.is_some()),
+            pulls: Pulls {
+                of_ledger: pulls,
+                of_file: pulls && settings.languages.is_some(),
+            },
             languages: languages::load(settings.languages.as_deref(), &ceilings.limits)?,
             extra_languages: match settings.languages {
                 Some(_) => Vec::new(),

@@ -6,7 +6,6 @@
 mod command;
 mod config;
 mod dev;
-mod dispatch;
 mod file_store;
 mod identity;
 mod join;

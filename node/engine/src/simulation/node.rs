@@ -17,7 +17,7 @@ use super::client::{self, Request};
 use super::executor::SimulatedExecutor;
 use super::history::Shared;
 use crate::files::FilesService;
-use crate::image_manager::ImageManager;
+use crate::image_manager::{ImageManager, Pulls};
 use crate::input_channel::InputChannels;
 use crate::language_registry::LanguageRegistry;
 use crate::liveness::Liveness;
@@ -28,7 +28,7 @@ use crate::peer_service::PeerService;
 use crate::scheduler::Scheduler;
 use crate::settings::{ClusterSettings, Effective};
 use crate::watchers::Watchers;
-use crate::worker::Worker;
+use crate::worker::{self, Worker};
 use crate::{disk_space, languages};
 
 /// Port of every node for its peers.
@@ -246,7 +246,7 @@ pub(super) async fn process(
         consensus.clone(),
         executor.clone(),
         registry.clone(),
-        (false, false),
+        Pulls::default(),
     );
     let (_, disk) = disk_space::Guard::new(&node.data_dir, 0, None);
     let membership = Membership::new(
@@ -269,18 +269,21 @@ pub(super) async fn process(
         disk,
         images.runnable(),
     );
-    let worker = Worker::new(
-        (id, incarnation),
-        consensus.clone(),
-        SimulatedExecutor {
+    let worker = Worker::new(worker::Parts {
+        node: id,
+        incarnation,
+        consensus: consensus.clone(),
+        executor: Box::new(SimulatedExecutor {
             process: (id, incarnation),
             history: Arc::clone(&history),
-        },
-        (outputs, inputs),
-        membership.clone(),
-        (registry, images),
-        Metrics::default(),
-    );
+        }),
+        outputs,
+        inputs,
+        membership: membership.clone(),
+        registry,
+        images,
+        metrics: Metrics::default(),
+    });
     let scheduler = Scheduler {
         consensus: consensus.clone(),
         liveness,

@@ -182,30 +182,46 @@ impl Drop for Entry<'_> {
     }
 }
 
+/// Parts of the node that a [`Worker`] uses.
+pub struct Parts {
+    /// Id of this node.
+    pub node: NodeId,
+    /// Incarnation of this process.
+    pub incarnation: u64,
+    /// Handle of the consensus.
+    pub consensus: Handle,
+    /// Executor of the attempts.
+    pub executor: Box<dyn JobExecutor>,
+    /// Output logs of the attempts that run here.
+    pub outputs: OutputLogs,
+    /// Input channels of the interactive attempts that run here.
+    pub inputs: InputChannels,
+    /// Membership of this node.
+    pub membership: Membership,
+    /// Languages of the cluster.
+    pub registry: LanguageRegistry,
+    /// Images on this node.
+    pub images: ImageManager,
+    /// Metrics of this node.
+    pub metrics: Metrics,
+}
+
 impl Worker {
     /// Creates a worker without attempts, on the current runtime.
     #[must_use]
-    pub fn new(
-        (node, incarnation): (NodeId, u64),
-        consensus: Handle,
-        executor: impl JobExecutor + 'static,
-        (outputs, inputs): (OutputLogs, InputChannels),
-        membership: Membership,
-        (registry, images): (LanguageRegistry, ImageManager),
-        metrics: Metrics,
-    ) -> Self {
+    pub fn new(parts: Parts) -> Self {
         Self {
             inner: Arc::new(Inner {
-                node,
-                incarnation,
-                consensus,
-                executor: Box::new(executor),
-                outputs,
-                inputs,
-                membership,
-                registry,
-                images,
-                metrics,
+                node: parts.node,
+                incarnation: parts.incarnation,
+                consensus: parts.consensus,
+                executor: parts.executor,
+                outputs: parts.outputs,
+                inputs: parts.inputs,
+                membership: parts.membership,
+                registry: parts.registry,
+                images: parts.images,
+                metrics: parts.metrics,
                 running: Mutex::default(),
                 early: EarlyRuns::new(),
                 waiting_results: WaitingResults::default(),

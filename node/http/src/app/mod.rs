@@ -12,7 +12,7 @@ use quorun_consensus::{ClusterId, Handle};
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::files::{Files, Problems};
 use quorun_engine::history::History;
-use quorun_engine::image_manager::ImageManager;
+use quorun_engine::image_manager::{ImageManager, Pulls};
 use quorun_engine::jobs::Jobs;
 use quorun_engine::language_registry::LanguageRegistry;
 use quorun_engine::limits::Ceilings;
@@ -50,9 +50,8 @@ pub struct Options {
     pub access: Access,
     /// Upper bounds of what a submission may request.
     pub ceilings: Ceilings,
-    /// Permission to pull missing images: of the languages set in the ledger, and of those in the
-    /// node's file.
-    pub pulls: (bool, bool),
+    /// Languages whose missing images are pulled.
+    pub pulls: Pulls,
     /// Permits callbacks to addresses outside the public internet.
     pub private_callbacks: bool,
     /// Maximum number of sessions of an owner.

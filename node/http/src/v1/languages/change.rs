@@ -325,7 +325,7 @@ async fn digest(app: &App, language: &ledger::Language) -> Option<String> {
     }
     let asked = match app.executor.presence(language).await {
         Presence::Present(image) => image.digest?,
-        Presence::Missing(_) if app.options.pulls.0 => language.image.clone(),
+        Presence::Missing(_) if app.options.pulls.of_ledger => language.image.clone(),
         Presence::Missing(_) | Presence::Unknown(_) => return None,
     };
     app.executor.digest_in_registry(&asked, REGISTRY).await

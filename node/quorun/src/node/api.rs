@@ -1,0 +1,114 @@
+//! Start of the HTTP API.
+
+use std::net::TcpListener;
+use std::sync::Arc;
+
+use anyhow::Context;
+use quorun_engine::admission::AdmissionControl;
+use quorun_http::access::config::is_loopback;
+use quorun_http::{self as http, App, AppState, Clients, Server};
+use quorun_ledger::{JobSpec, Manifest};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::Tasks;
+use super::base::Base;
+use super::services::Services;
+use crate::config::Config;
+
+/// Returns the state of the handlers. Cancelling `closing` ends the API.
+pub fn state(
+    config: &Config,
+    base: &Base,
+    services: &Services,
+    closing: &CancellationToken,
+    tasks: &mut Tasks,
+) -> App {
+    let mut bounds = config.bounds;
+    bounds.connections = quorun_engine::process::room_for(bounds.connections);
+    let app = App::from(AppState {
+        languages: services.registry.clone(),
+        images: services.images.clone(),
+        language_reports: Default::default(),
+        jobs: services.jobs.clone(),
+        files: services.files.clone(),
+        problems: services.problems.clone(),
+        rejudgings: services.rejudgings.clone(),
+        consensus: base.consensus.clone(),
+        membership: services.membership.clone(),
+        liveness: base.peers.liveness.clone(),
+        settings: services.settings.clone(),
+        executor: base.executor.clone(),
+        history: services.history.clone(),
+        admission: AdmissionControl::new(bounds),
+        metrics: services.metrics.clone(),
+        closing: closing.clone(),
+        options: options(config),
+    });
+    let limits = {
+        let app = app.clone();
+        move |spec: &JobSpec, manifest: &Manifest| http::limits_of(&app, spec, manifest)
+    };
+    let rejudgings = services.rejudgings.clone();
+    tasks.spawn(rejudgings.run(Arc::new(limits), config.ceilings.queue));
+    app
+}
+
+fn options(config: &Config) -> http::Options {
+    http::Options {
+        id: config.id,
+        cluster: config.cluster,
+        access: config.access.clone(),
+        ceilings: config.ceilings,
+        pulls: config.pulls,
+        private_callbacks: config.settings.callback_allow_private,
+        sessions_per_owner: config.settings.sessions_per_owner,
+        audit_log: config.settings.audit_log.clone(),
+        trace_percent: config
+            .collector
+            .is_some()
+            .then_some(config.settings.trace_percent),
+        federation: config.federation.clone(),
+        network: Arc::clone(&config.network),
+    }
+}
+
+/// Serves HTTP until the API is closed, then lets running requests finish.
+pub fn serve(
+    routes: http::Routes,
+    app: App,
+    listener: TcpListener,
+    tasks: &mut Tasks,
+) -> anyhow::Result<JoinHandle<()>> {
+    listener
+        .set_nonblocking(true)
+        .context("prepare the HTTP listener")?;
+    let address = listener.local_addr().context("the HTTP listener")?;
+    let listener = tokio::net::TcpListener::from_std(listener).context("the HTTP listener")?;
+    let access = &app.options.access;
+    let certificate = access.certificate.clone();
+    if let Some(tokens) = access.tokens.clone() {
+        tasks.spawn(tokens.follow());
+    }
+    if let Some(certificate) = certificate.clone() {
+        tasks.spawn(certificate.follow());
+    }
+    let closing = app.closing.clone();
+    let (admission, metrics) = (app.admission.clone(), app.metrics.clone());
+    let secure = certificate.is_some();
+    info!(%address, tls = secure, tokens = access.tokens.is_some(), "listening for clients");
+    if access.tokens.is_none() && !is_loopback(address.ip()) {
+        warn!(
+            %address,
+            "there are no tokens: whoever reaches this address can run programs and change the cluster (--open)"
+        );
+    }
+    let server = Server {
+        clients: Clients::new(listener, admission, metrics, secure),
+        idle: access.idle,
+        certificate,
+        router: http::router(routes, app),
+    };
+    Ok(tokio::spawn(server.run(closing)))
+}

@@ -1,0 +1,222 @@
+//! Lower half of a node: the executor, the consensus, and the service on the peer port.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::TcpListener;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use anyhow::Context;
+use quorun_cli::local::ExecutorKind;
+use quorun_consensus::{Handle, Member, Notice};
+use quorun_engine::disk_space::{self, DiskSpace};
+use quorun_engine::files::FilesService;
+use quorun_engine::image_manager::ImageManager;
+use quorun_engine::input_channel::InputChannels;
+use quorun_engine::liveness::Liveness;
+use quorun_engine::output_log::OutputLogs;
+use quorun_engine::peer_service::PeerService;
+use quorun_engine::watchers::Watchers;
+use quorun_engine::worker::Worker;
+use quorun_executor::{Executor, Kind, Labels, Options};
+use quorun_files::FileStore;
+use quorun_ledger::NodeId;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use super::Tasks;
+use crate::config::Config;
+use crate::join;
+
+/// Changes of the ledger, in order.
+pub type Notices = mpsc::UnboundedReceiver<Notice>;
+
+/// Parts that the engine's services are built on.
+pub struct Base {
+    /// Number of this process among those that have used the data folder.
+    pub incarnation: u64,
+    /// Random identifier of this process.
+    pub process: String,
+    pub executor: Executor,
+    pub consensus: Handle,
+    pub store: FileStore,
+    pub disk: DiskSpace,
+    /// Nodes that may be given work. The scheduler tells them to the consensus.
+    pub eligible: watch::Sender<BTreeSet<NodeId>>,
+    pub peers: PeerState,
+}
+
+/// State that the peer port shares with the services. The port opens with the consensus, which the
+/// services need, so they fill the last three fields when they have started.
+#[derive(Clone)]
+pub struct PeerState {
+    pub liveness: Liveness,
+    pub outputs: OutputLogs,
+    pub inputs: InputChannels,
+    pub watchers: Watchers,
+    pub images: Arc<OnceLock<ImageManager>>,
+    pub worker: Arc<OnceLock<Worker>>,
+    pub files: FilesService,
+}
+
+impl Base {
+    /// Starts the executor and the consensus.
+    pub async fn start(
+        config: &Config,
+        incarnation: u64,
+        listener: TcpListener,
+        stop: &CancellationToken,
+        tasks: &mut Tasks,
+    ) -> anyhow::Result<(Self, Notices)> {
+        let settings = &config.settings;
+        let options = consensus_options(config, incarnation, stop).await?;
+        let executor = start_executor(config, incarnation, tasks)?;
+        let free_mb_file = settings.free_mb_file.as_deref();
+        let (guard, disk) =
+            disk_space::Guard::new(&settings.data, settings.min_free_mb, free_mb_file);
+        tasks.spawn(guard.run());
+        let store = FileStore::open(&settings.data.join("files"), settings.min_free_mb << 20)
+            .context("open the folder of stored files")?;
+
+        let process = uuid::Uuid::now_v7().to_string();
+        let peers = PeerState::new(config.node_timeout());
+        let routes = {
+            let (id, process, peers) = (config.id, process.clone(), peers.clone());
+            move |consensus: &Handle| peers.service(id, process, consensus.clone()).routes()
+        };
+        let (eligible, eligible_now) = watch::channel(BTreeSet::new());
+        let (consensus, notices) = quorun_consensus::start(options, listener, routes, eligible_now)
+            .await
+            .context("start the consensus")?;
+        let base = Self {
+            incarnation,
+            process,
+            executor,
+            consensus,
+            store,
+            disk,
+            eligible,
+            peers,
+        };
+        Ok((base, notices))
+    }
+}
+
+impl PeerState {
+    fn new(node_timeout: Duration) -> Self {
+        Self {
+            liveness: Liveness::new(node_timeout),
+            outputs: OutputLogs::default(),
+            inputs: InputChannels::default(),
+            watchers: Watchers::default(),
+            images: Arc::default(),
+            worker: Arc::default(),
+            files: FilesService::default(),
+        }
+    }
+
+    fn service(self, id: NodeId, process: String, consensus: Handle) -> PeerService {
+        PeerService {
+            id,
+            process,
+            consensus,
+            liveness: self.liveness,
+            outputs: self.outputs,
+            inputs: self.inputs,
+            watchers: self.watchers,
+            images: self.images,
+            worker: self.worker,
+            files: self.files,
+        }
+    }
+}
+
+/// Returns the options of the consensus. An executor node first asks the cluster for its members.
+async fn consensus_options(
+    config: &Config,
+    incarnation: u64,
+    stop: &CancellationToken,
+) -> anyhow::Result<quorun_consensus::Options> {
+    let election = Duration::from_millis(config.settings.election_ms);
+    let mut upstreams = None;
+    if config.settings.executor_only {
+        let (id, cluster) = (config.id, config.cluster);
+        let own = join::NodeIdentity { id, cluster };
+        upstreams = Some(join::upstreams(own, &config.advertise_peer, &config.join, stop).await?);
+    }
+    Ok(quorun_consensus::Options {
+        id: config.id,
+        cluster: config.cluster,
+        members: known_members(&config),
+        upstreams,
+        data_dir: config.settings.data.clone(),
+        cores: std::thread::available_parallelism().map_or(2, usize::from)
+            / config.settings.machine_nodes as usize,
+        heartbeat: config.heartbeat,
+        election_min: election,
+        election_max: election * 2,
+        snapshot_after: config.settings.snapshot_after.max(10),
+        log_kept: quorun_consensus::Options::LOG_KEPT,
+        incarnation: Some(incarnation),
+        form_incomplete: config.settings.form_incomplete,
+        queue: Some(config.ceilings.queue),
+        access: config.peer_access.clone(),
+        dial: config.dial.clone(),
+    })
+}
+
+/// Returns the members with which the consensus starts. A node that joins knows only itself, and
+/// does not form a cluster.
+fn known_members(config: &Config) -> BTreeMap<NodeId, Member> {
+    if !config.members.is_empty() {
+        return config.members.clone();
+    }
+    let own = Member {
+        peer: config.advertise_peer.clone(),
+        http: config.advertise_http.clone(),
+    };
+    BTreeMap::from([(config.id, own)])
+}
+
+const fn executor_kind(kind: ExecutorKind) -> Kind {
+    match kind {
+        ExecutorKind::Docker => Kind::Docker,
+        ExecutorKind::Process => Kind::Process,
+        ExecutorKind::Noop => Kind::Noop,
+    }
+}
+
+fn start_executor(
+    config: &Config,
+    incarnation: u64,
+    tasks: &mut Tasks,
+) -> anyhow::Result<Executor> {
+    let labels = Labels {
+        cluster: config.cluster.to_string(),
+        node: config.id,
+        incarnation,
+    };
+    let slots = config.slots as usize;
+    let mut options = Options::new(
+        executor_kind(config.settings.executor),
+        slots,
+        labels,
+        config.settings.data.clone(),
+    );
+    options.max_jobs_per_sandbox = config.settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
+    options.zygotes = config.settings.zygotes;
+    options.templates = !config.settings.fresh_interpreters;
+    options.live_sessions = config.settings.live_sessions;
+    options.artefact_bytes = config.settings.artefact_cache_mb.saturating_mul(1 << 20);
+    options.runtime.clone_from(&config.settings.runtime);
+    // Languages with the same image and memory size share sandboxes. The first ones in the file get
+    // sandboxes first.
+    for language in &config.languages {
+        let sandbox = (language.image.clone(), language.limits.memory_kb);
+        if !options.images.contains(&sandbox) {
+            options.images.push(sandbox);
+        }
+    }
+    let (executor, upkeep) = quorun_executor::start(options).context("start the executor")?;
+    tasks.spawn(upkeep);
+    Ok(executor)
+}

@@ -1,0 +1,245 @@
+//! Start of the engine's services, each after those that it uses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorun_engine::callbacks::{Callbacks, Sender};
+use quorun_engine::files::{Files, Problems, StorageWatch};
+use quorun_engine::history::History;
+use quorun_engine::image_manager::ImageManager;
+use quorun_engine::job_files::ExecutorWithFiles;
+use quorun_engine::jobs::{self, Jobs};
+use quorun_engine::language_registry::LanguageRegistry;
+use quorun_engine::membership::{self, Membership};
+use quorun_engine::metrics::Metrics;
+use quorun_engine::network::Proxy;
+use quorun_engine::reconciler::MembershipReconciler;
+use quorun_engine::rejudgings::Rejudgings;
+use quorun_engine::scheduler::Scheduler;
+use quorun_engine::settings::{ClusterSettings, Effective};
+use quorun_engine::throughput::Throughput;
+use quorun_engine::worker::{self, Worker};
+use tokio::sync::Notify;
+
+use super::Tasks;
+use super::base::{Base, Notices};
+use super::dispatch::Dispatcher;
+use crate::config::Config;
+
+/// Services of the engine. Cheap to clone.
+#[derive(Clone)]
+pub struct Services {
+    pub files: Files,
+    pub problems: Problems,
+    pub rejudgings: Rejudgings,
+    pub registry: LanguageRegistry,
+    pub images: ImageManager,
+    pub membership: Membership,
+    pub settings: ClusterSettings,
+    pub history: History,
+    pub metrics: Metrics,
+    pub throughput: Throughput,
+    pub worker: Worker,
+    pub jobs: Jobs,
+    /// Wakes the sender of callbacks.
+    pub callback_due: Arc<Notify>,
+}
+
+impl Services {
+    /// Creates the services and starts their background tasks.
+    pub async fn start(
+        config: &Config,
+        base: &Base,
+        notices: Notices,
+        tasks: &mut Tasks,
+    ) -> anyhow::Result<Self> {
+        let (consensus, peers) = (&base.consensus, &base.peers);
+        let (metrics, throughput) = (Metrics::default(), Throughput::default());
+        let files = start_files(config, base, tasks);
+        let problems = Problems::new(files.clone());
+        let rejudgings = Rejudgings::new(consensus.clone(), problems.clone());
+        let (registry, images) = start_languages(config, base, tasks).await?;
+        let membership = membership(config, base, &files, &images);
+        membership.meet_self(&base.process).await?;
+        let settings = ClusterSettings::new(default_settings(config));
+        settings.changed(consensus).await?;
+        let (history, sampling) = History::new(consensus.clone());
+        tasks.spawn(sampling);
+
+        let worker = Worker::new(worker::Parts {
+            node: config.id,
+            incarnation: base.incarnation,
+            consensus: consensus.clone(),
+            executor: Box::new(job_executor(config, base, &files, &problems, tasks)),
+            outputs: peers.outputs.clone(),
+            inputs: peers.inputs.clone(),
+            membership: membership.clone(),
+            registry: registry.clone(),
+            images: images.clone(),
+            metrics: metrics.clone(),
+        });
+        let _ = peers.worker.set(worker.clone());
+        tasks.spawn(worker.clone().audit());
+        let jobs = Jobs::new(jobs::Parts {
+            node: config.id,
+            consensus: consensus.clone(),
+            watchers: peers.watchers.clone(),
+            worker: Box::new(worker.clone()),
+            outputs: peers.outputs.clone(),
+            inputs: peers.inputs.clone(),
+            queue: config.ceilings.queue,
+            disk: base.disk.clone(),
+            metrics: metrics.clone(),
+            throughput: throughput.clone(),
+            registry: registry.clone(),
+        });
+
+        let services = Self {
+            files,
+            problems,
+            rejudgings,
+            registry,
+            images,
+            membership,
+            settings,
+            history,
+            metrics,
+            throughput,
+            worker,
+            jobs,
+            callback_due: Arc::default(),
+        };
+        if !consensus.is_executor() {
+            services.start_leader_tasks(config, base, tasks)?;
+        }
+        tasks.spawn(Dispatcher::new(base, services.clone()).run(notices));
+        let reporting = services.membership.clone();
+        tasks.spawn(async move { reporting.report().await });
+        Ok(services)
+    }
+
+    /// Starts the tasks that act only while this node leads.
+    fn start_leader_tasks(
+        &self,
+        config: &Config,
+        base: &Base,
+        tasks: &mut Tasks,
+    ) -> anyhow::Result<()> {
+        let scheduler = Scheduler {
+            consensus: base.consensus.clone(),
+            liveness: base.peers.liveness.clone(),
+            eligible: base.eligible.clone(),
+            node_timeout: config.node_timeout(),
+            settings: self.settings.clone(),
+        };
+        let reconciler = MembershipReconciler {
+            consensus: base.consensus.clone(),
+            liveness: base.peers.liveness.clone(),
+            membership: self.membership.clone(),
+            settings: self.settings.clone(),
+            files: self.files.clone(),
+        };
+        let callbacks = Callbacks {
+            consensus: base.consensus.clone(),
+            sender: Sender::new(
+                config.settings.callback_allow_private,
+                Arc::clone(&config.callback_roots),
+                self.metrics.callbacks.clone(),
+            )?,
+            news: Arc::clone(&self.callback_due),
+            backoff: Duration::from_millis(config.settings.callback_backoff_ms.max(1)),
+            metrics: self.metrics.callbacks.clone(),
+            body: quorun_compat::callback_body,
+        };
+        tasks.spawn(scheduler.run());
+        tasks.spawn(reconciler.run());
+        tasks.spawn(callbacks.run());
+        Ok(())
+    }
+}
+
+fn start_files(config: &Config, base: &Base, tasks: &mut Tasks) -> Files {
+    let files = Files::new(
+        config.id,
+        base.store.clone(),
+        base.consensus.clone(),
+        base.disk.clone(),
+        config.file_limits,
+        config.objects.clone(),
+    );
+    let _ = base.peers.files.0.set(files.clone());
+    tasks.spawn(files.clone().run());
+    files
+}
+
+async fn start_languages(
+    config: &Config,
+    base: &Base,
+    tasks: &mut Tasks,
+) -> anyhow::Result<(LanguageRegistry, ImageManager)> {
+    let registry =
+        LanguageRegistry::new(config.languages.clone()).with_extra(config.extra_languages.clone());
+    registry.changed(&base.consensus).await?;
+    let images = ImageManager::new(
+        config.id,
+        base.consensus.clone(),
+        base.executor.clone(),
+        registry.clone(),
+        config.pulls,
+    );
+    let _ = base.peers.images.set(images.clone());
+    tasks.spawn(images.clone().run());
+    Ok((registry, images))
+}
+
+fn membership(config: &Config, base: &Base, files: &Files, images: &ImageManager) -> Membership {
+    let options = membership::Options {
+        id: config.id,
+        members: config.members.keys().copied().collect(),
+        peers: config.peers.clone(),
+        advertise_peer: config.advertise_peer.clone(),
+        advertise_http: config.advertise_http.clone(),
+        slots: config.slots,
+        labels: config.labels.clone(),
+        node_timeout: config.node_timeout(),
+        data: config.settings.data.clone(),
+        files: Some((base.store.clone(), files.store_url().to_owned())),
+    };
+    Membership::new(
+        options,
+        base.incarnation,
+        base.consensus.clone(),
+        base.executor.clone(),
+        base.peers.liveness.clone(),
+        base.disk.clone(),
+        images.runnable(),
+    )
+}
+
+/// Returns the cluster's settings that apply where the ledger sets none.
+fn default_settings(config: &Config) -> Effective {
+    Effective {
+        retention: Duration::from_secs(config.settings.retention_s),
+        retention_bytes: config.settings.retention_mb << 20,
+        replace_voter: Duration::from_secs(config.settings.replace_voter_s),
+    }
+}
+
+/// Returns the executor with access to stored files, problems and the network.
+fn job_executor(
+    config: &Config,
+    base: &Base,
+    files: &Files,
+    problems: &Problems,
+    tasks: &mut Tasks,
+) -> ExecutorWithFiles {
+    let storage = StorageWatch::new(files.clone());
+    tasks.spawn(storage.clone().run());
+    ExecutorWithFiles {
+        executor: base.executor.clone(),
+        files: files.clone(),
+        storage,
+        problems: problems.clone(),
+        proxy: Proxy::new(Arc::clone(&config.network), files.clone()),
+    }
+}
