@@ -24,9 +24,9 @@ use quorun_http::access::Caller;
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
+use quorun_http::render::language::render;
 use quorun_http::submission::guest::{Guest, Program};
 use quorun_http::submission::inherited;
-use quorun_http::v1::languages::{node_reports, shown};
 
 /// Maximum time to wait for a program.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -95,11 +95,10 @@ fn outcome(outcome: u64, compile: &str, stdout: &str, stderr: &str) -> Value {
 }
 
 async fn languages(State(app): State<App>) -> Response {
-    app.images.determine_versions();
-    let reports = node_reports(&app, false).await;
-    let current = app.languages.current();
+    let listing = app.catalogue.list().await;
+    let current = &listing.languages;
     let known = LANGUAGES.iter().filter_map(|names| {
-        let language = shown(&app, &current, names.offered(&current)?, &reports);
+        let language = render(listing.status(names.offered(current)?));
         let installed = language.installed_version.unwrap_or(language.title);
         Some([names.jobe.clone()?, version(&installed)])
     });

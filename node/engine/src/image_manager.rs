@@ -45,6 +45,10 @@ const MAX_WARM: usize = 32;
 /// Maximum length of a reported reason or pull progress, in bytes.
 const MAX_REASON: usize = 500;
 
+/// States in a report: the node has the image, or cannot get it.
+pub(crate) const PRESENT: &str = "present";
+pub(crate) const FAILED: &str = "failed";
+
 /// State of what a language needs on this node: its image or, without containers, its commands.
 #[derive(Clone, Debug, Default)]
 struct ImageState {
@@ -505,12 +509,12 @@ impl Inner {
         let state = self.states().get(&self.key(&target)).cloned();
         let state = state.unwrap_or_default();
         let (word, reason) = match (&state.pulling, &state.missing, &state.id) {
-            (_, None, Some(_)) => ("present", None),
+            (_, None, Some(_)) => (PRESENT, None),
             (Some(progress), _, _) => ("pulling", Some(progress.clone())),
             (None, Some(_), _) if self.pulls(&target) && state.failures == 0 => {
                 ("pulling", Some("about to be pulled".to_owned()))
             }
-            (None, Some(reason), _) => ("failed", Some(reason.clone())),
+            (None, Some(reason), _) => (FAILED, Some(reason.clone())),
             (None, None, None) => ("unknown", None),
         };
         let version = state.id.as_ref().and_then(|id| {

@@ -1,5 +1,7 @@
 //! Language definitions, and the file that contains them.
 
+mod catalogue;
+mod change;
 mod definition;
 mod error;
 mod limits;
@@ -14,8 +16,10 @@ use serde::Deserialize;
 
 use limits::lower;
 
+pub use catalogue::{Catalogue, LanguageStatus, Listing, NoReport, Parts};
+pub use change::{Changed, NewLanguage, Precondition, check};
 pub use definition::{Definition, define};
-pub use error::DefinitionError;
+pub use error::{DefinitionError, Error};
 pub use limits::{PartialLimits, PartialStepLimits, check_maximum};
 
 /// Language file of the standard image.

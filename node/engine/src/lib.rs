@@ -15,6 +15,7 @@ pub mod admission;
 pub mod agreement;
 pub mod callbacks;
 pub mod clock;
+pub mod cluster;
 pub mod disk_space;
 pub mod files;
 pub mod history;

@@ -1,6 +1,7 @@
 //! Cluster-wide settings: the values set in the ledger, and this node's configuration as the
 //! default.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -8,7 +9,9 @@ use quorun_consensus::Handle;
 use quorun_ledger::Settings;
 use tokio::sync::watch;
 
+use crate::cluster::Error;
 use crate::ledger;
+use crate::limits::{KEPT_MB, LONGEST_S};
 
 /// Settings in effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +22,42 @@ pub struct Effective {
     pub retention_bytes: u64,
     /// Time without a report after which a voter is replaced by a learner.
     pub replace_voter: Duration,
+}
+
+/// Settings that an operator wants. `None` leaves a setting to the configuration of each node.
+#[derive(Clone, Copy, Debug)]
+pub struct NewSettings {
+    /// Time for which finished jobs are kept, in seconds.
+    pub retention_s: Option<u64>,
+    /// Maximum total size of finished jobs, in MiB.
+    pub retention_mb: Option<u64>,
+    /// Time without a report after which a voter is replaced, in seconds.
+    pub replace_voter_s: Option<u64>,
+}
+
+impl NewSettings {
+    /// Returns the settings in the units of the ledger.
+    ///
+    /// # Errors
+    /// Returns an error if a value is out of range.
+    pub fn check(self) -> Result<Settings, Error> {
+        let within = |field, value: Option<u64>, range: RangeInclusive<u64>| match value {
+            Some(value) if !range.contains(&value) => Err(Error::OutOfRange {
+                field,
+                value,
+                range,
+            }),
+            value => Ok(value),
+        };
+        let retention_s = within("retention_s", self.retention_s, 0..=LONGEST_S)?;
+        let retention_mb = within("retention_mb", self.retention_mb, KEPT_MB)?;
+        let replace_voter_s = within("replace_voter_s", self.replace_voter_s, 1..=LONGEST_S)?;
+        Ok(Settings {
+            retention_ms: retention_s.map(|s| s * 1000),
+            retention_bytes: retention_mb.map(|mb| mb << 20),
+            replace_voter_ms: replace_voter_s.map(|s| s * 1000),
+        })
+    }
 }
 
 /// Settings as this node's ledger has them. Cheap to clone.

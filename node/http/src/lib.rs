@@ -37,6 +37,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
+use quorun_engine::membership::Membership;
 use tower::ServiceBuilder;
 use tower::util::option_layer;
 use tower_http::catch_panic::CatchPanicLayer;
@@ -171,18 +172,24 @@ pub fn router(routes: Routes, app: App) -> Router {
     // box every route again, for each request.
     let layers = ServiceBuilder::new()
         .layer(from_fn_with_state(app.clone(), metrics::count))
-        .layer(map_response_with_state(app.clone(), close_when_draining))
-        .layer(from_fn_with_state(app.clone(), cors::admit_siblings))
+        .layer(map_response_with_state(
+            app.membership.clone(),
+            close_when_draining,
+        ))
+        .layer(from_fn_with_state(
+            app.cluster.clone(),
+            cors::admit_siblings,
+        ))
         .layer(option_layer(cors::listed(&app.options.access.origins)))
         .layer(from_fn(routes.adapt))
-        .layer(from_fn_with_state(app.clone(), health::serving))
-        .layer(option_layer(
-            app.options
-                .audit_log
-                .is_some()
-                .then(|| from_fn_with_state(app.clone(), audit::record)),
+        .layer(from_fn_with_state(app.membership.clone(), health::serving))
+        .layer(option_layer(app.options.audit_log.is_some().then(|| {
+            from_fn_with_state(Arc::clone(&app.options), audit::record)
+        })))
+        .layer(from_fn_with_state(
+            Arc::clone(&app.options),
+            authorization::authorize,
         ))
-        .layer(from_fn_with_state(app.clone(), authorization::authorize))
         .layer(option_layer(
             app.options
                 .trace_percent
@@ -193,7 +200,7 @@ pub fn router(routes: Routes, app: App) -> Router {
             from_fn_with_state((app.clone(), all), federation::route)
         })))
         .layer(option_layer(app.options.access.tokens.is_some().then(
-            || from_fn_with_state(app.clone(), authorization::only_own_jobs),
+            || from_fn_with_state(app.jobs.clone(), authorization::only_own_jobs),
         )))
         .layer(from_fn_with_state(app.clone(), response_memory::limit))
         .layer(CatchPanicLayer::custom(|_| {
@@ -216,10 +223,13 @@ pub fn router(routes: Routes, app: App) -> Router {
 
 /// Closes the connections of a draining node after each response, so that clients move to other
 /// nodes.
-async fn close_when_draining(State(app): State<App>, mut response: Response) -> Response {
+async fn close_when_draining(
+    State(membership): State<Membership>,
+    mut response: Response,
+) -> Response {
     // An upgraded connection is a WebSocket. Its handler reports the shutdown in a frame.
     let upgraded = response.status() == StatusCode::SWITCHING_PROTOCOLS;
-    if app.membership.draining() && !upgraded {
+    if membership.draining() && !upgraded {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
     }

@@ -22,8 +22,8 @@ use crate::{Answer, Refusal};
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
+use quorun_http::render::language::render;
 use quorun_http::submission::guest::{Guest, Program};
-use quorun_http::v1::languages::{node_reports, shown};
 use request::{Request, accepts};
 
 /// Maximum time to wait for a program.
@@ -84,12 +84,11 @@ impl Runtime {
 
 /// Returns the languages of the cluster. A language that the table does not have keeps its name.
 async fn runtimes(app: &App) -> Vec<Runtime> {
-    app.images.determine_versions();
-    let reports = node_reports(app, false).await;
-    let current = app.languages.current();
+    let listing = app.catalogue.list().await;
+    let current = &listing.languages;
     let known = current.all().filter(|known| !known.disabled);
     let runtimes = known.map(|known| {
-        let language = shown(app, &current, known, &reports);
+        let language = render(listing.status(known));
         let names = LANGUAGES.iter();
         let mut names = names.filter(|names| names.language == language.name);
         let names = names.find(|names| names.piston.is_some());

@@ -1,6 +1,136 @@
-//! Error in a language definition.
+//! Errors of requests about languages, and of their definitions.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorun_consensus::ProposeError;
+use quorun_ledger::{NodeId, Rejection, Reply};
 use serde_json::Value;
+
+use crate::jobs;
+use crate::language_registry::Snapshot;
+use crate::ledger::ReadFailed;
+
+/// Reasons why a request about a language fails.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// No language has this name or alias.
+    #[error("{name} is not a language of this cluster")]
+    Unknown {
+        /// The requested name.
+        name: String,
+        /// The languages that exist.
+        languages: Arc<Snapshot>,
+    },
+    /// Every node that is not lost has failed to get the image.
+    #[error("no node has the language {name}: {}", listed(reasons))]
+    Unavailable {
+        /// Name of the language.
+        name: String,
+        /// Reason of each node, if it gave one.
+        reasons: BTreeMap<NodeId, Option<String>>,
+    },
+    /// The definition is invalid.
+    #[error(transparent)]
+    Invalid(#[from] DefinitionError),
+    /// The precondition requires a language that does not exist.
+    #[error("there is no such language")]
+    Missing,
+    /// The precondition requires that the language does not exist.
+    #[error("there is a language {name} already")]
+    Exists {
+        /// Name of the language.
+        name: String,
+        /// Its version.
+        version: u64,
+    },
+    /// The precondition requires another version.
+    #[error("the language {name} has version {version}; look at it and decide again")]
+    OtherVersion {
+        /// Name of the language.
+        name: String,
+        /// Its version.
+        version: u64,
+    },
+    /// The name or an alias belongs to another language.
+    #[error(
+        "\"{word}\" is a name or an alias of the language {language}; take another one, or define {language} without it first"
+    )]
+    NameTaken {
+        /// The name or alias.
+        word: String,
+        /// The language that has it.
+        language: String,
+    },
+    /// The ledger holds this number of languages, which is the maximum.
+    #[error("{0} languages are set, which is the most; remove one first")]
+    TooMany(u64),
+    /// Only the files of the nodes define this language, so it cannot be removed.
+    #[error("{0} is not set in the cluster but in the files of the nodes, which have it anyway")]
+    OfFile(String),
+    /// These nodes run a version of Quorun without languages in the ledger.
+    #[error(
+        "some nodes run an older program that does not know languages at run time; upgrade all nodes first"
+    )]
+    OlderNodes(Vec<NodeId>),
+    /// A node may run a version of Quorun that would lose this field of the definition.
+    #[error("{0}: some nodes run an older program that does not know it; upgrade all nodes first")]
+    FieldTooNew(&'static str),
+    /// The change may or may not be committed.
+    #[error("whether the request was taken is not known; look at the language, or send it again")]
+    Unconfirmed,
+    /// This node began to shut down while it waited for the others to get this language.
+    #[error("the language {0} is set; ask another node how far it is")]
+    NodeEnding(String),
+    /// The reply of the ledger does not fit the command, which is a bug.
+    #[error("the ledger answered with {0:?}")]
+    Unexpected(Box<Reply>),
+    /// The cluster or this node cannot handle the request now.
+    #[error(transparent)]
+    Cluster(#[from] jobs::Error),
+}
+
+fn listed(reasons: &BTreeMap<NodeId, Option<String>>) -> String {
+    let reasons = reasons.iter().map(|(node, reason)| {
+        let reason = reason.as_deref().unwrap_or("it does not say why");
+        format!("node {node}: {reason}")
+    });
+    reasons.collect::<Vec<_>>().join("; ")
+}
+
+impl Error {
+    /// Returns the error for a reply that does not confirm the change of a language.
+    #[must_use]
+    pub fn of_reply(name: &str, reply: Reply) -> Self {
+        match reply {
+            Reply::Rejected(Rejection::LanguageChanged { version }) => {
+                let name = name.to_owned();
+                Self::OtherVersion { name, version }
+            }
+            Reply::Rejected(Rejection::NameTaken { word, language }) => {
+                Self::NameTaken { word, language }
+            }
+            Reply::Rejected(Rejection::TooManyLanguages { limit }) => Self::TooMany(limit),
+            other => Self::Unexpected(Box::new(other)),
+        }
+    }
+}
+
+impl From<ProposeError> for Error {
+    fn from(error: ProposeError) -> Self {
+        match error {
+            ProposeError::Unavailable => jobs::Error::NoLeader.into(),
+            ProposeError::Stopped => jobs::Error::Stopped.into(),
+            ProposeError::Unknown => Self::Unconfirmed,
+        }
+    }
+}
+
+impl From<ReadFailed> for Error {
+    fn from(error: ReadFailed) -> Self {
+        Self::Cluster(error.into())
+    }
+}
 
 /// Error in a language definition.
 #[derive(Debug, thiserror::Error)]

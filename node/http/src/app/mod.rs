@@ -1,7 +1,6 @@
 //! State that all handlers share.
 
 pub(crate) mod clusters;
-pub(crate) mod language_reports;
 mod state;
 
 use std::ops::Deref;
@@ -10,13 +9,13 @@ use std::time::Duration;
 
 use quorun_consensus::{ClusterId, Handle};
 use quorun_engine::admission::AdmissionControl;
+use quorun_engine::cluster::Cluster;
 use quorun_engine::files::{Files, Problems};
 use quorun_engine::history::History;
-use quorun_engine::image_manager::{ImageManager, Pulls};
 use quorun_engine::jobs::Jobs;
 use quorun_engine::language_registry::LanguageRegistry;
+use quorun_engine::languages::Catalogue;
 use quorun_engine::limits::Ceilings;
-use quorun_engine::liveness::Liveness;
 use quorun_engine::membership::Membership;
 use quorun_engine::metrics::Metrics;
 use quorun_engine::network;
@@ -29,7 +28,6 @@ use tokio_util::sync::CancellationToken;
 use crate::access::config::Access;
 use crate::submission::rules::Rules;
 use clusters::Federation;
-use language_reports::ReportCache;
 
 /// Grace period between the start of a node's shutdown and the response to a client that still
 /// waits for the end of its job.
@@ -50,8 +48,6 @@ pub struct Options {
     pub access: Access,
     /// Upper bounds of what a submission may request.
     pub ceilings: Ceilings,
-    /// Languages whose missing images are pulled.
-    pub pulls: Pulls,
     /// Permits callbacks to addresses outside the public internet.
     pub private_callbacks: bool,
     /// Maximum number of sessions of an owner.
@@ -69,13 +65,11 @@ pub struct Options {
 /// State behind [`App`].
 pub struct AppState {
     /// Settings of the HTTP API.
-    pub options: Options,
+    pub options: Arc<Options>,
     /// Language registry.
     pub languages: LanguageRegistry,
-    /// Image manager: the languages that this node can run.
-    pub images: ImageManager,
-    /// Recent reports of the other nodes about their languages.
-    pub language_reports: ReportCache,
+    /// Languages with their state on the nodes.
+    pub catalogue: Catalogue,
     /// Submission and lookup of jobs.
     pub jobs: Jobs,
     /// Stored files.
@@ -88,8 +82,8 @@ pub struct AppState {
     pub consensus: Handle,
     /// Membership of this node in the cluster.
     pub membership: Membership,
-    /// Liveness of the nodes.
-    pub liveness: Liveness,
+    /// Members and settings of the cluster.
+    pub cluster: Cluster,
     /// Settings that apply to the whole cluster.
     pub settings: ClusterSettings,
     /// Executor of this node's jobs.

@@ -17,15 +17,17 @@ macro_rules! parts {
 
 parts! {
     admission: quorun_engine::admission::AdmissionControl,
+    catalogue: quorun_engine::languages::Catalogue,
+    cluster: quorun_engine::cluster::Cluster,
     consensus: quorun_consensus::Handle,
     executor: quorun_executor::Executor,
     files: quorun_engine::files::Files,
     history: quorun_engine::history::History,
     jobs: quorun_engine::jobs::Jobs,
     languages: quorun_engine::language_registry::LanguageRegistry,
-    liveness: quorun_engine::liveness::Liveness,
     membership: quorun_engine::membership::Membership,
     metrics: quorun_engine::metrics::Metrics,
+    options: std::sync::Arc<super::Options>,
     problems: quorun_engine::files::Problems,
     rejudgings: quorun_engine::rejudgings::Rejudgings,
     settings: quorun_engine::settings::ClusterSettings,

@@ -6,6 +6,8 @@
 //! the body for two reasons: the body is the same on every node and behind every proxy, while the
 //! link is relative to the requested address; and programs that read the body have no use for it.
 
+mod cluster;
+mod languages;
 pub(crate) mod types;
 
 use std::borrow::Cow;

@@ -4,6 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
+use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, MatchedPath, Request, State};
 use axum::middleware::Next;
@@ -17,7 +18,7 @@ use tracing::error;
 use super::authorization;
 use crate::access::Caller;
 use crate::access::tokens::Role;
-use crate::app::App;
+use crate::app::Options;
 use crate::render::values;
 
 /// Maximum number of characters of a path in the log.
@@ -65,8 +66,8 @@ pub fn open(file: &Path) -> io::Result<File> {
 
 /// Middleware that records calls that need an admin, and those by which an admin can change what belongs to
 /// others. Calls without a valid token are left out, so that strangers cannot fill the disk.
-pub async fn record(State(app): State<App>, request: Request, next: Next) -> Response {
-    let mut call = describe(&app, &request);
+pub async fn record(State(options): State<Arc<Options>>, request: Request, next: Next) -> Response {
+    let mut call = describe(&options, &request);
     let response = next.run(request).await;
     if let Some(call) = &mut call {
         call.status = Some(response.status().as_u16());
@@ -74,7 +75,7 @@ pub async fn record(State(app): State<App>, request: Request, next: Next) -> Res
     response
 }
 
-fn describe<'a>(app: &'a App, request: &Request) -> Option<Call<'a>> {
+fn describe<'a>(options: &'a Options, request: &Request) -> Option<Call<'a>> {
     let (method, route) = (
         request.method(),
         request.extensions().get::<MatchedPath>()?.as_str(),
@@ -86,7 +87,7 @@ fn describe<'a>(app: &'a App, request: &Request) -> Option<Call<'a>> {
     if !is_admins && !reaches_others {
         return None;
     }
-    let token = match authorization::caller(&app.options.access, request.headers())? {
+    let token = match authorization::caller(&options.access, request.headers())? {
         Caller::Bearer(token) if !is_admins && token.role != Role::Admin => return None,
         Caller::Bearer(token) => Some(token),
         Caller::Anybody => None,
@@ -99,9 +100,9 @@ fn describe<'a>(app: &'a App, request: &Request) -> Option<Call<'a>> {
         .filter(|_| route.starts_with("/v1/"));
     let path = path.map_or(request.uri().path(), |path| path.as_str());
     Some(Call {
-        file: app.options.audit_log.as_deref()?,
+        file: options.audit_log.as_deref()?,
         time: values::time(now_ms()),
-        node: app.options.id,
+        node: options.id,
         client: client.map(|client| client.0.to_string()),
         owner: token.as_ref().map(|token| token.name.clone()),
         token: token.map(|token| token.id()),

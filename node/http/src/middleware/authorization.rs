@@ -11,12 +11,15 @@
 
 use std::time::Instant;
 
+use std::sync::Arc;
+
 use axum::RequestExt as _;
 use axum::extract::{Extension, MatchedPath, Query, RawPathParams, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use quorun_engine::jobs::Jobs;
 
 use quorun_engine::retry_after::seconds;
 
@@ -27,7 +30,7 @@ use crate::access::config::{Access, Origins};
 use crate::access::hosts::HostNames;
 use crate::access::rate::{Policy, Standing};
 use crate::access::tokens::{Role, Table};
-use crate::app::App;
+use crate::app::Options;
 use crate::error::{ApiError, ErrorType};
 use crate::request::body;
 use crate::request::path_parameters::job_id;
@@ -116,11 +119,15 @@ fn is_job_route(route: &str) -> bool {
 
 /// Middleware that rejects unauthorized requests and adds a [`Caller`] to the extensions of the
 /// others.
-pub async fn authorize(State(app): State<App>, mut request: Request, next: Next) -> Response {
+pub async fn authorize(
+    State(options): State<Arc<Options>>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map(MatchedPath::as_str);
     token_protocol::take(request.headers_mut());
-    let access = &app.options.access;
+    let access = &options.access;
     let requirement = match request.extensions().get() {
         Some(NeededRole(role)) => Requirement::Role(*role),
         None => requirement(request.method(), route, access.open_metrics),
@@ -135,7 +142,7 @@ pub async fn authorize(State(app): State<App>, mut request: Request, next: Next)
 
 /// Middleware that rejects requests for the jobs of other owners.
 pub async fn only_own_jobs(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
     Extension(caller): Extension<Caller>,
     mut request: Request,
     next: Next,
@@ -143,7 +150,7 @@ pub async fn only_own_jobs(
     let route = request.extensions().get::<MatchedPath>();
     if route.is_some_and(|route| is_job_route(route.as_str()))
         && caller.only().is_some()
-        && let Err(problem) = check_owner(&app, &caller, &mut request).await
+        && let Err(problem) = check_owner(&jobs, &caller, &mut request).await
     {
         return Refusal::new(problem).answer(request).await;
     }
@@ -163,7 +170,7 @@ pub fn caller(access: &Access, headers: &HeaderMap) -> Option<Caller> {
 /// Returns an error if the job in the path does not exist or the caller may not see it. The read is
 /// linearizable unless the query asks for `consistency=stale`. An id that cannot be parsed is an
 /// error.
-async fn check_owner(app: &App, caller: &Caller, request: &mut Request) -> Result<(), ApiError> {
+async fn check_owner(jobs: &Jobs, caller: &Caller, request: &mut Request) -> Result<(), ApiError> {
     let params = request.extract_parts::<RawPathParams>().await;
     let params = params.map_err(|error| {
         ApiError::new(
@@ -178,7 +185,7 @@ async fn check_owner(app: &App, caller: &Caller, request: &mut Request) -> Resul
     // The handler reports a query that is malformed.
     let stale = parameters.and_then(|parameters| allows_stale(&parameters));
     let stale = stale.unwrap_or(false);
-    let seen = app.jobs.check_visible(id, stale, |job| caller.sees(job));
+    let seen = jobs.check_visible(id, stale, |job| caller.sees(job));
     Ok(seen.await?)
 }
 

@@ -4,13 +4,13 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, Method, header};
+use quorun_engine::cluster::Cluster;
 use tower::{Layer, ServiceExt};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use super::authorization::{RATE_LIMIT, RATE_LIMIT_POLICY, is_own_origin};
 use super::siblings::{self, FromSibling};
 use crate::access::config::Origins;
-use crate::app::App;
 
 /// Returns the CORS layer for the web pages that may read responses. Tokens are not cookies: a
 /// browser does not add them by itself, so a page can only use a token that it was given.
@@ -58,13 +58,17 @@ fn layer(allowed: AllowOrigin) -> CorsLayer {
 }
 
 /// Middleware that admits the console of the other nodes.
-pub async fn admit_siblings(State(app): State<App>, mut request: Request, next: Next) -> Response {
+pub async fn admit_siblings(
+    State(cluster): State<Cluster>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let origin = request.headers().get(header::ORIGIN);
     let foreign = origin.filter(|origin| !is_own_origin(origin, &request));
     let Some(origin) = foreign.cloned() else {
         return next.run(request).await;
     };
-    if !siblings::is_node(&app, &origin).await {
+    if !siblings::is_node(&cluster, &origin).await {
         return next.run(request).await;
     }
     request.extensions_mut().insert(FromSibling);

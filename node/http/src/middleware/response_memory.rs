@@ -17,10 +17,10 @@ use bytes::{Buf as _, Bytes};
 use http::Method;
 use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::BodyExt as _;
-use quorun_engine::admission::{Client, Permit};
+use quorun_engine::admission::{AdmissionControl, Client, Permit};
+use quorun_engine::metrics::Metrics;
 use tokio::time::{Instant, sleep_until};
 
-use crate::app::App;
 use crate::error::ApiError;
 use crate::server::listener::UNREAD;
 
@@ -34,21 +34,22 @@ const PIECE: usize = 64 << 10;
 /// If there is no memory left, the response to a GET request is replaced by an error. Any other
 /// response is sent all the same, because an error would suggest that nothing was done.
 pub async fn limit(
-    State(app): State<App>,
+    State(admission): State<AdmissionControl>,
+    State(metrics): State<Metrics>,
     ConnectInfo(client): ConnectInfo<Client>,
     request: Request,
     next: Next,
 ) -> Response {
-    let looks = request.method() == Method::GET;
+    let is_get = request.method() == Method::GET;
     let (parts, body) = next.run(request).await.into_parts();
     let size = body.size_hint().exact().unwrap_or(0);
     if size < LARGE {
         return Response::from_parts(parts, body);
     }
-    let held = match app.admission.acquire_response(client, size) {
+    let held = match admission.acquire_response(client, size) {
         Ok(held) => Some(held),
-        Err(full) if looks => {
-            app.metrics.refused(&full);
+        Err(full) if is_get => {
+            metrics.refused(&full);
             return ApiError::from(full).into_response();
         }
         Err(_) => None,

@@ -8,32 +8,34 @@ use std::net::IpAddr;
 
 use http::uri::Authority;
 use http::{HeaderValue, Uri};
-use quorun_engine::ledger;
+use quorun_engine::cluster::Cluster;
 
 use crate::access::config;
-use crate::app::App;
 
 /// Marks a request from the console of another node.
 #[derive(Clone, Copy, Debug)]
 pub struct FromSibling;
 
 /// Returns whether a page was loaded from a node of the cluster.
-pub async fn is_node(app: &App, origin: &HeaderValue) -> bool {
+pub async fn is_node(cluster: &Cluster, origin: &HeaderValue) -> bool {
     let Ok(page) = Uri::try_from(origin.as_bytes()) else {
         return false;
     };
-    addresses(app).await.iter().any(|node| is_at(&page, node))
+    addresses(cluster)
+        .await
+        .iter()
+        .any(|node| is_at(&page, node))
 }
 
 /// Returns the addresses of the other nodes for a console that the client has loaded from `page`.
 ///
 /// Returns none unless this is the node's advertised address: behind a proxy the other addresses
 /// mean nothing to the client, and the proxy finds another node.
-pub async fn others(app: &App, page: &str) -> Vec<String> {
+pub async fn others(cluster: &Cluster, page: &str) -> Vec<String> {
     let Ok(page) = Uri::try_from(page) else {
         return Vec::new();
     };
-    let mut nodes = addresses(app).await;
+    let mut nodes = addresses(cluster).await;
     let all = nodes.len();
     nodes.retain(|node| !is_at(&page, node));
     if nodes.len() == all {
@@ -42,9 +44,8 @@ pub async fn others(app: &App, page: &str) -> Vec<String> {
     nodes
 }
 
-async fn addresses(app: &App) -> Vec<String> {
-    let nodes = ledger::look(&app.consensus, |view| view.nodes()).await;
-    let nodes = nodes.unwrap_or_default().into_iter().map(|node| node.http);
+async fn addresses(cluster: &Cluster) -> Vec<String> {
+    let nodes = cluster.http_addresses().await.into_iter();
     nodes
         .filter(|http| http.parse::<Authority>().is_ok())
         .collect()

@@ -1,25 +1,32 @@
 //! Spans of requests. Those of their jobs follow below them.
 
+use std::sync::Arc;
+
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http::{HeaderValue, Method};
+use quorun_consensus::Handle;
 use quorun_engine::ledger;
 use quorun_engine::traces::{Context, REQUEST};
 use quorun_ledger::{RULES_FILES, View};
 
-use crate::app::App;
+use crate::app::Options;
 
 const TRACEPARENT: &str = "traceparent";
 
 /// Middleware that continues the trace of a client, or begins one for a POST.
-pub async fn trace(State(app): State<App>, mut request: Request, next: Next) -> Response {
+pub async fn trace(
+    State(options): State<Arc<Options>>,
+    State(consensus): State<Handle>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let given = request
         .headers()
         .get(TRACEPARENT)
         .and_then(|value| Context::parse(value.to_str().ok()?));
-    let percent = app
-        .options
+    let percent = options
         .trace_percent
         .filter(|_| request.method() == Method::POST);
     let parent = given
@@ -37,7 +44,7 @@ pub async fn trace(State(app): State<App>, mut request: Request, next: Next) -> 
         request.headers_mut().insert(TRACEPARENT, own);
     }
     // Older nodes would lose the context in a submission.
-    let counters = ledger::look(&app.consensus, View::counters).await;
+    let counters = ledger::look(&consensus, View::counters).await;
     let response = if counters.is_ok_and(|counters| counters.rules >= RULES_FILES) {
         REQUEST.scope(span.context, next.run(request)).await
     } else {

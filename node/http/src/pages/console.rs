@@ -7,9 +7,8 @@ use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use quorun_console::{File, PAGE};
+use quorun_engine::cluster::Cluster;
 
-use super::address;
-use crate::app::App;
 use crate::error::ApiError;
 use crate::middleware::siblings;
 use crate::render::etag;
@@ -21,13 +20,12 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
      base-uri 'none'; form-action 'none'; frame-ancestors 'none'; frame-src 'self' data:; \
      require-trusted-types-for 'script'; trusted-types 'none'; connect-src 'self'";
 
-/// Returns the page, or `None` if the client does not accept it.
-pub async fn page(app: &App, uri: &Uri, headers: &HeaderMap) -> Option<Response> {
+/// Returns the page for a client that asked at `address`, or `None` if the client does not accept it.
+pub async fn page(cluster: &Cluster, address: &str, headers: &HeaderMap) -> Option<Response> {
     let takes_gzip = headers.get(header::ACCEPT_ENCODING)?.to_str().ok()?;
     let file = quorun_console::file(PAGE).filter(|_| takes_gzip.contains("gzip"))?;
-    let address = address::asked_by(uri, headers, app.options.access.certificate.is_some());
-    let nodes = siblings::others(app, &address).await;
-    let policy = format!("{POLICY}{}", siblings::sources(&address, &nodes));
+    let nodes = siblings::others(cluster, address).await;
+    let policy = format!("{POLICY}{}", siblings::sources(address, &nodes));
     let tag = etag::of(&[file.gzip, policy.as_bytes()].concat());
     let more = [
         (header::CONTENT_SECURITY_POLICY, policy.as_str()),

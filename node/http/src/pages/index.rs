@@ -1,15 +1,18 @@
 //! `GET /`: entry point for new users, with links to the other pages. Browsers get the console.
 
+use std::sync::Arc;
+
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, Uri, header};
 use quorun_engine::VERSION;
+use quorun_engine::cluster::Cluster;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::address;
 use super::console;
-use crate::app::App;
+use crate::app::Options;
 use crate::render::json::Json;
 
 /// Name and version of the service, and paths of its pages.
@@ -54,10 +57,16 @@ const INDEX: Index = Index {
         (String = "text/html", example = json!("<!doctype html>")),
     ))),
 )]
-pub async fn show(State(app): State<App>, uri: Uri, headers: HeaderMap) -> Response {
+pub async fn show(
+    State(options): State<Arc<Options>>,
+    State(cluster): State<Cluster>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
     let media = preferred(&headers);
+    let address = address::asked_by(&uri, &headers, options.access.certificate.is_some());
     let page = match media {
-        Media::Page => console::page(&app, &uri, &headers).await,
+        Media::Page => console::page(&cluster, &address, &headers).await,
         Media::Json | Media::Text => None,
     };
     let vary = if page.is_some() {
@@ -68,10 +77,7 @@ pub async fn show(State(app): State<App>, uri: Uri, headers: HeaderMap) -> Respo
     let mut response = match (page, media) {
         (Some(page), _) => page,
         (None, Media::Json) => Json(INDEX).into_response(),
-        (None, _) => {
-            let tls = app.options.access.certificate.is_some();
-            text(&address::asked_by(&uri, &headers, tls)).into_response()
-        }
+        (None, _) => text(&address).into_response(),
     };
     let headers = response.headers_mut();
     headers.insert(header::VARY, HeaderValue::from_static(vary));

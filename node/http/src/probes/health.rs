@@ -5,11 +5,11 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
-use quorun_engine::ledger;
+use quorun_engine::cluster::Cluster;
+use quorun_engine::membership::Membership;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::app::App;
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::Json;
 
@@ -50,51 +50,9 @@ pub async fn healthz() -> &'static str {
         })),
     ),
 )]
-pub async fn readyz(State(app): State<App>) -> (StatusCode, Json<Readiness>) {
-    let status = app.consensus.status().borrow().clone();
-    let mut reasons = Vec::new();
-    if !status.initialized {
-        reasons.push("the cluster has not formed yet".to_owned());
-    }
-    let silent = app.consensus.waits_for();
-    if !silent.is_empty() {
-        let nodes: Vec<_> = silent.iter().map(ToString::to_string).collect();
-        reasons.push(format!(
-            "this node waits for an answer of node {}: no cluster is formed before all nodes of --peers have said that they are empty (--form-incomplete)",
-            nodes.join(", ")
-        ));
-    }
-    match status.leader {
-        // There was no election yet, because the cluster has not formed.
-        None if !silent.is_empty() => {}
-        None => reasons
-            .push("there is no leader: fewer than half of the voters reach each other".to_owned()),
-        Some(_) if status.leading && !status.quorum => {
-            reasons.push("this node leads, but does not reach a majority".to_owned());
-        }
-        Some(leader) if !app.liveness.in_touch() => reasons.push(format!(
-            "there is no leader that this node reaches; the last one was node {leader}"
-        )),
-        Some(_) => {}
-    }
-    if !app.membership.announced() {
-        reasons
-            .push("this node has not caught up with the ledger, or was declared lost".to_owned());
-    }
-    let report = app.membership.own_report();
-    if !report.ready {
-        reasons.push(format!(
-            "this node takes no work: {}",
-            report.not_ready_reason
-        ));
-    }
-    let id = app.options.id;
-    let own = ledger::look(&app.consensus, move |view| view.node(id));
-    // Without a leader, an executor node may wait in vain.
-    let can_read = !app.consensus.is_executor() || app.liveness.in_touch();
-    if can_read && matches!(own.await, Ok(Some(own)) if own.draining) {
-        reasons.push("this node takes no work: it was drained by request".to_owned());
-    }
+pub async fn readyz(State(cluster): State<Cluster>) -> (StatusCode, Json<Readiness>) {
+    let readiness = cluster.readiness().await;
+    let reasons = readiness.reasons;
     let code = if reasons.is_empty() {
         StatusCode::OK
     } else {
@@ -103,20 +61,24 @@ pub async fn readyz(State(app): State<App>) -> (StatusCode, Json<Readiness>) {
     let body = Readiness {
         ready: reasons.is_empty(),
         reasons,
-        node: app.options.id,
-        leader: status.leader.filter(|_| app.liveness.in_touch()),
-        applied_index: status.applied_index,
+        node: readiness.node,
+        leader: readiness.leader,
+        applied_index: readiness.applied_index,
     };
     (code, Json(body))
 }
 
 /// Middleware that rejects the requests of clients while this node's ledger differs from the
 /// others. `GET /v1/cluster` still works.
-pub async fn serving(State(app): State<App>, request: Request, next: Next) -> Response {
+pub async fn serving(
+    State(membership): State<Membership>,
+    request: Request,
+    next: Next,
+) -> Response {
     let path = request.uri().path();
     let is_status = path == "/v1/cluster" && request.method() == Method::GET;
     let is_clients = path.starts_with("/v1/") || path.starts_with("/lang/");
-    match app.membership.diverged() {
+    match membership.diverged() {
         Some(why) if is_clients && !is_status => {
             let detail = format!("this node does not serve clients: {why}");
             ApiError::new(ErrorType::LedgerDiffers, detail).into_response()

@@ -4,6 +4,7 @@ pub(crate) mod delivery;
 pub(crate) mod etag;
 pub mod job;
 pub mod json;
+pub mod language;
 pub(crate) mod resubmission;
 pub(crate) mod results;
 pub mod values;

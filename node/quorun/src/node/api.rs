@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
+use quorun_engine::cluster::Cluster;
+use quorun_engine::languages::{self, Catalogue};
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, Server};
 use quorun_ledger::{JobSpec, Manifest};
@@ -29,22 +31,21 @@ pub fn state(
     bounds.connections = quorun_engine::process::room_for(bounds.connections);
     let app = App::from(AppState {
         languages: services.registry.clone(),
-        images: services.images.clone(),
-        language_reports: Default::default(),
+        catalogue: catalogue(config, base, services, closing),
         jobs: services.jobs.clone(),
         files: services.files.clone(),
         problems: services.problems.clone(),
         rejudgings: services.rejudgings.clone(),
         consensus: base.consensus.clone(),
         membership: services.membership.clone(),
-        liveness: base.peers.liveness.clone(),
+        cluster: cluster(config, base, services),
         settings: services.settings.clone(),
         executor: base.executor.clone(),
         history: services.history.clone(),
         admission: AdmissionControl::new(bounds),
         metrics: services.metrics.clone(),
         closing: closing.clone(),
-        options: options(config),
+        options: Arc::new(options(config)),
     });
     let limits = {
         let app = app.clone();
@@ -55,13 +56,40 @@ pub fn state(
     app
 }
 
+fn catalogue(
+    config: &Config,
+    base: &Base,
+    services: &Services,
+    closing: &CancellationToken,
+) -> Catalogue {
+    Catalogue::new(languages::Parts {
+        node: config.id,
+        consensus: base.consensus.clone(),
+        registry: services.registry.clone(),
+        images: services.images.clone(),
+        executor: base.executor.clone(),
+        pulls: config.pulls.of_ledger,
+        ceilings: config.ceilings.limits,
+        closing: closing.clone(),
+    })
+}
+
+fn cluster(config: &Config, base: &Base, services: &Services) -> Cluster {
+    Cluster::new(
+        config.cluster,
+        base.consensus.clone(),
+        services.membership.clone(),
+        base.peers.liveness.clone(),
+        services.settings.clone(),
+    )
+}
+
 fn options(config: &Config) -> http::Options {
     http::Options {
         id: config.id,
         cluster: config.cluster,
         access: config.access.clone(),
         ceilings: config.ceilings,
-        pulls: config.pulls,
         private_callbacks: config.settings.callback_allow_private,
         sessions_per_owner: config.settings.sessions_per_owner,
         audit_log: config.settings.audit_log.clone(),

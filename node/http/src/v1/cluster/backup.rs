@@ -10,13 +10,13 @@ use futures::stream;
 use http::{HeaderName, HeaderValue, header};
 use quorun_api::backup::{Contents, Packer, Section};
 use quorun_consensus::Backup;
+use quorun_engine::cluster::Cluster;
 use quorun_engine::files::{BackedUp, Files};
 use quorun_ledger::FileHash;
 use tokio::sync::mpsc;
 use tracing::warn;
 use utoipa::ToSchema;
 
-use crate::app::App;
 use crate::error::ApiError;
 use crate::request::query::{Parameters, RawQuery};
 
@@ -42,10 +42,14 @@ struct BackupFile(Bytes);
     responses((status = 200, description = "The backup", body = BackupFile, content_type = "application/octet-stream")),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
-pub async fn download(State(app): State<App>, query: RawQuery) -> Result<Response, ApiError> {
+pub async fn download(
+    State(all): State<Files>,
+    State(cluster): State<Cluster>,
+    query: RawQuery,
+) -> Result<Response, ApiError> {
     let parameters = Parameters::new(query)?;
     let skip_missing = parameters.flag("skip_missing")?.unwrap_or(false);
-    let storage = app.files.store_url().to_owned();
+    let storage = all.store_url().to_owned();
     let with_files = match parameters.word("files")?.as_deref() {
         None => storage.is_empty(),
         Some("all") => true,
@@ -56,7 +60,7 @@ pub async fn download(State(app): State<App>, query: RawQuery) -> Result<Respons
         ledger,
         mut files,
         kept,
-    } = app.files.back_up(app.options.cluster).await?;
+    } = all.back_up(cluster.id()).await?;
     let left_out = if with_files {
         0
     } else {
@@ -68,7 +72,6 @@ pub async fn download(State(app): State<App>, query: RawQuery) -> Result<Respons
         storage,
     };
     let (parts, mut receiver) = mpsc::channel(AHEAD);
-    let all = app.files.clone();
     tokio::spawn(async move {
         let _kept = kept;
         let packer = Packer::default();

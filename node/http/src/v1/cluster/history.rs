@@ -3,8 +3,8 @@
 use axum::extract::State;
 use quorun_api::cluster::{History, HistoryMinute};
 use quorun_engine::clock::now_ms;
+use quorun_engine::history;
 
-use crate::app::App;
 use crate::render::json::Json;
 use crate::render::values::time;
 
@@ -16,8 +16,8 @@ use crate::render::values::time;
         "minutes": [{ "at": "2026-01-01T00:00:00.000Z", "finished": 1260, "median_ms": 41, "p95_ms": 118 }],
     }))),
 )]
-pub async fn show(State(app): State<App>) -> Json<History> {
-    let minutes = app.history.minutes(now_ms());
+pub async fn show(State(history): State<history::History>) -> Json<History> {
+    let minutes = history.minutes(now_ms());
     let minutes = minutes.iter().map(|minute| HistoryMinute {
         at: time(minute.start_ms),
         finished: minute.finished,

@@ -9,13 +9,10 @@ use std::collections::{BTreeMap, HashMap};
 use axum::extract::State;
 use quorun_api::cluster::{Cluster, ClusterNode, FilesHeld, JobsHeld, Sandboxes};
 use quorun_api::words::Role;
-use quorun_engine::jobs::Error;
-use quorun_engine::ledger;
+use quorun_engine::cluster::{self, Overview};
+use quorun_ledger::NodeId;
 use quorun_ledger::requirement::format_label;
-use quorun_ledger::{Node, NodeId};
-use quorun_proto::v1::PeerReport;
 
-use crate::app::App;
 use crate::error::ApiError;
 use crate::render::json::Json;
 
@@ -41,83 +38,20 @@ const _: () = assert!(quorun_api::cluster::MAX_VOTERS == quorun_engine::reconcil
     }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
-pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, ApiError> {
-    let read = ledger::read(&app.consensus, |view| {
-        Ok((
-            view.nodes()?,
-            view.counters()?,
-            view.all_files()?,
-            view.identity()?,
-        ))
-    });
-    let (nodes, counters, files, identity) = read.await.map_err(Error::from)?;
-    let consensus = app.consensus.clone();
-    let (applied, hash) = tokio::task::spawn_blocking(move || consensus.state())
-        .await
-        .ok()
-        .and_then(Result::ok)
-        .ok_or(Error::Stopped)?;
-    let status = app.consensus.status().borrow().clone();
-    let known: BTreeMap<NodeId, Node> = nodes.into_iter().map(|n| (n.id, n)).collect();
-    let reports: BTreeMap<NodeId, PeerReport> = app
-        .membership
-        .peers()
-        .await
-        .into_iter()
-        .filter_map(|peer| peer.report.as_ref().map(|r| r.id).map(|id| (id, peer)))
-        .collect();
-    let shown = BTreeMap::from_iter(status.nodes())
-        .into_iter()
-        .map(|(id, member)| {
-            let node = known.get(id);
-            let peer = reports.get(id);
-            let report = peer.and_then(|p| p.report.as_ref());
-            ClusterNode {
-                id: *id,
-                http: node.map(|n| n.http.clone()),
-                peer: member.peer.clone(),
-                role: if status.voters.contains(id) {
-                    Role::Voter
-                } else if status.executors.contains_key(id) {
-                    Role::Executor
-                } else {
-                    Role::Learner
-                },
-                alive: *id == app.options.id || peer.is_some_and(|p| p.alive),
-                ready: report.is_some_and(|r| r.ready),
-                reason: report
-                    .map(|r| r.not_ready_reason.clone())
-                    .filter(|r| !r.is_empty()),
-                draining: node.is_some_and(|n| n.draining),
-                lost: node.is_some_and(|n| n.lost),
-                labels: node
-                    .iter()
-                    .flat_map(|n| &n.labels)
-                    .map(|(name, value)| format_label(name, value))
-                    .collect(),
-                slots: node.map(|n| n.slots),
-                busy: node.map(|n| n.busy),
-                storing: node.map(|n| n.storing.len() as u64).filter(|n| *n > 0),
-                sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
-                disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
-                disk_short: report.is_some_and(|r| r.disk_short || r.disk_low),
-                files: report.and_then(|r| r.files.as_ref()).map(|held| FilesHeld {
-                    files: held.files,
-                    bytes: held.bytes,
-                }),
-                applied_index: report.map(|r| r.applied_index),
-                version: node.map(|n| n.version.clone()),
-            }
-        });
+pub async fn status(State(cluster): State<cluster::Cluster>) -> Result<Json<Cluster>, ApiError> {
+    let overview = cluster.overview().await?;
+    let (status, counters, files) = (&overview.status, &overview.counters, &overview.files);
+    let members = BTreeMap::from_iter(status.nodes()).into_iter();
+    let nodes = members.map(|(id, member)| render_node(&overview, *id, &member.peer));
     Ok(Json(Cluster {
-        cluster_id: app.options.cluster.to_string(),
-        identity: identity.map(|identity| identity.to_string()),
-        node: app.options.id,
-        leader: status.leader.filter(|_| app.liveness.in_touch()),
+        cluster_id: cluster.id().to_string(),
+        identity: overview.identity.map(|identity| identity.to_string()),
+        node: overview.node,
+        leader: overview.leader,
         term: status.term,
-        waits_for: app.consensus.waits_for().into_iter().collect(),
+        waits_for: overview.waits_for.iter().copied().collect(),
         voters_changing: status.changing,
-        nodes: shown.collect(),
+        nodes: nodes.collect(),
         queue: JobsHeld {
             jobs: counters.queued,
             bytes: counters.queued_bytes,
@@ -132,9 +66,53 @@ pub async fn status(State(app): State<App>) -> Result<Json<Cluster>, ApiError> {
             bytes: files.bytes,
         },
         fenced: counters.fenced,
-        applied_index: applied,
-        state_hash: hash.to_string(),
+        applied_index: overview.applied_index,
+        state_hash: overview.state_hash.to_string(),
     }))
+}
+
+/// Renders the node with this id and peer address.
+fn render_node(overview: &Overview, id: NodeId, address: &str) -> ClusterNode {
+    let status = &overview.status;
+    let node = overview.records.get(&id);
+    let peer = overview.reports.get(&id);
+    let report = peer.and_then(|p| p.report.as_ref());
+    ClusterNode {
+        id,
+        http: node.map(|n| n.http.clone()),
+        peer: address.to_owned(),
+        role: if status.voters.contains(&id) {
+            Role::Voter
+        } else if status.executors.contains_key(&id) {
+            Role::Executor
+        } else {
+            Role::Learner
+        },
+        alive: id == overview.node || peer.is_some_and(|p| p.alive),
+        ready: report.is_some_and(|r| r.ready),
+        reason: report
+            .map(|r| r.not_ready_reason.clone())
+            .filter(|r| !r.is_empty()),
+        draining: node.is_some_and(|n| n.draining),
+        lost: node.is_some_and(|n| n.lost),
+        labels: node
+            .iter()
+            .flat_map(|n| &n.labels)
+            .map(|(name, value)| format_label(name, value))
+            .collect(),
+        slots: node.map(|n| n.slots),
+        busy: node.map(|n| n.busy),
+        storing: node.map(|n| n.storing.len() as u64).filter(|n| *n > 0),
+        sandboxes: report.map(|r| sandboxes(&r.sandboxes)),
+        disk_free_mb: report.map(|r| r.disk_free_mib).filter(|free| *free > 0),
+        disk_short: report.is_some_and(|r| r.disk_short || r.disk_low),
+        files: report.and_then(|r| r.files.as_ref()).map(|held| FilesHeld {
+            files: held.files,
+            bytes: held.bytes,
+        }),
+        applied_index: report.map(|r| r.applied_index),
+        version: node.map(|n| n.version.clone()),
+    }
 }
 
 /// Returns the counts of a report, with each `discarded.REASON` in `discarded_by`.
@@ -166,8 +144,8 @@ mod tests {
     fn reasons_are_listed_after_total() {
         let counts = [("warm", 2), ("discarded", 3), ("discarded.worn", 3)];
         let counts = counts.map(|(name, count)| (name.to_owned(), count));
-        let shown = sandboxes(&HashMap::from(counts));
+        let rendered = sandboxes(&HashMap::from(counts));
         let expected = json!({ "warm": 2, "discarded": 3, "discarded_by": { "worn": 3 } });
-        assert_eq!(json!(shown), expected);
+        assert_eq!(json!(rendered), expected);
     }
 }

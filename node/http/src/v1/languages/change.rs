@@ -1,42 +1,27 @@
 //! Calls that define, disable and remove languages while the cluster runs. They are for admins.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
-use http::{HeaderMap, StatusCode};
-use quorun_api::language::{Language, LanguageChange, LanguageNode};
-use quorun_api::words::ImageState;
-use quorun_consensus::ProposeError;
-use quorun_engine::jobs::Error;
-use quorun_engine::ledger::read;
-use quorun_executor::Presence;
-use quorun_ledger::{
-    self as ledger, Command, NodeId, RULES_FILES, RULES_TEMPLATES, Rejection, Reply,
-};
+use http::{HeaderMap, StatusCode, header};
+use quorun_api::language::{Language, LanguageChange};
+use quorun_engine::languages::{Catalogue, Changed, Precondition};
 use serde::de::DeserializeOwned;
-use tracing::info;
 
 use super::definition::DefinitionRequest;
-use super::precondition::{Precondition, language_changed};
-use super::{answer, node_reports};
-use crate::app::App;
-use crate::app::language_reports::{NodeReport, NodeReports};
-use crate::error::{ApiError, ErrorType};
+use super::precondition;
+use crate::error::ApiError;
+use crate::render::json::Json;
+use crate::render::language::render;
 use crate::request::body;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, wait_time};
 
 /// Maximum size of a request body, in bytes.
 const MAX_BODY: usize = 64 * 1024;
-/// Maximum time for a proposal before the client is told to try again.
-const DEADLINE: Duration = Duration::from_secs(10);
-/// Maximum time for a registry to report the digest of an image.
-const REGISTRY: Duration = Duration::from_secs(5);
-/// Interval between two checks of the nodes' progress.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Parts that the requests to change a language have in common.
 struct ChangeRequest<T> {
@@ -44,7 +29,7 @@ struct ChangeRequest<T> {
     body: T,
     expected: Precondition,
     /// Time for which the response waits for the nodes.
-    patience: Option<Duration>,
+    wait: Duration,
 }
 
 impl<T: DeserializeOwned> ChangeRequest<T> {
@@ -54,15 +39,15 @@ impl<T: DeserializeOwned> ChangeRequest<T> {
         headers: &HeaderMap,
         body: Body,
     ) -> Result<Self, ApiError> {
-        let patience = wait_time(Parameters::new(query)?.one("wait")?)?;
+        let wait = wait_time(Parameters::new(query)?.one("wait")?)?.unwrap_or_default();
         let name = path(name)?;
-        let expected = Precondition::of(headers)?;
+        let expected = precondition::parse(headers)?;
         let bytes = body::read(headers, body, MAX_BODY).await?;
         Ok(Self {
             name,
             body: body::json(&bytes)?,
             expected,
-            patience,
+            wait,
         })
     }
 }
@@ -93,45 +78,16 @@ impl<T: DeserializeOwned> ChangeRequest<T> {
     ]))),
 )]
 pub async fn put(
-    State(app): State<App>,
+    State(catalogue): State<Catalogue>,
     name: Result<Path<String>, PathRejection>,
     query: RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let ChangeRequest {
-        name,
-        body: request,
-        expected,
-        patience,
-    } = ChangeRequest::<DefinitionRequest>::read(name, query, &headers, body).await?;
-    let (pin, disabled) = (request.pin.unwrap_or(true), request.disabled);
-    let mut language = request.check(name, &app.options.ceilings.limits)?;
-    check_names(&app, &language)?;
-    let current = app.languages.current();
-    let known = current.all().find(|k| k.language.name == language.name);
-    let expected = expected.version(known)?;
-    check_versions(&node_reports(&app, true).await)?;
-    check_rules(&app, &language).await?;
-    let image = language.image.clone();
-    if pin && let Some(digest) = digest(&app, &language).await {
-        language.image = digest;
-    }
-    let name = language.name.clone();
-    let command = Command::SetLanguage {
-        image,
-        language: Box::new(language),
-        disabled,
-        expected,
-    };
-    let created = known.is_none();
-    propose(&app, &name, command).await?;
-    let status = if created {
-        StatusCode::CREATED
-    } else {
-        StatusCode::OK
-    };
-    respond_when_ready(&app, &name, status, patience).await
+    let request = ChangeRequest::<DefinitionRequest>::read(name, query, &headers, body).await?;
+    let language = request.body.named(request.name)?;
+    let changed = catalogue.define(language, request.expected, request.wait);
+    Ok(respond(changed.await?))
 }
 
 /// Disable or enable a language
@@ -155,7 +111,7 @@ pub async fn put(
     ]))),
 )]
 pub async fn patch(
-    State(app): State<App>,
+    State(catalogue): State<Catalogue>,
     name: Result<Path<String>, PathRejection>,
     query: RawQuery,
     headers: HeaderMap,
@@ -165,20 +121,10 @@ pub async fn patch(
         name,
         body: LanguageChange { disabled },
         expected,
-        patience,
+        wait,
     } = ChangeRequest::read(name, query, &headers, body).await?;
-    let rules = app.rules();
-    let known = rules.known(&name)?;
-    let name = known.language.name.clone();
-    let expected = expected.version(Some(known))?;
-    check_versions(&node_reports(&app, true).await)?;
-    let command = Command::DisableLanguage {
-        name: name.clone(),
-        disabled,
-        expected,
-    };
-    propose(&app, &name, command).await?;
-    respond_when_ready(&app, &name, StatusCode::OK, patience).await
+    let changed = catalogue.set_disabled(&name, disabled, expected, wait);
+    Ok(respond(changed.await?))
 }
 
 /// Remove the cluster's definition of a language
@@ -199,233 +145,31 @@ pub async fn patch(
     ]))),
 )]
 pub async fn remove(
-    State(app): State<App>,
+    State(catalogue): State<Catalogue>,
     name: Result<Path<String>, PathRejection>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let name = path(name)?;
-    let expected = Precondition::of(&headers)?;
-    let rules = app.rules();
-    // The ledger may have an entry for a language that only the files of other nodes define.
-    let asked = name.clone();
-    let entry = read(&app.consensus, move |view| view.language(&asked));
-    let entry = entry.await.map_err(Error::from)?;
-    let was_set = entry.is_some();
-    let known = rules.known(&name);
-    let (name, expected) = match (entry, known) {
-        (Some(_), known) => {
-            let expected = match expected {
-                Precondition::Some => None,
-                expected => expected.version(known.ok())?,
-            };
-            (name, expected)
-        }
-        (None, Ok(known)) => (known.language.name.clone(), expected.version(Some(known))?),
-        (None, Err(unknown)) => return Err(unknown),
+    let expected = precondition::parse(&headers)?;
+    Ok(respond(catalogue.remove(&name, expected).await?))
+}
+
+/// Builds the response to a change, with the version of the language as its `ETag`.
+fn respond(changed: Option<Changed>) -> Response {
+    let Some(changed) = changed else {
+        return StatusCode::NO_CONTENT.into_response();
     };
-    let command = Command::RemoveLanguage {
-        name: name.clone(),
-        expected,
-    };
-    let reply = propose(&app, &name, command).await?;
-    // If the entry existed, another request may have removed it first. That is a success as well.
-    if !was_set && reply != Reply::LanguageRemoved {
-        return Err(ApiError::new(ErrorType::LanguageOfFile,
-            format!(
-                "{name} is not set in the cluster but in the files of the nodes, which have it anyway; disable it with PATCH {{\"disabled\": true}}"
-            ),
-        )
-        .with("language", name));
-    }
-    info!(language = name, "language removed");
-    let now = app.languages.current();
-    match now.all().find(|known| known.language.name == name) {
-        // The definition in the node's file applies again.
-        Some(_) => respond_when_ready(&app, &name, StatusCode::OK, None).await,
-        None => Ok(StatusCode::NO_CONTENT.into_response()),
-    }
-}
-
-/// Returns an error if a name of the language belongs to another one in this node's file. The
-/// ledger checks the names of the languages that it holds.
-fn check_names(app: &App, language: &ledger::Language) -> Result<(), ApiError> {
-    let now = app.languages.current();
-    let of_file = now
-        .all()
-        .filter(|known| known.definition.is_none() && known.language.name != language.name);
-    for known in of_file {
-        let mut words = std::iter::once(&language.name).chain(&language.aliases);
-        if let Some(word) = words.find(|word| known.language.is_called(word)) {
-            return Err(name_taken(word, &known.language.name));
-        }
-    }
-    Ok(())
-}
-
-fn name_taken(word: &str, language: &str) -> ApiError {
-    ApiError::new(ErrorType::NameTaken,
-        format!(
-            "\"{word}\" is a name or an alias of the language {language}; take another one, or define {language} without it first"
-        ),
-    )
-    .with("name", word)
-    .with("language", language)
-}
-
-/// Returns an error if a node runs a version of Quorun without languages in the ledger. Such a node
-/// would stop at the command.
-fn check_versions(reports: &NodeReports) -> Result<(), ApiError> {
-    let older: Vec<NodeId> = reports
-        .iter()
-        .filter(|(_, report)| matches!(report, NodeReport::Older))
-        .map(|(id, _)| *id)
-        .collect();
-    if older.is_empty() {
-        return Ok(());
-    }
-    Err(ApiError::new(ErrorType::OlderNodes,
-        "some nodes run an older program that does not know languages at run time; upgrade all nodes first",
-    )
-    .with("nodes", older))
-}
-
-/// Returns an error if a node may run a version of Quorun that would lose a field of the language.
-async fn check_rules(app: &App, language: &ledger::Language) -> Result<(), ApiError> {
-    let (field, rules) = if !language.requires.is_empty() {
-        ("requires", RULES_FILES)
-    } else if !language.network.is_empty() {
-        ("network", RULES_FILES)
-    } else if !language.preload.is_empty() {
-        ("preload", RULES_TEMPLATES)
+    let status = if changed.is_new {
+        StatusCode::CREATED
     } else {
-        return Ok(());
+        StatusCode::OK
     };
-    if quorun_engine::ledger::has_rules(&app.consensus, rules)
-        .await
-        .map_err(Error::from)?
-    {
-        return Ok(());
-    }
-    Err(ApiError::new(
-        ErrorType::OlderNodes,
-        format!(
-            "{field}: some nodes run an older program that does not know it; upgrade all nodes first"
-        ),
-    ))
-}
-
-/// Returns the image's name with its digest, or `None` if no registry confirms the digest.
-///
-/// The digest is that of the image on this node's engine or, if the image is still to be pulled,
-/// that of the registry. No registry confirms an image that was built on the machine: other nodes
-/// could not pull it by that digest, and the next build would have another one.
-async fn digest(app: &App, language: &ledger::Language) -> Option<String> {
-    if language.image.contains('@') {
-        return None;
-    }
-    let asked = match app.executor.presence(language).await {
-        Presence::Present(image) => image.digest?,
-        Presence::Missing(_) if app.options.pulls.of_ledger => language.image.clone(),
-        Presence::Missing(_) | Presence::Unknown(_) => return None,
+    let body = Language {
+        ready: Some(changed.is_ready),
+        ..render(changed.status)
     };
-    app.executor.digest_in_registry(&asked, REGISTRY).await
-}
-
-/// Returns an error if the ledger has rejected the change of a language.
-fn check_reply(name: &str, reply: &Reply) -> Result<(), ApiError> {
-    match reply {
-        Reply::LanguageSet { version } => {
-            info!(language = name, version, "language set");
-            Ok(())
-        }
-        Reply::LanguageRemoved | Reply::Rejected(Rejection::UnknownLanguage) => Ok(()),
-        Reply::Rejected(Rejection::LanguageChanged { version }) => Err(language_changed(
-            format!("the language {name} has version {version}; look at it and decide again"),
-            *version,
-        )),
-        Reply::Rejected(Rejection::NameTaken { word, language }) => Err(name_taken(word, language)),
-        Reply::Rejected(Rejection::TooManyLanguages { limit }) => Err(ApiError::new(
-            ErrorType::TooManyLanguages,
-            format!("{limit} languages are set, which is the most; remove one first"),
-        )
-        .with("limit", *limit)),
-        other => Err(ApiError::new(
-            ErrorType::Internal,
-            format!("the ledger answered with {other:?}"),
-        )),
-    }
-}
-
-/// Proposes the change of a language, and waits until this node has applied it.
-async fn propose(app: &App, name: &str, command: Command) -> Result<Reply, ApiError> {
-    let deadline = Instant::now() + DEADLINE;
-    let proposed = app.consensus.propose(command, deadline.into()).await;
-    let reply = proposed.map_err(|error| match error {
-        ProposeError::Unavailable => ApiError::from(Error::NoLeader),
-        ProposeError::Stopped => Error::Stopped.into(),
-        ProposeError::Unknown => ApiError::new(
-            ErrorType::Unconfirmed,
-            "whether the request was taken is not known; look at the language, or send it again",
-        )
-        .retry(),
-    })?;
-    check_reply(name, &reply)?;
-    // The response and the next request to this node must see the change.
-    let deadline = Instant::now() + DEADLINE;
-    let caught_up = app.consensus.linearize(deadline.into()).await;
-    caught_up.map_err(|_| Error::NoLeader)?;
-    let read = app.languages.changed(&app.consensus).await;
-    read.map_err(Error::from)?;
-    Ok(reply)
-}
-
-/// Returns the response to a change. It waits until every live node has the language or has failed
-/// to get it, for at most `patience`.
-async fn respond_when_ready(
-    app: &App,
-    name: &str,
-    status: StatusCode,
-    patience: Option<Duration>,
-) -> Result<Response, ApiError> {
-    let deadline = Instant::now() + patience.unwrap_or_default();
-    loop {
-        let reports = node_reports(app, true).await;
-        let now = app.languages.current();
-        let Some(known) = now.all().find(|known| known.language.name == name) else {
-            // An admin has removed it through another node.
-            return Ok(StatusCode::NO_CONTENT.into_response());
-        };
-        let nodes = super::on_nodes(known, &reports);
-        let is = |node: &LanguageNode, state| node.state == state;
-        let needs = known.needs();
-        // The image is present on every node, and the ledger records that every node can run the
-        // language.
-        let ready = nodes.iter().all(|node| is(node, ImageState::Present))
-            && now.runners(&needs).count() == now.nodes().count();
-        let settled = ready
-            || nodes
-                .iter()
-                .all(|node| is(node, ImageState::Present) || is(node, ImageState::Failed))
-                && nodes.iter().any(|node| is(node, ImageState::Failed));
-        if settled || Instant::now() >= deadline {
-            let body = Language {
-                ready: Some(ready),
-                ..super::shown(app, &now, known, &reports)
-            };
-            let mut response = answer(known, body);
-            *response.status_mut() = status;
-            return Ok(response);
-        }
-        tokio::select! {
-            () = tokio::time::sleep(LOOK_EVERY.min(deadline.saturating_duration_since(Instant::now()))) => {}
-            () = app.closing.cancelled() => {
-                return Err(ApiError::new(ErrorType::NodeEnding,
-                    format!("the language {name} is set; ask another node how far it is"),
-                )
-                .retry());
-            }
-        }
-    }
+    let tag = [(header::ETAG, format!("\"{}\"", body.version))];
+    (status, tag, Json(body)).into_response()
 }
 
 #[cfg(test)]
@@ -435,6 +179,12 @@ mod tests {
 
     use super::*;
     use crate::fuzz;
+
+    fn check(name: &str, bytes: &[u8]) -> Result<quorun_ledger::Language, ApiError> {
+        let new = body::json::<DefinitionRequest>(bytes)?.named(name.to_owned())?;
+        let ceilings = fuzz::rules().ceilings.limits;
+        Ok(quorun_engine::languages::check(new.definition, &ceilings)?)
+    }
 
     fn definition() -> Value {
         json!({
@@ -453,7 +203,7 @@ mod tests {
             name in prop_oneof![Just("a".to_owned()), any::<String>()],
         ) {
             let most = fuzz::rules().ceilings.limits;
-            match body::json::<DefinitionRequest>(&put).and_then(|request| request.check(name, &most)) {
+            match check(&name, &put) {
                 Ok(language) => {
                     prop_assert!(language.limits.cpu_ms <= most.cpu_ms);
                     prop_assert!(!language.run.is_empty());
@@ -463,7 +213,7 @@ mod tests {
             if let Err(problem) = body::json::<LanguageChange>(&patch) {
                 fuzz::assert_actionable(&problem);
             }
-            if let Err(problem) = Precondition::of(&headers) {
+            if let Err(problem) = precondition::parse(&headers) {
                 fuzz::assert_actionable(&problem);
             }
         }
@@ -471,10 +221,7 @@ mod tests {
 
     #[test]
     fn invalid_definitions_are_named() {
-        let check = |name: &str, definition: &Value| {
-            let request: DefinitionRequest = body::json(definition.to_string().as_bytes())?;
-            request.check(name.to_owned(), &fuzz::rules().ceilings.limits)
-        };
+        let check = |name: &str, definition: &Value| check(name, definition.to_string().as_bytes());
         for (field, value) in [
             ("image", json!(7)),
             ("image", json!("../containers/json")),
@@ -522,8 +269,8 @@ mod tests {
             changed[field] = value;
             let problem = check("a", &changed).unwrap_err();
             fuzz::assert_actionable(&problem);
-            let said = problem.to_json()["field"].to_string();
-            assert!(said.starts_with(&format!("\"{named}")), "{named}: {said}");
+            let found = problem.to_json()["field"].to_string();
+            assert!(found.starts_with(&format!("\"{named}")), "{named}: {found}");
         }
         for missing in ["image", "source", "run"] {
             let mut changed = definition();
@@ -538,56 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_languages_while_nodes_are_older() {
-        let current = || NodeReport::Reports(Vec::new());
-        let nodes = |reports: Vec<NodeReport>| NodeReports::new((1..).zip(reports).collect());
-        check_versions(&nodes(vec![current(), NodeReport::Silent])).unwrap();
-        let older = nodes(vec![current(), NodeReport::Older, NodeReport::Older]);
-        let problem = check_versions(&older).unwrap_err().to_json();
-        assert_eq!(problem["type"], "urn:quorun:error:older-nodes");
-        assert_eq!(problem["nodes"], json!([2, 3]));
-    }
-
-    #[test]
-    fn explains_ledger_rejections() {
-        check_reply("a", &Reply::LanguageSet { version: 3 }).unwrap();
-        for (rejection, kind, member, value) in [
-            (
-                Rejection::LanguageChanged { version: 3 },
-                "language-changed",
-                "version",
-                json!(3),
-            ),
-            (
-                Rejection::TooManyLanguages { limit: 256 },
-                "too-many-languages",
-                "limit",
-                json!(256),
-            ),
-            (
-                Rejection::NameTaken {
-                    word: "b".to_owned(),
-                    language: "c".to_owned(),
-                },
-                "name-taken",
-                "language",
-                json!("c"),
-            ),
-            (Rejection::UnknownNode, "internal", "status", json!(500)),
-        ] {
-            let problem = check_reply("a", &Reply::Rejected(rejection))
-                .unwrap_err()
-                .to_json();
-            assert_eq!(problem["type"], format!("urn:quorun:error:{kind}"));
-            assert_eq!(problem[member], value, "{problem}");
-        }
-    }
-
-    #[test]
     fn unchanged_definition_is_valid() {
-        let request: DefinitionRequest = body::json(definition().to_string().as_bytes()).unwrap();
-        request
-            .check("a".to_owned(), &fuzz::rules().ceilings.limits)
-            .unwrap();
+        check("a", definition().to_string().as_bytes()).unwrap();
     }
 }

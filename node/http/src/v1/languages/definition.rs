@@ -1,13 +1,9 @@
-//! Definition of a language that a client sends, and its validation.
+//! Definition of a language that a client sends.
 
 use std::collections::BTreeMap;
 
 use quorun_api::submission;
-use quorun_engine::image_name;
-use quorun_engine::languages::{
-    Definition, DefinitionError, PartialLimits, PartialStepLimits, check_maximum, define,
-};
-use quorun_ledger::{Language, Limits};
+use quorun_engine::languages::{Definition, NewLanguage, PartialLimits, PartialStepLimits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -34,7 +30,7 @@ pub struct DefinitionRequest {
     image: String,
     /// Pin the image to its current digest, so that all nodes run the same one; true by default.
     #[serde(default)]
-    pub pin: Option<bool>,
+    pin: Option<bool>,
     /// File name of a program that is submitted as `source`.
     #[schema(min_length = 1, max_length = 100, pattern = "^[^-/]")]
     source: String,
@@ -85,12 +81,12 @@ pub struct DefinitionRequest {
     version_command: Option<Vec<String>>,
     /// Define the language without accepting submissions.
     #[serde(default)]
-    pub disabled: bool,
+    disabled: bool,
 }
 
 impl DefinitionRequest {
-    /// Validates the definition. `name` is the name in the path.
-    pub fn check(self, name: String, most: &Limits) -> Result<Language, ApiError> {
+    /// Converts the request. `name` is the name in the path.
+    pub fn named(self, name: String) -> Result<NewLanguage, ApiError> {
         if let Some(other) = self.name.as_ref().filter(|other| **other != name) {
             return Err(ApiError::invalid(
                 "name",
@@ -121,31 +117,11 @@ impl DefinitionRequest {
             example: self.example,
             version_command: self.version_command,
         };
-        let language = define(definition, &Limits::default(), PartialStepLimits::default())?;
-        image_name::check(&language.image).map_err(|rule| {
-            let image = shortened(&language.image);
-            ApiError::invalid(
-                "image",
-                format!("no engine takes the image name \"{image}\": {rule}"),
-            )
-            .with("value", language.image.as_str())
-        })?;
-        check_maximum(&language, most)?;
-        Ok(language)
-    }
-}
-
-impl From<DefinitionError> for ApiError {
-    fn from(mistake: DefinitionError) -> Self {
-        let problem = Self::invalid(&mistake.field, mistake.text);
-        let problem = match mistake.value {
-            Some(value) => problem.with("value", value),
-            None => problem,
-        };
-        match mistake.limit {
-            Some(limit) => problem.with("limit", limit),
-            None => problem,
-        }
+        Ok(NewLanguage {
+            definition,
+            pin: self.pin.unwrap_or(true),
+            disabled: self.disabled,
+        })
     }
 }
 

@@ -1,0 +1,99 @@
+//! The cluster as a whole: its nodes, its leader and its settings.
+
+mod error;
+mod members;
+mod overview;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use futures::future::BoxFuture;
+use quorun_consensus::{ClusterId, Handle, ProposeError};
+use quorun_ledger::{Command, Reply};
+
+use crate::jobs::{self, DEADLINE};
+use crate::liveness::Liveness;
+use crate::membership::Membership;
+use crate::settings::{ClusterSettings, NewSettings};
+
+pub use error::Error;
+pub use members::{Candidate, Removal};
+pub use overview::{Overview, Readiness};
+
+/// Service through which operators inspect and change the cluster. Cheap to clone.
+#[derive(Clone)]
+pub struct Cluster {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    id: ClusterId,
+    consensus: Handle,
+    membership: Membership,
+    liveness: Liveness,
+    settings: ClusterSettings,
+}
+
+impl Cluster {
+    /// Creates the service of the cluster `id`.
+    #[must_use]
+    pub fn new(
+        id: ClusterId,
+        consensus: Handle,
+        membership: Membership,
+        liveness: Liveness,
+        settings: ClusterSettings,
+    ) -> Self {
+        Self {
+            inner: Arc::new(Inner {
+                id,
+                consensus,
+                membership,
+                liveness,
+                settings,
+            }),
+        }
+    }
+
+    /// Returns the id of the cluster.
+    #[must_use]
+    pub fn id(&self) -> ClusterId {
+        self.inner.id
+    }
+
+    /// Returns the settings as this node's ledger has them.
+    #[must_use]
+    pub fn settings(&self) -> &ClusterSettings {
+        &self.inner.settings
+    }
+
+    /// Replaces the settings in the ledger, and returns once this node uses them.
+    ///
+    /// # Errors
+    /// Returns an error if a value is out of range, or the cluster does not confirm the change.
+    pub fn configure(&self, settings: NewSettings) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            let (consensus, settings) = (&self.inner.consensus, settings.check()?);
+            match propose(consensus, Command::Configure { settings }).await? {
+                Reply::Configured => {
+                    catch_up(consensus).await?;
+                    Ok(self.inner.settings.changed(consensus).await?)
+                }
+                other => Err(Error::unexpected(other)),
+            }
+        })
+    }
+}
+
+/// Proposes a command of an operator.
+pub(crate) async fn propose(consensus: &Handle, command: Command) -> Result<Reply, ProposeError> {
+    let deadline = Instant::now() + DEADLINE;
+    consensus.propose(command, deadline.into()).await
+}
+
+/// Waits until this node's ledger includes all changes that any node has confirmed before now.
+pub(crate) async fn catch_up(consensus: &Handle) -> Result<(), jobs::Error> {
+    let deadline = Instant::now() + DEADLINE;
+    let caught_up = consensus.linearize(deadline.into()).await;
+    caught_up.map_err(|_| jobs::Error::NoLeader)
+}

@@ -1,0 +1,133 @@
+//! Responses to the errors of requests about languages.
+
+use quorun_engine::language_registry::Snapshot;
+use quorun_engine::languages::{DefinitionError, Error};
+use serde_json::{Value, json};
+
+use super::{ApiError, ErrorType, quoted};
+use crate::request::suggestions;
+
+impl From<Error> for ApiError {
+    fn from(error: Error) -> Self {
+        let detail = error.to_string();
+        match error {
+            Error::Unknown { name, languages } => Self::unknown_language(&languages, &name),
+            Error::Unavailable { name, reasons } => {
+                let nodes = reasons.iter();
+                let nodes = nodes.map(|(node, reason)| json!({ "node": node, "reason": reason }));
+                Self::new(ErrorType::LanguageUnavailable, detail)
+                    .with("field", "language")
+                    .with("language", name)
+                    .with("nodes", nodes.collect::<Value>())
+            }
+            Error::Invalid(error) => error.into(),
+            Error::Missing => Self::new(ErrorType::LanguageChanged, detail).with("version", 0),
+            Error::Exists { version, .. } | Error::OtherVersion { version, .. } => {
+                Self::new(ErrorType::LanguageChanged, detail).with("version", version)
+            }
+            Error::NameTaken { word, language } => Self::new(ErrorType::NameTaken, detail)
+                .with("name", word)
+                .with("language", language),
+            Error::TooMany(limit) => {
+                Self::new(ErrorType::TooManyLanguages, detail).with("limit", limit)
+            }
+            Error::OfFile(name) => {
+                let detail = format!("{detail}; disable it with PATCH {{\"disabled\": true}}");
+                Self::new(ErrorType::LanguageOfFile, detail).with("language", name)
+            }
+            Error::OlderNodes(nodes) => {
+                Self::new(ErrorType::OlderNodes, detail).with("nodes", nodes)
+            }
+            Error::FieldTooNew(_) => Self::new(ErrorType::OlderNodes, detail),
+            Error::Unconfirmed => Self::new(ErrorType::Unconfirmed, detail).retry(),
+            Error::NodeEnding(_) => Self::new(ErrorType::NodeEnding, detail).retry(),
+            Error::Unexpected(_) => Self::new(ErrorType::Internal, detail),
+            Error::Cluster(error) => error.into(),
+        }
+    }
+}
+
+impl From<DefinitionError> for ApiError {
+    fn from(error: DefinitionError) -> Self {
+        let invalid = Self::invalid(&error.field, error.text);
+        let invalid = match error.value {
+            Some(value) => invalid.with("value", value),
+            None => invalid,
+        };
+        match error.limit {
+            Some(limit) => invalid.with("limit", limit),
+            None => invalid,
+        }
+    }
+}
+
+impl ApiError {
+    /// Error for a name that no language has. It lists the languages and suggests the nearest.
+    fn unknown_language(languages: &Snapshot, name: &str) -> Self {
+        let known = languages.all().filter(|known| !known.disabled);
+        let known: Vec<&str> = known.map(|k| k.language.name.as_str()).collect();
+        let all = known.join(", ");
+        let image = languages.extra_image(name);
+        let meant = match (image, suggestions::nearest(name, known.iter().copied())) {
+            (Some(image), _) => format!("no node has its image, {image}; it has {all}"),
+            (None, Some(meant)) => format!("did you mean {meant}? It has {all}"),
+            (None, None) => format!("it has {all}"),
+        };
+        Self::new(
+            ErrorType::UnknownLanguage,
+            format!(
+                "{} is not a language of this cluster; {meant}",
+                quoted(name)
+            ),
+        )
+        .with("field", "language")
+        .with("value", name)
+        .with("languages", known)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorun_ledger::{Rejection, Reply};
+
+    use super::*;
+
+    #[test]
+    fn older_nodes_are_listed() {
+        let body = ApiError::from(Error::OlderNodes(vec![2, 3])).to_json();
+        assert_eq!(body["type"], "urn:quorun:error:older-nodes");
+        assert_eq!(body["nodes"], json!([2, 3]));
+    }
+
+    #[test]
+    fn explains_ledger_rejections() {
+        for (rejection, kind, member, value) in [
+            (
+                Rejection::LanguageChanged { version: 3 },
+                "language-changed",
+                "version",
+                json!(3),
+            ),
+            (
+                Rejection::TooManyLanguages { limit: 256 },
+                "too-many-languages",
+                "limit",
+                json!(256),
+            ),
+            (
+                Rejection::NameTaken {
+                    word: "b".to_owned(),
+                    language: "c".to_owned(),
+                },
+                "name-taken",
+                "language",
+                json!("c"),
+            ),
+            (Rejection::UnknownNode, "internal", "status", json!(500)),
+        ] {
+            let body = ApiError::from(Error::of_reply("a", Reply::Rejected(rejection))).to_json();
+            assert_eq!(body["type"], format!("urn:quorun:error:{kind}"));
+            assert_eq!(body[member], value, "{body}");
+        }
+    }
+}
