@@ -1,5 +1,5 @@
-//! Metrics of a node at `/metrics`: the counters of the server, and in `exposition` the names and
-//! descriptions of all metrics.
+//! Metrics of a node. This module and `callbacks` count events; `exporter` adds the values that are
+//! read at each scrape, and encodes all of them.
 //!
 //! Metrics describe one node since its start. The exceptions begin with `quorun_ledger_`. They
 //! describe the ledger, and are the same on all nodes that have applied the same entries, so they
@@ -7,142 +7,128 @@
 //! node has applied since its start.
 
 mod callbacks;
-mod exposition;
+mod exporter;
+mod scrape;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use http::{Method, StatusCode};
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
 use quorun_ledger::{Completion, Verdict};
 use quorun_metrics::Histogram;
 
-use crate::admission::{LimitExceeded, Scope};
+use crate::admission::{LimitExceeded, Resource, Scope};
 
 pub use callbacks::{AttemptResult, CallbackMetrics, LookupResult};
-pub use exposition::{FileFigures, Shown};
+pub use exporter::Exporter;
+pub use scrape::FileFigures;
 
-/// Routes with their own metrics. All other requests count as `other`.
-pub const ROUTES: [(&str, &str); 81] = [
-    ("POST", "/lang/{language}"),
-    ("POST", "/v1/jobs"),
-    ("GET", "/v1/jobs/{id}"),
-    ("GET", "/v1/jobs"),
-    ("DELETE", "/v1/jobs/{id}"),
-    ("DELETE", "/v1/jobs"),
-    ("GET", "/v1/jobs/{id}/events"),
-    ("GET", "/v1/jobs/{id}/attach"),
-    ("GET", "/v1/jobs/{id}/attempts"),
-    ("POST", "/v1/jobs/{id}/callback"),
-    ("POST", "/v1/jobs/batch"),
-    ("POST", "/v1/jobs/wait"),
-    ("POST", "/v1/jobs/cancel"),
-    ("GET", "/v1/queue"),
-    ("GET", "/v1/languages"),
-    ("GET", "/v1/languages/{name}"),
-    ("PUT", "/v1/languages/{name}"),
-    ("PATCH", "/v1/languages/{name}"),
-    ("DELETE", "/v1/languages/{name}"),
-    ("POST", "/v1/files"),
-    ("GET", "/v1/files"),
-    ("PUT", "/v1/files/{sha256}"),
-    ("GET", "/v1/files/{sha256}"),
-    ("DELETE", "/v1/files/{sha256}"),
-    ("GET", "/v1/problems"),
-    ("PUT", "/v1/problems/{name}"),
-    ("GET", "/v1/problems/{name}"),
-    ("DELETE", "/v1/problems/{name}"),
-    ("POST", "/v1/sessions"),
-    ("GET", "/v1/sessions"),
-    ("GET", "/v1/sessions/{id}"),
-    ("DELETE", "/v1/sessions/{id}"),
-    ("POST", "/v1/sessions/{id}/runs"),
-    ("GET", "/v1/sessions/{id}/runs/{run}"),
-    ("POST", "/v1/sessions/{id}/interrupt"),
-    ("POST", "/v1/sessions/{id}/fork"),
-    ("POST", "/v1/sessions/{id}/rewind"),
-    ("GET", "/v1/sessions/{id}/archive"),
-    ("GET", "/v1/sessions/{id}/files"),
-    ("GET", "/v1/sessions/{id}/files/{path}"),
-    ("PUT", "/v1/sessions/{id}/files/{path}"),
-    ("DELETE", "/v1/sessions/{id}/files/{path}"),
-    ("POST", "/v1/rejudgings"),
-    ("GET", "/v1/rejudgings"),
-    ("GET", "/v1/rejudgings/{id}"),
-    ("DELETE", "/v1/rejudgings/{id}"),
-    ("GET", "/v1/rejudgings/{id}/jobs"),
-    ("POST", "/v1/rejudgings/{id}/apply"),
-    ("GET", "/v1/cluster"),
-    ("GET", "/v1/cluster/history"),
-    ("GET", "/v1/cluster/backup"),
-    ("POST", "/v1/cluster/nodes"),
-    ("DELETE", "/v1/cluster/nodes/{id}"),
-    ("POST", "/v1/cluster/nodes/{id}/drain"),
-    ("POST", "/v1/cluster/leader"),
-    ("GET", "/v1/cluster/settings"),
-    ("PUT", "/v1/cluster/settings"),
-    ("GET", "/v1/token"),
-    ("GET", "/errors"),
-    ("GET", "/errors/{type}"),
-    ("GET", "/healthz"),
-    ("GET", "/readyz"),
-    ("GET", "/metrics"),
-    ("GET", "/openapi.json"),
-    ("GET", "/docs"),
-    ("GET", "/"),
-    ("POST", "/mcp"),
-    // APIs of other systems
-    ("GET", "judge0"),
-    ("POST", "judge0"),
-    ("DELETE", "judge0"),
-    ("GET", "piston"),
-    ("POST", "piston"),
-    ("GET", "sandboxfusion"),
-    ("POST", "sandboxfusion"),
-    ("GET", "jobe"),
-    ("POST", "jobe"),
-    ("PUT", "jobe"),
-    ("GET", "e2b"),
-    ("POST", "e2b"),
-    ("DELETE", "e2b"),
-    ("", "other"),
-];
-/// Index of the route `other`.
-const OTHER: usize = ROUTES.len() - 1;
-const FIRST_STATUS: u16 = 100;
-const STATUSES: usize = 500;
+/// Counters that differ in the value of one label.
+#[derive(Clone, Debug)]
+struct Counters {
+    label: &'static str,
+    family: Family<[(&'static str, &'static str); 1], Counter>,
+}
 
-/// Reasons for which submissions, waiting requests and connections are rejected.
-const REASONS: [&str; 11] = [
-    "client_connections",
-    "node_connections",
-    "client_waiting",
-    "node_waiting",
-    "client_body_bytes",
-    "node_body_bytes",
-    "queue_jobs",
-    "queue_bytes",
-    "disk",
-    "no_leader",
-    "unconfirmed",
-];
+impl Counters {
+    /// Creates the counters of these values at zero, so that Prometheus sees their first increase.
+    fn new(label: &'static str, values: impl IntoIterator<Item = &'static str>) -> Self {
+        let family = Family::default();
+        for value in values {
+            drop(family.get_or_create(&[(label, value)]));
+        }
+        Self { label, family }
+    }
 
-/// Reason for which a submission failed. The value is its index in `REASONS`.
+    fn inc(&self, value: &'static str) {
+        self.family.get_or_create(&[(self.label, value)]).inc();
+    }
+}
+
+/// Reason for which a submission failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// The queue has reached its maximum number of jobs.
-    QueueJobs = 6,
+    QueueJobs,
     /// The waiting jobs would exceed their maximum total size.
-    QueueBytes = 7,
+    QueueBytes,
     /// The disk has too little free space.
-    Disk = 8,
+    Disk,
     /// No leader was reached.
-    NoLeader = 9,
+    NoLeader,
     /// The cluster did not confirm the submission.
-    Unconfirmed = 10,
+    Unconfirmed,
 }
 
-/// Metrics of a node's server. Cheap to clone.
+impl Failure {
+    const ALL: [Self; 5] = [
+        Self::QueueJobs,
+        Self::QueueBytes,
+        Self::Disk,
+        Self::NoLeader,
+        Self::Unconfirmed,
+    ];
+
+    const fn label(self) -> &'static str {
+        match self {
+            Self::QueueJobs => "queue_jobs",
+            Self::QueueBytes => "queue_bytes",
+            Self::Disk => "disk",
+            Self::NoLeader => "no_leader",
+            Self::Unconfirmed => "unconfirmed",
+        }
+    }
+}
+
+/// Returns the label of a limit of admission control.
+const fn limit_label(scope: Scope, resource: Resource) -> &'static str {
+    match (scope, resource) {
+        (Scope::Client, Resource::Connections) => "client_connections",
+        (Scope::Node, Resource::Connections) => "node_connections",
+        (Scope::Client, Resource::Waiting) => "client_waiting",
+        (Scope::Node, Resource::Waiting) => "node_waiting",
+        (Scope::Client, Resource::BodyBytes) => "client_body_bytes",
+        (Scope::Node, Resource::BodyBytes) => "node_body_bytes",
+    }
+}
+
+/// Returns all reasons for which submissions, waiting requests and connections are rejected.
+fn refusal_labels() -> impl Iterator<Item = &'static str> {
+    [
+        Resource::Connections,
+        Resource::Waiting,
+        Resource::BodyBytes,
+    ]
+    .into_iter()
+    .flat_map(|resource| [Scope::Client, Scope::Node].map(|scope| limit_label(scope, resource)))
+    .chain(Failure::ALL.map(Failure::label))
+}
+
+/// Reason why an attempt was aborted.
+#[derive(Clone, Copy, Debug)]
+pub enum Abort {
+    /// It has passed its deadline.
+    Deadline,
+    /// It went on after its cancellation.
+    Cancellation,
+    /// The ledger had assigned it, but it did not run.
+    Lost,
+}
+
+impl Abort {
+    const ALL: [Self; 3] = [Self::Deadline, Self::Cancellation, Self::Lost];
+
+    const fn label(self) -> &'static str {
+        match self {
+            Self::Deadline => "deadline",
+            Self::Cancellation => "cancellation",
+            Self::Lost => "lost",
+        }
+    }
+}
+
+/// Events that a node counts. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     inner: Arc<Inner>,
@@ -171,155 +157,146 @@ pub struct Inner {
     pub notify: Histogram,
     /// Metrics of the callbacks that this node sends.
     pub callbacks: CallbackMetrics,
-    accepted: AtomicU64,
-    joined: AtomicU64,
-    refused: [AtomicU64; REASONS.len()],
-    attempts: [AtomicU64; Verdict::ALL.len()],
-    fenced: AtomicU64,
-    given_back: AtomicU64,
-    aborted: [AtomicU64; Abort::ALL.len()],
-    started_early: AtomicU64,
-    retries: AtomicU64,
-    finishes: AtomicU64,
-    requests: Vec<Requests>,
-}
-
-/// Metrics of the requests to one route.
-#[derive(Debug)]
-struct Requests {
-    time: Histogram,
-    /// Number of responses for each status code.
-    counts: Box<[AtomicU64]>,
+    accepted: Counter,
+    joined: Counter,
+    refused: Counters,
+    attempts: Counters,
+    fenced: Counter,
+    given_back: Counter,
+    aborted: Counters,
+    started_early: Counter,
+    retries: Counter,
+    finishes: Counter,
+    /// The counters under their names.
+    registry: Registry,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        let requests = || Requests {
-            time: Histogram::of_times(),
-            counts: (0..STATUSES).map(|_| AtomicU64::new(0)).collect(),
+        let mut registry = Registry::default();
+        let callbacks = CallbackMetrics::default();
+        callbacks.register(&mut registry);
+        let mut family = |name: &str, help: &str, counters: Counters| {
+            registry.register(name, help, counters.family.clone());
+            counters
+        };
+        let refused = family(
+            "quorun_refused",
+            "What this node turned away, by what there was too much of",
+            Counters::new("reason", refusal_labels()),
+        );
+        let attempts = family(
+            "quorun_attempts_finished",
+            "Attempts of this node whose result was committed",
+            Counters::new("verdict", Verdict::ALL.map(Verdict::as_str)),
+        );
+        let aborted = family(
+            "quorun_attempts_aborted",
+            "Attempts that this node dropped because they were stalled, ignored a cancellation, or did not run",
+            Counters::new("reason", Abort::ALL.map(Abort::label)),
+        );
+        let mut counter = |name: &str, help: &str| {
+            let counter: Counter = Counter::default();
+            registry.register(name, help, counter.clone());
+            counter
+        };
+        let inner = Inner {
+            http: Histogram::of_times(),
+            start: Histogram::of_times(),
+            program: Histogram::of_times(),
+            result: Histogram::of_times(),
+            notify: Histogram::of_times(),
+            callbacks,
+            accepted: counter(
+                "quorun_jobs_accepted",
+                "Jobs that this node accepted from clients",
+            ),
+            joined: counter(
+                "quorun_jobs_joined",
+                "Submissions to this node that joined an earlier job by their key",
+            ),
+            refused,
+            attempts,
+            fenced: counter(
+                "quorun_attempts_fenced",
+                "Attempts of this node whose result came too late",
+            ),
+            given_back: counter(
+                "quorun_attempts_given_back",
+                "Attempts that this node could not run and gave back",
+            ),
+            aborted,
+            started_early: counter(
+                "quorun_runs_started_early",
+                "Runs of sessions that began on this node before they were committed",
+            ),
+            retries: counter(
+                "quorun_ledger_retries",
+                "Second and later attempts that the ledger has shown since this node's start",
+            ),
+            finishes: Counter::default(),
+            registry,
         };
         Self {
-            inner: Arc::new(Inner {
-                http: Histogram::of_times(),
-                start: Histogram::of_times(),
-                program: Histogram::of_times(),
-                result: Histogram::of_times(),
-                notify: Histogram::of_times(),
-                callbacks: CallbackMetrics::default(),
-                accepted: AtomicU64::new(0),
-                joined: AtomicU64::new(0),
-                refused: Default::default(),
-                attempts: Default::default(),
-                fenced: AtomicU64::new(0),
-                given_back: AtomicU64::new(0),
-                aborted: Default::default(),
-                started_early: AtomicU64::new(0),
-                retries: AtomicU64::new(0),
-                finishes: AtomicU64::new(0),
-                requests: ROUTES.iter().map(|_| requests()).collect(),
-            }),
+            inner: Arc::new(inner),
         }
     }
-}
-
-fn one_more(count: &AtomicU64) {
-    count.fetch_add(1, Ordering::Relaxed);
-}
-
-/// Reason why an attempt was aborted.
-#[derive(Clone, Copy, Debug)]
-pub enum Abort {
-    /// It has passed its deadline.
-    Deadline,
-    /// It went on after its cancellation.
-    Cancellation,
-    /// The ledger had assigned it, but it did not run.
-    Lost,
-}
-
-impl Abort {
-    const ALL: [(Self, &str); 3] = [
-        (Self::Deadline, "deadline"),
-        (Self::Cancellation, "cancellation"),
-        (Self::Lost, "lost"),
-    ];
 }
 
 impl Inner {
-    /// Counts a request once the head of its response is ready.
-    pub fn answered(
-        &self,
-        method: &Method,
-        route: Option<&str>,
-        status: StatusCode,
-        took: Duration,
-    ) {
-        let known = route.and_then(|route| {
-            let known = (method.as_str(), route);
-            ROUTES.iter().position(|route| *route == known)
-        });
-        let requests = &self.requests[known.unwrap_or(OTHER)];
-        requests.time.took(took);
-        let place = usize::from(status.as_u16().saturating_sub(FIRST_STATUS));
-        if let Some(count) = requests.counts.get(place) {
-            one_more(count);
-        }
-    }
-
     /// Counts a submission that was accepted, or that joined an earlier one.
     pub fn accepted(&self, joined: bool) {
-        one_more(if joined { &self.joined } else { &self.accepted });
+        let counter = if joined { &self.joined } else { &self.accepted };
+        counter.inc();
     }
 
     /// Counts a request that was rejected by a limit of this node.
     pub fn refused(&self, full: &LimitExceeded) {
-        let place = 2 * full.resource as usize + usize::from(full.scope == Scope::Node);
-        one_more(&self.refused[place]);
+        self.refused.inc(limit_label(full.scope, full.resource));
     }
 
     /// Counts a submission that failed.
     pub fn failed(&self, failure: Failure) {
-        one_more(&self.refused[failure as usize]);
+        self.refused.inc(failure.label());
     }
 
     /// Counts an attempt of this node whose report was answered.
     pub fn ended(&self, verdict: Verdict, completion: Option<Completion>) {
         if completion == Some(Completion::Fenced) {
-            return one_more(&self.fenced);
-        }
-        if let Some(place) = Verdict::ALL.iter().position(|known| *known == verdict) {
-            one_more(&self.attempts[place]);
+            self.fenced.inc();
+        } else {
+            self.attempts.inc(verdict.as_str());
         }
     }
 
     /// Counts an attempt that this node could not run.
     pub fn given_back(&self) {
-        one_more(&self.given_back);
+        self.given_back.inc();
     }
 
     /// Counts an attempt that this node had to abort.
     pub fn aborted(&self, reason: Abort) {
-        one_more(&self.aborted[reason as usize]);
+        self.aborted.inc(reason.label());
     }
 
     /// Counts a run of a session that has begun before its submission.
     pub fn started_early(&self) {
-        one_more(&self.started_early);
+        self.started_early.inc();
     }
 
     /// Counts a second or later attempt at a job, as shown by the ledger.
     pub fn retried(&self) {
-        one_more(&self.retries);
+        self.retries.inc();
     }
 
     /// Counts a job that has finished on any node.
     pub fn finished(&self) {
-        one_more(&self.finishes);
+        self.finishes.inc();
     }
 
     /// Returns the number of jobs that have finished since this node started.
     #[must_use]
     pub fn finishes(&self) -> u64 {
-        self.finishes.load(Ordering::Relaxed)
+        self.finishes.get()
     }
 }

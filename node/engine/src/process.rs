@@ -26,7 +26,7 @@ pub struct Process {
 
 /// Reads the current usage. Returns `None` if there is no `/proc`.
 #[must_use]
-pub fn look() -> Option<Process> {
+pub fn usage() -> Option<Process> {
     let stat = fs::read_to_string("/proc/self/stat").ok()?;
     // The program's name may contain any characters. The fields after it are numbers, starting with
     // the third field.
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn reads_usage_of_this_process() {
-        let process = look().unwrap();
+        let process = usage().unwrap();
         assert!(process.resident_bytes > 1 << 20, "{process:?}");
         assert!(process.virtual_bytes >= process.resident_bytes);
         assert!((3..=process.most_files).contains(&process.open_files));

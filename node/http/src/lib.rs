@@ -44,6 +44,7 @@ use tower_http::catch_panic::CatchPanicLayer;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use app::request_metrics;
 use error::{ApiError, ErrorType};
 use middleware::{audit, authorization, cors, response_memory, traces};
 use pages::{console, index};
@@ -53,10 +54,10 @@ use v1::cluster::{self, backup, history, members};
 use v1::jobs::{self, attach, attempts, batch, callback, cancel, events, list, plain, queue, wait};
 use v1::{files, languages, problems, rejudgings, sessions, token};
 
+pub use app::request_metrics::{RequestMetrics, RouteLabel};
 pub use app::{App, AppState, Options};
 pub use middleware::authorization::NeededRole;
 pub use openapi::printed as openapi_json;
-pub use probes::metrics::RouteLabel;
 pub use server::Server;
 pub use server::listener::Clients;
 pub use v1::rejudgings::limits_of;
@@ -171,7 +172,10 @@ pub fn router(routes: Routes, app: App) -> Router {
     // One stack of layers, from the outermost to the innermost. Each call of `Router::layer` would
     // box every route again, for each request.
     let layers = ServiceBuilder::new()
-        .layer(from_fn_with_state(app.clone(), metrics::count))
+        .layer(from_fn_with_state(
+            app.requests.clone(),
+            request_metrics::count,
+        ))
         .layer(map_response_with_state(
             app.membership.clone(),
             close_when_draining,

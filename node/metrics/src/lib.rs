@@ -1,10 +1,13 @@
-//! Histograms for the path of a job, which a node exports at `/metrics`.
+//! Histograms with the buckets that all of Quorun's metrics share.
 //!
-//! An observation is two atomic additions, without allocation or locks. The code that measures does
-//! not depend on the code that reads. All metric names are in one module of the engine, `metrics`.
+//! The crates that measure do not depend on the one that exports: the engine's module `metrics`
+//! gives their histograms names. An observation does not allocate.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::fmt;
 use std::time::{Duration, Instant};
+
+use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
+use prometheus_client::metrics::{MetricType, TypedMetric, histogram};
 
 /// Upper bounds of the time buckets, in nanoseconds: 1, 2.5 and 5 times each power of ten, from 10
 /// µs to 100 s.
@@ -38,87 +41,73 @@ const AMOUNTS: &[u64] = &[
     1, 4, 16, 64, 256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_576, 4_194_304, 16_777_216,
 ];
 
-/// A histogram. It is shared by reference and can be updated cheaply from any thread.
-#[derive(Debug)]
-pub struct Histogram {
-    ends: &'static [u64],
-    /// One counter for each bound, and one for values above all bounds.
-    counts: Box<[AtomicU64]>,
-    sum: AtomicU64,
-    /// Number of recorded units in one exported unit.
-    unit: f64,
-}
+const NANOS_PER_SECOND: f64 = 1e9;
+
+/// A histogram that any thread can update. Clones share their counts.
+#[derive(Clone, Debug)]
+pub struct Histogram(histogram::Histogram);
 
 impl Histogram {
-    fn new(ends: &'static [u64], unit: f64) -> Self {
-        Self {
-            ends,
-            counts: (0..=ends.len()).map(|_| AtomicU64::new(0)).collect(),
-            sum: AtomicU64::new(0),
-            unit,
-        }
-    }
-
     /// Creates a histogram of times, exported in seconds.
     #[must_use]
     pub fn of_times() -> Self {
-        Self::new(TIMES, 1e9)
+        let ends = TIMES.iter().map(|nanos| *nanos as f64 / NANOS_PER_SECOND);
+        Self(histogram::Histogram::new(ends))
     }
 
     /// Creates a histogram of counts, or of sizes in bytes.
     #[must_use]
     pub fn of_amounts() -> Self {
-        Self::new(AMOUNTS, 1.0)
+        let ends = AMOUNTS.iter().map(|amount| *amount as f64);
+        Self(histogram::Histogram::new(ends))
     }
 
     /// Records a count or a size.
     pub fn add(&self, value: u64) {
-        let place = self.ends.partition_point(|end| *end < value);
-        self.counts[place].fetch_add(1, Ordering::Relaxed);
-        self.sum.fetch_add(value, Ordering::Relaxed);
+        self.0.observe(value as f64);
     }
 
     /// Records a duration.
     pub fn took(&self, time: Duration) {
-        self.add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX));
+        self.0.observe(time.as_secs_f64());
     }
 
     /// Records the time since `start`.
     pub fn since(&self, start: Instant) {
         self.took(start.elapsed());
     }
-
-    /// Returns the current values. Observations recorded during the call may be missing.
-    #[must_use]
-    pub fn read(&self) -> Reading {
-        let counts: Vec<u64> = self
-            .counts
-            .iter()
-            .map(|count| count.load(Ordering::Relaxed))
-            .collect();
-        let ends = self.ends.iter().map(|end| *end as f64 / self.unit);
-        Reading {
-            sum: self.sum.load(Ordering::Relaxed) as f64 / self.unit,
-            count: counts.iter().sum(),
-            buckets: ends.chain([f64::INFINITY]).zip(counts).collect(),
-        }
-    }
 }
 
-/// The values of a histogram at one moment.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Reading {
-    /// Sum of all values.
-    pub sum: f64,
-    /// Number of values.
-    pub count: u64,
-    /// Upper bound of each bucket and the number of its values. The counts are not cumulative.
-    pub buckets: Vec<(f64, u64)>,
+impl TypedMetric for Histogram {
+    const TYPE: MetricType = MetricType::Histogram;
+}
+
+impl EncodeMetric for Histogram {
+    fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {
+        self.0.encode(encoder)
+    }
+
+    fn metric_type(&self) -> MetricType {
+        Self::TYPE
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use prometheus_client::encoding::prometheus_text;
+    use prometheus_client::registry::Registry;
+
     use super::*;
+
+    /// Returns the value of a series of the histogram, which is exported as `h`.
+    fn exported(histogram: &Histogram, series: &str) -> f64 {
+        let mut registry = Registry::default();
+        registry.register("h", "", histogram.clone());
+        let mut text = String::new();
+        prometheus_text::encode(&mut text, &registry).unwrap();
+        let value = text.lines().find_map(|line| line.strip_prefix(series));
+        value.expect(&text).trim().parse().unwrap()
+    }
 
     #[test]
     fn ends_grow() {
@@ -134,12 +123,17 @@ mod tests {
         histogram.took(Duration::from_micros(10));
         histogram.took(Duration::from_nanos(10_001));
         histogram.took(Duration::from_secs(1_000));
-        let read = histogram.read();
-        assert_eq!(read.count, 4);
-        assert!((read.sum - 1_000.000_020_001).abs() < 1e-9, "{}", read.sum);
-        assert_eq!(read.buckets[0], (0.000_01, 2));
-        assert_eq!(read.buckets[1], (0.000_025, 1));
-        assert_eq!(read.buckets.last(), Some(&(f64::INFINITY, 1)));
+        for (series, value) in [
+            ("h_count", 4.0),
+            ("h_sum", 1_000.000_020_001),
+            (r#"h_bucket{le="0.00001"}"#, 2.0),
+            (r#"h_bucket{le="0.000025"}"#, 3.0),
+            (r#"h_bucket{le="100.0"}"#, 3.0),
+            (r#"h_bucket{le="+Inf"}"#, 4.0),
+        ] {
+            let found = exported(&histogram, series);
+            assert!((found - value).abs() < 1e-9, "{series} {found}");
+        }
     }
 
     #[test]
@@ -150,8 +144,7 @@ mod tests {
                 scope.spawn(|| (0..10_000).for_each(|n| histogram.add(n)));
             }
         });
-        let read = histogram.read();
-        assert_eq!(read.count, 40_000);
-        assert!((read.sum - 4.0 * 49_995_000.0).abs() < 0.5);
+        assert!((exported(&histogram, "h_count") - 40_000.0).abs() < 0.5);
+        assert!((exported(&histogram, "h_sum") - 4.0 * 49_995_000.0).abs() < 0.5);
     }
 }

@@ -118,10 +118,10 @@ impl Lookups {
         let thread = std::thread::Builder::new().name("look-up".to_owned());
         let look = {
             let (inner, name) = (Arc::clone(inner), name.to_owned());
-            let looking = inner.metrics.looking();
+            let counted = inner.metrics.lookup_thread();
             move || {
                 let found = (inner.find)(&name);
-                drop((of_name, of_owner, of_all, looking));
+                drop((of_name, of_owner, of_all, counted));
                 // The caller may have stopped waiting.
                 let _ = answer.send(found);
             }

@@ -1,6 +1,7 @@
 //! State that all handlers share.
 
 pub(crate) mod clusters;
+pub(crate) mod request_metrics;
 mod state;
 
 use std::ops::Deref;
@@ -17,17 +18,17 @@ use quorun_engine::language_registry::LanguageRegistry;
 use quorun_engine::languages::Catalogue;
 use quorun_engine::limits::Ceilings;
 use quorun_engine::membership::Membership;
-use quorun_engine::metrics::Metrics;
+use quorun_engine::metrics::{Exporter, Metrics};
 use quorun_engine::network;
 use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::settings::ClusterSettings;
-use quorun_executor::Executor;
 use quorun_ledger::NodeId;
 use tokio_util::sync::CancellationToken;
 
 use crate::access::config::Access;
 use crate::submission::rules::Rules;
 use clusters::Federation;
+use request_metrics::RequestMetrics;
 
 /// Grace period between the start of a node's shutdown and the response to a client that still
 /// waits for the end of its job.
@@ -86,14 +87,16 @@ pub struct AppState {
     pub cluster: Cluster,
     /// Settings that apply to the whole cluster.
     pub settings: ClusterSettings,
-    /// Executor of this node's jobs.
-    pub executor: Executor,
     /// Recent history of the cluster.
     pub history: History,
     /// Admission control of this node.
     pub admission: AdmissionControl,
     /// Metrics of this node.
     pub metrics: Metrics,
+    /// Export of the engine's metrics.
+    pub exporter: Exporter,
+    /// Metrics of the requests.
+    pub requests: RequestMetrics,
     /// Cancelled when this node begins to shut down. Clients that wait for a job are then referred
     /// to another node.
     pub closing: CancellationToken,

@@ -20,7 +20,7 @@ parts! {
     catalogue: quorun_engine::languages::Catalogue,
     cluster: quorun_engine::cluster::Cluster,
     consensus: quorun_consensus::Handle,
-    executor: quorun_executor::Executor,
+    exporter: quorun_engine::metrics::Exporter,
     files: quorun_engine::files::Files,
     history: quorun_engine::history::History,
     jobs: quorun_engine::jobs::Jobs,
@@ -30,5 +30,6 @@ parts! {
     options: std::sync::Arc<super::Options>,
     problems: quorun_engine::files::Problems,
     rejudgings: quorun_engine::rejudgings::Rejudgings,
+    requests: super::request_metrics::RequestMetrics,
     settings: quorun_engine::settings::ClusterSettings,
 }

@@ -7,8 +7,9 @@ use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
 use quorun_engine::languages::{self, Catalogue};
+use quorun_engine::metrics::Exporter;
 use quorun_http::access::config::is_loopback;
-use quorun_http::{self as http, App, AppState, Clients, Server};
+use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
 use quorun_ledger::{JobSpec, Manifest};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -29,6 +30,15 @@ pub fn state(
 ) -> App {
     let mut bounds = config.bounds;
     bounds.connections = quorun_engine::process::room_for(bounds.connections);
+    let admission = AdmissionControl::new(bounds);
+    let exporter = Exporter {
+        metrics: services.metrics.clone(),
+        admission: admission.clone(),
+        consensus: base.consensus.clone(),
+        executor: base.executor.clone(),
+        files: services.files.clone(),
+        membership: services.membership.clone(),
+    };
     let app = App::from(AppState {
         languages: services.registry.clone(),
         catalogue: catalogue(config, base, services, closing),
@@ -40,9 +50,10 @@ pub fn state(
         membership: services.membership.clone(),
         cluster: cluster(config, base, services),
         settings: services.settings.clone(),
-        executor: base.executor.clone(),
         history: services.history.clone(),
-        admission: AdmissionControl::new(bounds),
+        admission,
+        exporter,
+        requests: RequestMetrics::default(),
         metrics: services.metrics.clone(),
         closing: closing.clone(),
         options: Arc::new(options(config)),

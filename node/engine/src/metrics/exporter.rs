@@ -1,0 +1,93 @@
+//! Export of the engine's metrics in the Prometheus text format.
+
+use std::fmt;
+
+use futures::future::BoxFuture;
+use prometheus_client::encoding::prometheus_text;
+use prometheus_client::registry::Registry;
+use quorun_consensus::Handle;
+use quorun_executor::Executor;
+
+use super::Metrics;
+use super::scrape::{LedgerFigures, Scrape};
+use crate::admission::AdmissionControl;
+use crate::files::Files;
+use crate::jobs::Error;
+use crate::ledger::{self, ReadFailed};
+use crate::membership::Membership;
+
+/// Maximum number of pending callbacks that are counted. Each scrape counts them again.
+const MAX_COUNTED: usize = 20_000;
+
+/// Parts of a node that have metrics. Cheap to clone.
+#[derive(Clone)]
+pub struct Exporter {
+    /// Counted events.
+    pub metrics: Metrics,
+    /// Admission control.
+    pub admission: AdmissionControl,
+    /// Handle of the consensus.
+    pub consensus: Handle,
+    /// Executor of this node's jobs.
+    pub executor: Executor,
+    /// Stored files.
+    pub files: Files,
+    /// Membership of this node.
+    pub membership: Membership,
+}
+
+impl Exporter {
+    /// Returns the current values of all metrics of the engine.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read, or the node shuts down.
+    pub fn text(&self) -> BoxFuture<'_, Result<String, Error>> {
+        Box::pin(async move {
+            let ledger = self.read_ledger().await?;
+            let scrape = Scrape {
+                metrics: self.metrics.clone(),
+                admission: self.admission.clone(),
+                consensus: self.consensus.clone(),
+                executor: self.executor.clone(),
+                id: self.membership.id(),
+                status: self.consensus.status().borrow().clone(),
+                diverged: self.membership.diverged().is_some(),
+                files: self.files.figures(),
+                ledger,
+            };
+            // This reads files of the kernel, which can block.
+            let text = tokio::task::spawn_blocking(|| encode(scrape)).await;
+            text.ok().and_then(Result::ok).ok_or(Error::Stopped)
+        })
+    }
+
+    async fn read_ledger(&self) -> Result<LedgerFigures, ReadFailed> {
+        let id = self.membership.id();
+        // Deliveries are due by the ledger's time, which is not that of this node's own clock.
+        let now = self.consensus.time_ms();
+        let read = ledger::read(&self.consensus, move |view| {
+            let counters = view.counters()?;
+            let now = now.max(counters.time_ms);
+            let overdue_ms = view.next_due()?.map_or(0, |at| now.saturating_sub(at));
+            let storing: usize = view.nodes()?.iter().map(|node| node.storing.len()).sum();
+            Ok(LedgerFigures {
+                node: view.node(id)?,
+                waiting_for_storage: counters.deferred + storing as u64,
+                rules: counters.rules,
+                files: view.all_files()?,
+                callbacks_pending: view.due(None, u64::MAX, MAX_COUNTED)?.len() as u64,
+                callbacks_overdue_s: overdue_ms / 1000,
+            })
+        });
+        read.await
+    }
+}
+
+fn encode(scrape: Scrape) -> Result<String, fmt::Error> {
+    let mut text = String::new();
+    prometheus_text::encode(&mut text, &scrape.metrics.registry)?;
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(scrape));
+    prometheus_text::encode(&mut text, &registry)?;
+    Ok(text)
+}
