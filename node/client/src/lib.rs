@@ -26,7 +26,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use self::error::{ErrorResponse, NoAnswer};
-use self::tls::certificates;
+use self::tls::{CaFile, Servers};
 
 /// Header that makes it safe to repeat a request.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -73,17 +73,13 @@ impl Credentials {
 
     /// Returns the TLS configuration. It contains CAs only if `secure` is `true`.
     fn tls(&self, secure: bool) -> anyhow::Result<ClientConfig> {
-        let mut roots = RootCertStore::empty();
-        if secure && let Some(path) = &self.ca {
-            for certificate in certificates("--ca-file", path)? {
-                roots
-                    .add(certificate)
-                    .with_context(|| format!("--ca-file {}", path.display()))?;
-            }
-        } else if secure {
-            roots = tls::system_roots()
-                .map_err(|error| anyhow::anyhow!("{error}; give --ca-file FILE"))?;
-        }
+        let option = "--ca-file";
+        let roots = match self.ca.as_deref() {
+            _ if !secure => RootCertStore::empty(),
+            Some(path) => tls::roots(Servers::Own, Some(CaFile { option, path }))?,
+            None => tls::roots(Servers::Own, None)
+                .map_err(|error| anyhow::anyhow!("{error}; give {option} FILE"))?,
+        };
         tls::trusting(roots)
     }
 }

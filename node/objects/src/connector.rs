@@ -48,7 +48,7 @@ pub struct Connector {
 impl Connector {
     /// Trusts the CAs of the system, or those of browsers if it has none.
     pub fn new() -> anyhow::Result<Self> {
-        let tls = tls::trusting(tls::system_roots()?)?;
+        let tls = tls::trusting(tls::roots(tls::Servers::Own, None)?)?;
         Ok(Self { tls })
     }
 }

@@ -13,13 +13,14 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use quorun_cli::local::ExecutorKind;
+use quorun_client::tls::{self, CaFile, Servers};
 use quorun_consensus::{ClusterId, Member, PeerAccess};
 use quorun_engine::admission::Bounds;
 use quorun_engine::files::{FileLimits, Objects};
 use quorun_engine::image_manager::Pulls;
+use quorun_engine::languages;
 use quorun_engine::limits::{Ceilings, split_host_port};
 use quorun_engine::traces::Collector;
-use quorun_engine::{callbacks, languages};
 use quorun_http::access::config::Access;
 use quorun_http::federation::Federation;
 use quorun_ledger::{Labels, Language, NodeId};
@@ -89,6 +90,11 @@ pub struct Config {
     pub collector: Option<Collector>,
     /// Peer addresses to replace when dialling, for tests.
     pub dial: BTreeMap<String, String>,
+}
+
+fn callback_roots(settings: &Settings) -> anyhow::Result<RootCertStore> {
+    let (option, path) = ("--callback-ca-file", settings.callback_ca_file.as_deref());
+    tls::roots(Servers::Public, path.map(|path| CaFile { option, path }))
 }
 
 impl Config {
@@ -164,7 +170,7 @@ impl Config {
             objects: objects(&settings)?,
             access: access::clients(&settings)?,
             peer_access: access::peers(&settings)?,
-            callback_roots: Arc::new(callbacks::trusted(settings.callback_ca_file.as_deref())?),
+            callback_roots: Arc::new(callback_roots(&settings)?),
             network: Arc::new(self::network::rules(&settings)?),
             federation: federation
                 .transpose()

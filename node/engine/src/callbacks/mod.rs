@@ -38,7 +38,7 @@ use crate::metrics::{AttemptResult, CallbackMetrics};
 use queue::{DeliveryQueue, Owner, QueuedDelivery};
 use sender::Receiver;
 
-pub use sender::{Sender, trusted};
+pub use sender::Sender;
 pub(crate) use target::inner_v4;
 pub use target::{is_local_name, is_public};
 

@@ -5,12 +5,10 @@ use std::convert::Infallible;
 use std::error::Error as _;
 use std::future::{Ready, ready};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use anyhow::Context as _;
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Uri, header};
 use http_body_util::{BodyExt, Full};
@@ -19,7 +17,6 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::dns::Name;
 use hyper_util::rt::TokioExecutor;
-use quorun_client::tls::certificates;
 use quorun_ledger::{Callback, CallbackFormat, JobId};
 use rustls::{ClientConfig, RootCertStore};
 use tower_service::Service;
@@ -67,23 +64,6 @@ impl Error {
     pub const fn is_final(&self) -> bool {
         matches!(self, Self::Refused | Self::Malformed)
     }
-}
-
-/// Returns the certificate authorities that may sign the certificates of receivers: those that
-/// browsers trust, and those in `file`.
-///
-/// # Errors
-/// Returns an error if the file cannot be read or contains no certificates.
-pub fn trusted(file: Option<&Path>) -> anyhow::Result<RootCertStore> {
-    const OPTION: &str = "--callback-ca-file";
-    let mut roots: RootCertStore = webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect();
-    let Some(file) = file else { return Ok(roots) };
-    for certificate in certificates(OPTION, file)? {
-        roots
-            .add(certificate)
-            .with_context(|| format!("{OPTION}: a certificate of {}", file.display()))?;
-    }
-    Ok(roots)
 }
 
 /// Receiver of a delivery: its URL and the addresses that were checked.

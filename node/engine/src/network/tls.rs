@@ -4,9 +4,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::Context;
+use quorun_client::tls::{self, CaFile, Servers};
+use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -20,14 +20,10 @@ pub(super) struct Tls(Arc<ClientConfig>);
 impl Tls {
     /// Trusts the CAs of browsers, those of this machine, and those in a file.
     pub(super) fn new(ca_file: Option<&Path>) -> anyhow::Result<Self> {
-        let mut roots: RootCertStore = webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if let Some(path) = ca_file {
-            for certificate in quorun_client::tls::certificates("ca_file", path)? {
-                roots.add(certificate).context("ca_file")?;
-            }
-        }
-        let config = quorun_client::tls::trusting(roots)?;
+        let option = "ca_file";
+        let file = ca_file.map(|path| CaFile { option, path });
+        let roots = tls::roots(Servers::Public, file)?;
+        let config = tls::trusting(roots)?;
         Ok(Self(Arc::new(config)))
     }
 
