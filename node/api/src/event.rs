@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::job::Cause;
 use super::words::{JobState, Stream, Verdict};
 
 /// Data of a `state` event: current state of the job.
@@ -34,6 +35,10 @@ pub struct OutputEvent {
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct TestEvent {
     pub attempt: u32,
+    /// Cause of the verdict; absent if that is `accepted` or `cancelled`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cause: Option<Cause>,
     pub cpu_ms: u64,
     #[schema(required = true)]
     pub exit_code: Option<i32>,

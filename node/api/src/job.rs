@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::judging::GroupResult;
 use super::rejudging::Judgement;
-use super::words::{ConnectionOutcome, DeliveryState, JobState, Priority, Verdict};
+use super::words::{ConnectionOutcome, DeliveryState, JobState, Party, Priority, Reason, Verdict};
 use super::{Nullable, present};
 
 /// A job.
@@ -23,6 +23,10 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub callback: Option<Delivery>,
+    /// Cause of the verdict; absent if that is `accepted` or `cancelled`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cause: Option<Cause>,
     /// Compile step; null until it has ended, and for languages without one.
     #[serde(
         default,
@@ -322,6 +326,17 @@ pub struct Truncated {
     pub stdout: bool,
 }
 
+/// Cause of a verdict: who has failed, and how. Programs decide by this, not by `message`.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
+pub struct Cause {
+    pub party: Party,
+    pub reason: Reason,
+    /// With the reason `signal`: number of the signal that ended the party.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub signal: Option<i32>,
+}
+
 /// Result of the compile step.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct Compilation {
@@ -380,6 +395,10 @@ pub struct Timings {
 /// measurements or output.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct TestResult {
+    /// Cause of the verdict; absent if that is `accepted` or `cancelled`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cause: Option<Cause>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cpu_ms: Option<u64>,

@@ -53,6 +53,34 @@ words! {
 }
 
 words! {
+    /// Participant in a job. The `compiler` is the program's compile step, and the `cluster` is Quorun
+    /// with its machines and images.
+    Party { Program, Compiler, Checker, Interactor, Cluster }
+}
+
+words! {
+    /// Way in which a party has failed. Later versions can add reasons.
+    Reason {
+        CpuTime,
+        WallTime,
+        Memory,
+        Output,
+        FileSize,
+        Processes,
+        Sockets,
+        Signal,
+        ExitCode,
+        NotStarted,
+        SyntaxError,
+        WrongAnswer,
+        LongAnswer,
+        NotCompiled,
+        InvalidResult,
+        Internal,
+    }
+}
+
+words! {
     /// How a connection to a host ended. It was `refused` if the job or the node does not allow the host
     /// or its address, and `over_limit` when the job had transferred as much as it may.
     #[derive(Default)]

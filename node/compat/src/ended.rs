@@ -2,8 +2,7 @@
 //! program was judged or not.
 
 use quorun_engine::jobs::Details;
-use quorun_executor::SYNTAX_ERROR;
-use quorun_ledger::{Compile, Outcome, Output, Verdict};
+use quorun_ledger::{Cause, Compile, Outcome, Output, Party, Reason, Verdict};
 
 /// A program that has ended.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +32,7 @@ impl<'a> Ended<'a> {
     /// no step before it.
     pub fn new(whole: &'a Outcome, output: &'a Output) -> Self {
         let compile = output.compile.as_ref();
-        if whole.message.as_deref() == Some(SYNTAX_ERROR) {
+        if whole.cause() == Some(Cause::SYNTAX_ERROR) {
             let shown = compile.filter(|_| output.stderr.is_empty());
             return Self {
                 verdict: Verdict::RuntimeError,
@@ -76,19 +75,21 @@ impl<'a> Ended<'a> {
 
     /// Returns whether the interpreter could not parse the program.
     pub fn is_unparsed(&self) -> bool {
-        self.outcome.message.as_deref() == Some(SYNTAX_ERROR)
+        self.outcome.cause() == Some(Cause::SYNTAX_ERROR)
     }
 
     /// Returns whether the limit on wall-clock time ended the program, not that on CPU time.
     pub fn is_over_wall(&self) -> bool {
-        let message = self.outcome.message.as_deref().unwrap_or_default();
-        self.verdict == Verdict::TimeLimit && message.ends_with("wall-clock time")
+        let reason = self.outcome.cause().map(|cause| cause.reason);
+        self.verdict == Verdict::TimeLimit && reason == Some(Reason::WallTime)
     }
 
     /// Returns whether a time limit ended the compiler.
     pub fn is_compiler_late(&self) -> bool {
-        let message = self.outcome.message.as_deref().unwrap_or_default();
-        self.verdict == Verdict::CompileError && message.ends_with(" time")
+        self.outcome.cause().is_some_and(|cause| {
+            cause.party == Party::Compiler
+                && matches!(cause.reason, Reason::CpuTime | Reason::WallTime)
+        })
     }
 
     /// Returns stdout and stderr in the order in which they were printed.

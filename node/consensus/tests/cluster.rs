@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use common::{COMMITTED, Cluster, Link, Node, PATIENCE, complete, job, node_up, soon, submit};
 use quorun_consensus::{Error, Notice, ProposeError, ReadError, Secrets};
-use quorun_ledger::{Event, JobState, RULES_FAIR_QUEUE, Reply};
+use quorun_ledger::{Event, JobState, RULES_FILES, Reply};
 use quorun_proto::v1;
 use quorun_storage::Error as StorageError;
 use tokio::time::{Instant, timeout};
@@ -68,7 +68,7 @@ async fn first_job_follows_newest_rules() {
     cluster.propose(1, submit(1, 100)).await;
     let view = cluster.nodes[&1].handle.view();
     let counters = view.counters().unwrap();
-    assert_eq!(counters.rules, RULES_FAIR_QUEUE);
+    assert_eq!(counters.rules, RULES_FILES);
     // A job that was queued under older rules has no round.
     let job = view.job(job(1)).unwrap().unwrap();
     let queue = counters.fair_queue(job.priority);

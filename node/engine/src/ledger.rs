@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, Records};
-use quorun_ledger::{StoreError, View};
+use quorun_ledger::{NodeId, StoreError, View};
+use tokio::time::{Instant, timeout_at};
 
 /// Reasons why a read of the ledger fails.
 #[derive(Debug, thiserror::Error)]
@@ -15,6 +16,9 @@ pub enum ReadFailed {
     /// The reading task was cancelled because the node is shutting down.
     #[error("the node is shutting down")]
     Stopped,
+    /// It is not known yet whether all nodes know the rules that a request needs.
+    #[error("the cluster is still forming: not all of its nodes have started yet")]
+    Forming,
 }
 
 /// Reads a few records of the local ledger. Runs on the current thread, because records in memory
@@ -55,20 +59,37 @@ where
     }
 }
 
-/// Returns whether these rules apply. Waits a moment if they do not: a new cluster answers requests
-/// before all of its nodes have reported which rules they know.
+/// Returns whether these rules apply, or `false` if an older node holds them back.
+///
+/// A new cluster begins its newest rules as soon as all members have announced themselves, and it
+/// answers requests before that. So this waits for the announcements, and then for the rules.
 ///
 /// # Errors
-/// Returns an error if the store fails, or the node shuts down.
+/// Returns an error if a member has not announced itself in time, so that its version is unknown.
+/// Also if the store fails, or the node shuts down.
 pub fn has_rules(consensus: &Handle, rules: u32) -> BoxFuture<'_, Result<bool, ReadFailed>> {
-    const PATIENCE: Duration = Duration::from_secs(3);
+    /// Time limit of each of the two waits.
+    const TIMEOUT: Duration = Duration::from_secs(5);
     Box::pin(async move {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let began = Instant::now();
+        let mut all_announced = None;
         let mut applied = consensus.applied();
         while look(consensus, View::counters).await?.rules < rules {
-            let changed = tokio::time::timeout_at(deadline, applied.changed()).await;
-            if !matches!(changed, Ok(Ok(()))) || tokio::time::Instant::now() >= deadline {
-                return Ok(false);
+            let nodes = read(consensus, View::nodes).await?;
+            let members = consensus.status().borrow().members.clone();
+            let is_announced = |id: &NodeId| nodes.iter().any(|node| node.id == *id);
+            let is_forming = nodes.is_empty() || !members.keys().all(is_announced);
+            let (since, late) = if is_forming {
+                (began, Err(ReadFailed::Forming))
+            } else {
+                (*all_announced.get_or_insert_with(Instant::now), Ok(false))
+            };
+            // A busy ledger changes all the time, so that no wait would time out.
+            if since.elapsed() >= TIMEOUT {
+                return late;
+            }
+            if let Ok(Err(_)) = timeout_at(since + TIMEOUT, applied.changed()).await {
+                return Err(ReadFailed::Stopped);
             }
         }
         Ok(true)

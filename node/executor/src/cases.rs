@@ -208,6 +208,7 @@ impl<'a> Cases<'a> {
                 outcome.signal = None;
             }
             outcome.verdict = checked.verdict;
+            outcome.recorded_cause = checked.cause;
             outcome.message.clone_from(&checked.message);
         }
         let limit = match self.task.spec.tests.len() {

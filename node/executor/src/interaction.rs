@@ -20,7 +20,7 @@ use crate::warden_client::{Interrupted, Link, Transcript};
 const CHUNKS: usize = 4;
 
 /// Maximum output of an interactor, in bytes.
-const MAX_SAID: u64 = 16 << 20;
+const MAX_INTERACTOR_OUTPUT: u64 = 16 << 20;
 
 /// Result of the interactor for one run of the program.
 #[derive(Debug)]
@@ -49,7 +49,8 @@ pub(crate) async fn run(
     mut params: RunParams,
     link: &mut Link,
     output: &OutputLog,
-    (judge, pass): (&mut Judge<'_>, &Pass<'_>),
+    judge: &mut Judge<'_>,
+    pass: &Pass<'_>,
     cancel: &CancellationToken,
 ) -> Result<(Transcript, Dialogue, Input), Interrupted> {
     // Only the interactor gets the input of the test case.
@@ -62,8 +63,8 @@ pub(crate) async fn run(
         false => 0,
     };
     judging.limits.wall_ms += params.limits.wall_ms + compiling;
-    judging.compared = Some(MAX_SAID);
-    let said = OutputLog::default();
+    judging.compared = Some(MAX_INTERACTOR_OUTPUT);
+    let replies = OutputLog::default();
     let (to_program, from_interactor) = mpsc::channel(CHUNKS);
     let (to_interactor, from_program) = mpsc::channel(CHUNKS);
     let (program_ended, interactor_ended) = (CancellationToken::new(), CancellationToken::new());
@@ -89,14 +90,14 @@ pub(crate) async fn run(
     };
     let run_interactor = async {
         let input = Input::piped(from_program);
-        let judged = judge.run(judging, &said, input, &stop_interactor).await;
+        let judged = judge.run(judging, &replies, input, &stop_interactor).await;
         let interactor_first = !program_ended.is_cancelled();
         let is_accepted = matches!(&judged, Ok(judged) if judged.verdict == Verdict::Accepted);
         // A compiler is not stopped: the job would end as cancelled, whatever the interactor says.
         if !is_accepted && !is_source {
             stop_program.cancel();
         }
-        said.finish();
+        replies.finish();
         interactor_ended.cancel();
         Dialogue {
             judged,
@@ -107,7 +108,7 @@ pub(crate) async fn run(
         run_program,
         run_interactor,
         forward(output, &program_ended, to_interactor),
-        forward(&said, &interactor_ended, to_program),
+        forward(&replies, &interactor_ended, to_program),
     );
     Ok((ran?, dialogue, input))
 }

@@ -12,7 +12,8 @@
 use bytes::Bytes;
 use quorun_ledger::Content;
 use quorun_ledger::job::{
-    Checker, Compile, JobResult, Judged, Limits, Outcome, Output, TestCase, TestResult, Verdict,
+    Cause, Checker, Compile, JobResult, Judged, Limits, Outcome, Output, Party, Reason, TestCase,
+    TestResult, Verdict,
 };
 use quorun_warden::protocol::End;
 use tokio::sync::oneshot;
@@ -26,13 +27,15 @@ use crate::judge::{CheckResult, Judge, Pass};
 use crate::output_log::OutputLog;
 use crate::passes::Passes;
 use crate::program::{Program, RunParams};
-use crate::runtime_errors::SYNTAX_ERROR;
 use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
 use crate::task::Task;
 use crate::verdict::failure;
 use crate::warden_client::{Interrupted, Link, SandboxError};
 use crate::{check, task};
+
+/// Message of a program that its interpreter cannot parse.
+const SYNTAX_ERROR: &str = "the program has a syntax error";
 
 /// Maximum length of the quote from a program's stderr in a job's message, in characters.
 const MAX_QUOTE: usize = 200;
@@ -160,7 +163,7 @@ impl<'a> JobRun<'a> {
             if self.program.has_syntax_error(&result, link, cancel).await {
                 // The output stays in stdout and stderr, where clients that followed the job saw
                 // it.
-                syntax_error(&mut result.outcome);
+                result.outcome.fail(Cause::SYNTAX_ERROR, SYNTAX_ERROR);
             }
             return Ok(NextStep::Finished(Box::new(result)));
         }
@@ -192,8 +195,15 @@ impl<'a> JobRun<'a> {
                     return Ok(NextStep::NotJudged(run_result));
                 }
                 // Boxed, like the check below.
-                let judge = (judge, &pass);
-                let run = interaction::run(&mut self.program, params, link, &output, judge, cancel);
+                let run = interaction::run(
+                    &mut self.program,
+                    params,
+                    link,
+                    &output,
+                    judge,
+                    &pass,
+                    cancel,
+                );
                 let (transcript, dialogue, used) = Box::pin(run).await?;
                 input = used;
                 (transcript, Some(dialogue))
@@ -222,8 +232,9 @@ impl<'a> JobRun<'a> {
                 Ok(checked) => checked,
                 Err(run_result) => return Ok(NextStep::NotJudged(run_result)),
             };
-            let allowed = self.task.spec.passes;
-            if !self.passes.ended(&result, checked.as_mut(), allowed)
+            if !self
+                .passes
+                .ended(&result, checked.as_mut(), &self.task.spec)
                 && let Some(result) = self.case_ended(result, checked).await
             {
                 return Ok(NextStep::Finished(Box::new(result)));
@@ -305,7 +316,8 @@ impl<'a> JobRun<'a> {
                 "printed more than the {} KiB that are compared",
                 compared.unwrap_or_default() / 1024
             );
-            return Ok(Some(CheckResult::because(Verdict::WrongAnswer, message)));
+            let cause = Party::Program.failed(Reason::LongAnswer);
+            return Ok(Some(CheckResult::failed(cause, message)));
         }
         if let Some(judge) = judge {
             // Boxed, so that jobs without such a checker need not reserve memory for its state.
@@ -319,10 +331,10 @@ impl<'a> JobRun<'a> {
         let expected = expected.map_err(RunResult::Retry)?;
         let right = is_right(&self.task.spec.checker, output.stdout.clone(), expected).await;
         Ok(Some(match right {
-            Some(true) => CheckResult::plain(Verdict::Accepted),
-            Some(false) => CheckResult::plain(Verdict::WrongAnswer),
-            None => CheckResult::because(
-                Verdict::InternalError,
+            Some(true) => CheckResult::judged(true),
+            Some(false) => CheckResult::judged(false),
+            None => CheckResult::failed(
+                Cause::CLUSTER,
                 "what was printed could not be compared with what was expected",
             ),
         }))
@@ -388,19 +400,19 @@ impl<'a> JobRun<'a> {
         let Some(case) = tests.get(first.unwrap_or(tests.len().saturating_sub(1))) else {
             return JobResult::internal_error("no test case was run");
         };
-        let shown = &case.outcome;
+        let deciding = &case.outcome;
         let outcome = Outcome {
             cpu_us: most(|outcome| outcome.cpu_us),
             wall_us: most(|outcome| outcome.wall_us),
             memory_kb: most(|outcome| outcome.memory_kb),
             message: first.map(|index| {
                 let which = format!("test {} of {}", index + 1, self.task.spec.tests.len());
-                match &shown.message {
+                match &deciding.message {
                     Some(message) => format!("{which}: {message}"),
                     None => which + &how_it_failed(case),
                 }
             }),
-            ..shown.clone()
+            ..deciding.clone()
         };
         JobResult {
             outcome,
@@ -447,19 +459,13 @@ fn how_it_failed(case: &TestResult) -> String {
 /// Returns whether a built-in checker accepts the output, or `None` if the comparison failed to
 /// run.
 async fn is_right(checker: &Checker, printed: Bytes, expected: Bytes) -> Option<bool> {
-    if printed.len() + expected.len() <= BLOCKING_BYTES {
-        return check::accepts(checker, &printed, &expected);
+    let comparison = check::comparison(checker)?;
+    let is_short = printed.len() + expected.len() <= BLOCKING_BYTES;
+    let accepts = move || comparison.first_mismatch(&printed, &expected).is_none();
+    if is_short {
+        return Some(accepts());
     }
-    let checker = checker.clone();
-    tokio::task::spawn_blocking(move || check::accepts(&checker, &printed, &expected))
-        .await
-        .ok()?
-}
-
-/// Reports that the interpreter could not parse the program.
-fn syntax_error(outcome: &mut Outcome) {
-    outcome.verdict = Verdict::CompileError;
-    outcome.message = Some(SYNTAX_ERROR.to_owned());
+    tokio::task::spawn_blocking(accepts).await.ok()
 }
 
 /// Returns the result of a job with test cases whose program cannot run at all. The interpreter's
@@ -467,7 +473,7 @@ fn syntax_error(outcome: &mut Outcome) {
 /// the program may have printed the input.
 fn not_run(result: JobResult, hidden: bool) -> JobResult {
     let JobResult { outcome, output } = result;
-    let shown = |text: &Bytes| {
+    let visible = |text: &Bytes| {
         if hidden {
             Bytes::new()
         } else {
@@ -478,17 +484,16 @@ fn not_run(result: JobResult, hidden: bool) -> JobResult {
     let compile = Compile {
         exit_code: outcome.exit_code,
         signal: outcome.signal,
-        stdout: shown(&output.stdout),
-        stderr: shown(&output.stderr),
+        stdout: visible(&output.stdout),
+        stderr: visible(&output.stderr),
         truncated: output.stdout_truncated || output.stderr_truncated || longest > MAX_CASE_OUTPUT,
         cpu_us: outcome.cpu_us,
         wall_us: outcome.wall_us,
         memory_kb: outcome.memory_kb,
         cached: false,
     };
-    let message = SYNTAX_ERROR;
     JobResult {
-        outcome: Outcome::without_run(Verdict::CompileError, message),
+        outcome: Outcome::failed(Cause::SYNTAX_ERROR, SYNTAX_ERROR),
         output: Output {
             compile: Some(compile),
             ..Output::default()
@@ -572,7 +577,7 @@ mod tests {
         let half = CheckResult {
             score: Some(quorun_ledger::Score::from_millionths(500_000)),
             checker_message: Some("half".into()),
-            ..CheckResult::plain(Verdict::WrongAnswer)
+            ..CheckResult::judged(false)
         };
         let accepted = || JobResult {
             outcome: Outcome {
@@ -581,7 +586,7 @@ mod tests {
             },
             output: Output::default(),
         };
-        let right = CheckResult::plain(Verdict::Accepted);
+        let right = CheckResult::judged(true);
         let checked = [half, right.clone(), right];
         let results = checked.map(|checked| (accepted(), Some(checked)));
         let result = with_summary(&task, run(&task, results));
@@ -589,6 +594,7 @@ mod tests {
         assert_eq!((judged.passed, judged.total), (2, 3));
         assert_eq!(judged.score.millionths(), 625_000);
         assert_eq!(result.outcome.verdict, Verdict::WrongAnswer);
+        assert_eq!(result.outcome.recorded_cause, Some(Cause::WRONG_ANSWER));
         // The checker's message stays with the case and does not appear in the job's message.
         assert_eq!(result.outcome.message.as_deref(), Some("test 1 of 3"));
         assert_eq!(result.output.tests[0].checker.as_deref(), Some("half"));

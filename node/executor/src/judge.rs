@@ -15,7 +15,7 @@ mod check_result;
 mod kattis;
 
 use bytes::Bytes;
-use quorun_ledger::job::{Checker, JobResult, JobSpec, Protocol, TestCase};
+use quorun_ledger::job::{Checker, JobResult, JobSpec, Party, Protocol, TestCase};
 use quorun_ledger::{Content, SourceFile};
 use tokio_util::sync::CancellationToken;
 
@@ -59,8 +59,8 @@ pub(crate) struct Judge<'a> {
     protocol: Protocol,
     /// Arguments of the checker that follow those of the protocol.
     args: &'a [String],
-    /// The checker talks to the program.
-    interactor: bool,
+    /// Checker or interactor.
+    party: Party,
     /// Files that the last run has left.
     feedback: Feedback,
     /// Further runs may follow the first one.
@@ -88,7 +88,7 @@ impl<'a> Judge<'a> {
             task,
             protocol: program.map(|program| program.protocol).unwrap_or_default(),
             args: program.map(|program| &program.args[..]).unwrap_or_default(),
-            interactor: matches!(spec.checker, Checker::Interactor(_)),
+            party: party(spec),
             feedback: Feedback::default(),
             further: spec.tests.len() > 1 || spec.passes.is_some(),
             from_artefact,
@@ -118,7 +118,7 @@ impl<'a> Judge<'a> {
     }
 
     pub(crate) fn is_interactor(&self) -> bool {
-        self.interactor
+        self.party == Party::Interactor
     }
 
     /// Runs the checker on a pass with the program's output. Returns an error if the checker cannot
@@ -236,12 +236,7 @@ impl<'a> Judge<'a> {
 
     fn interpret(&mut self, result: JobResult) -> CheckResult {
         if self.protocol == Protocol::Kattis {
-            let role = if self.interactor {
-                "interactor"
-            } else {
-                "checker"
-            };
-            return kattis::interpret(role, result, &mut self.feedback);
+            return kattis::interpret(self.party, result, &mut self.feedback);
         }
         let JobResult { outcome, output } = result;
         let entrypoint = &self.task.spec.entrypoint;
@@ -291,7 +286,7 @@ impl<'a> Judge<'a> {
             .sandboxes
             .prepare(self.task, self.from_artefact, cancel);
         let (mut lease, mut program) = prepared.await?;
-        if self.interactor && program.is_source() {
+        if self.is_interactor() && program.is_source() {
             lease.return_to_pool();
             self.sandboxes.compile(&mut program, cancel).await?;
             lease = self.sandboxes.acquire(self.task, cancel).await?;
@@ -307,6 +302,14 @@ impl<'a> Judge<'a> {
             (Some(lease), Some(program)) => self.sandboxes.release(lease, program),
             _ => {}
         }
+    }
+}
+
+/// Returns who judges the test cases of a job.
+pub(crate) fn party(spec: &JobSpec) -> Party {
+    match spec.checker {
+        Checker::Interactor(_) => Party::Interactor,
+        _ => Party::Checker,
     }
 }
 

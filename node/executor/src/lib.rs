@@ -52,6 +52,5 @@ pub use health::{Health, Unavailable};
 pub use input::Interaction;
 pub use options::{Kind, Labels, Options};
 pub use output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReader, Stream};
-pub use runtime_errors::SYNTAX_ERROR;
 pub use task::{Task, checker_files, largest_file_kb};
 pub use warden_client::Network;

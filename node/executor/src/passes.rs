@@ -2,9 +2,9 @@
 //! them. Each has the input that the checker made in the one before.
 
 use bytes::Bytes;
-use quorun_ledger::job::{JobResult, Outcome, Verdict};
+use quorun_ledger::job::{JobResult, JobSpec, Outcome, Reason};
 
-use crate::judge::CheckResult;
+use crate::judge::{self, CheckResult};
 
 /// Passes of the current test case that have ended.
 #[derive(Debug, Default)]
@@ -22,13 +22,13 @@ impl Passes {
         self.input.as_ref()
     }
 
-    /// Ends a pass. Returns whether another one follows. If the checker asks for more than `allowed`
-    /// passes, its result becomes an error.
+    /// Ends a pass. Returns whether another one follows. If the checker asks for more passes
+    /// than the job allows, its result becomes an error.
     pub(crate) fn ended(
         &mut self,
         result: &JobResult,
         checked: Option<&mut CheckResult>,
-        allowed: Option<u32>,
+        spec: &JobSpec,
     ) -> bool {
         self.add(&result.outcome);
         let Some(checked) = checked else { return false };
@@ -36,7 +36,7 @@ impl Passes {
             return false;
         };
         self.ended += 1;
-        let reason = match allowed {
+        let reason = match spec.passes {
             Some(allowed) if self.ended < allowed => {
                 self.input = Some(input);
                 return true;
@@ -47,9 +47,10 @@ impl Passes {
             ),
             None => "another pass was asked for, but the job has no passes".to_owned(),
         };
+        let cause = judge::party(spec).failed(Reason::InvalidResult);
         *checked = CheckResult {
             checker_message: checked.checker_message.take(),
-            ..CheckResult::because(Verdict::InternalError, reason)
+            ..CheckResult::failed(cause, reason)
         };
         false
     }

@@ -10,9 +10,6 @@ use quorun_ledger::language::{Language, SOURCE_PLACEHOLDER};
 
 use crate::task::Task;
 
-/// Message of a program that its interpreter cannot parse.
-pub const SYNTAX_ERROR: &str = "the program has a syntax error";
-
 /// Length of the end of stderr that is searched, in bytes.
 const TAIL_BYTES: usize = 8 << 10;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
+use quorun_ledger::job::{JobResult, Outcome, Output, Party, Reason, Verdict};
 use quorun_metrics::Histogram;
 use quorun_warden::protocol::End;
 use tokio_util::sync::CancellationToken;
@@ -149,7 +149,8 @@ impl Sandboxes {
                         let message = format!(
                             "what the program starts with cannot be brought to its sandbox: {reason}"
                         );
-                        result.outcome = Outcome::without_run(Verdict::CompileError, message);
+                        let cause = Party::Compiler.failed(Reason::FileSize);
+                        result.outcome = Outcome::failed(cause, message);
                         Err(RunResult::finished(result))
                     }
                 }

@@ -1,7 +1,9 @@
 //! Converts the reports of a warden into the results kept in the ledger.
 
 use bytes::Bytes;
-use quorun_ledger::job::{Compile, JobResult, Limits, Outcome, Output, OutputFile, Verdict};
+use quorun_ledger::job::{
+    Cause, Compile, JobResult, Limits, Outcome, Output, OutputFile, Party, Reason, Verdict,
+};
 use quorun_warden::protocol::network::MAX_SOCKETS;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
@@ -42,8 +44,8 @@ pub(crate) fn result(
                 submission: true,
             },
             _,
-        ) => Outcome::without_run(
-            Verdict::RuntimeError,
+        ) => Outcome::failed(
+            Party::Program.failed(Reason::NotStarted),
             format!("the job's files cannot be written: {message}"),
         ),
         (
@@ -57,8 +59,7 @@ pub(crate) fn result(
     if outcome.verdict == Verdict::RuntimeError
         && runtime_errors::is_out_of_memory(&outcome, &stderr)
     {
-        outcome.verdict = Verdict::MemoryLimit;
-        outcome.message = Some(over_memory(task));
+        outcome.fail(Party::Program.failed(Reason::Memory), over_memory(task));
     }
     let (stdout_truncated, stderr_truncated) = match &end {
         End::Ran(report) => (report.stdout_truncated, report.stderr_truncated),
@@ -112,7 +113,7 @@ pub(crate) fn out_of_memory(task: &Task, stdout: Bytes, stderr: Bytes) -> JobRes
         outcome: Outcome {
             signal: Some(9),
             memory_kb: task.spec.limits.memory_kb,
-            ..Outcome::without_run(Verdict::MemoryLimit, over_memory(task))
+            ..Outcome::failed(Party::Program.failed(Reason::Memory), over_memory(task))
         },
         output: Output {
             stdout,
@@ -130,7 +131,7 @@ pub(crate) fn compiler_out_of_memory(task: &Task) -> JobResult {
         over(task::compile_memory_kb(task))
     );
     JobResult {
-        outcome: Outcome::without_run(Verdict::CompileError, message),
+        outcome: Outcome::failed(Party::Compiler.failed(Reason::Memory), message),
         output: Output::default(),
     }
 }
@@ -147,55 +148,50 @@ fn gone(task: &Task) -> Vec<OutputFile> {
 
 fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
     if let Some(error) = &report.start_error {
-        return not_started(task, error, "run");
+        return not_started(task, error, Party::Program);
     }
-    let (verdict, message) = match report.limit {
-        Some(LimitHit::Cpu) => (
-            Verdict::TimeLimit,
-            Some(format!("more than {} ms of CPU time", limits.cpu_ms)),
+    let failed = |reason, message: String| Outcome::failed(Party::Program.failed(reason), message);
+    let without_message = |outcome: Outcome| Outcome {
+        message: None,
+        ..outcome
+    };
+    let outcome = match report.limit {
+        Some(LimitHit::Cpu) => failed(
+            Reason::CpuTime,
+            format!("more than {} ms of CPU time", limits.cpu_ms),
         ),
-        Some(LimitHit::Wall) => (
-            Verdict::TimeLimit,
-            Some(format!(
-                "more than {} ms of wall-clock time",
-                limits.wall_ms
-            )),
+        Some(LimitHit::Wall) => failed(
+            Reason::WallTime,
+            format!("more than {} ms of wall-clock time", limits.wall_ms),
         ),
-        Some(LimitHit::Memory) => (Verdict::MemoryLimit, Some(over_memory(task))),
-        Some(LimitHit::Output) => (
-            Verdict::OutputLimit,
-            Some(format!(
+        Some(LimitHit::Memory) => failed(Reason::Memory, over_memory(task)),
+        Some(LimitHit::Output) => failed(
+            Reason::Output,
+            format!(
                 "printed more than {OUTPUT_EXCESS} times the {} KiB that are kept",
                 limits.output_kb
-            )),
+            ),
         ),
-        Some(LimitHit::Processes) => (
-            Verdict::RuntimeError,
-            Some(format!(
-                "more than {} processes and threads",
-                limits.processes
-            )),
+        Some(LimitHit::Processes) => failed(
+            Reason::Processes,
+            format!("more than {} processes and threads", limits.processes),
         ),
-        Some(LimitHit::Sockets) => (
-            Verdict::RuntimeError,
-            Some(format!("more than {MAX_SOCKETS} internet sockets")),
+        Some(LimitHit::Sockets) => failed(
+            Reason::Sockets,
+            format!("more than {MAX_SOCKETS} internet sockets"),
         ),
-        Some(LimitHit::Cancelled) => (Verdict::Cancelled, Some("cancelled".to_owned())),
+        Some(LimitHit::Cancelled) => Outcome::without_run(Verdict::Cancelled, "cancelled"),
         None => match (report.exit_code, report.signal) {
-            (Some(0), _) => (Verdict::Accepted, None),
-            (Some(_), _) => (Verdict::RuntimeError, None),
-            (None, Some(signal)) => (
-                Verdict::RuntimeError,
-                Some(format!("ended by signal {signal}{}", signal_name(signal))),
+            (Some(0), _) => without_message(Outcome::without_run(Verdict::Accepted, "")),
+            (Some(_), _) => without_message(failed(Reason::ExitCode, String::new())),
+            (None, Some(signal)) => failed(
+                Reason::of_signal(signal),
+                format!("ended by signal {signal}{}", signal_name(signal)),
             ),
-            (None, None) => (
-                Verdict::InternalError,
-                Some("the program could not be ended".to_owned()),
-            ),
+            (None, None) => internal("the program could not be ended"),
         },
     };
     Outcome {
-        verdict,
         exit_code: report.exit_code,
         signal: report.signal,
         cpu_us: report.cpu_us,
@@ -203,47 +199,64 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
         // The kernel's figure includes pages of files in the image, which do not count towards the
         // limit.
         memory_kb: report.memory_kb.min(limits.memory_kb),
-        message,
-        judged: None,
+        ..outcome
     }
 }
 
 fn not_compiled(task: &Task, report: &Report) -> Outcome {
     if let Some(error) = &report.start_error {
-        return not_started(task, error, "compile");
+        return not_started(task, error, Party::Compiler);
     }
     let times = &task.language.compile_limits;
-    let what = match report.limit {
+    let (reason, what) = match report.limit {
         Some(LimitHit::Cancelled) => {
             return Outcome::without_run(Verdict::Cancelled, "cancelled while it was compiled");
         }
-        Some(LimitHit::Cpu) => format!("took more than {} ms of CPU time", times.cpu_ms),
-        Some(LimitHit::Wall) => format!("took more than {} ms of wall-clock time", times.wall_ms),
-        Some(LimitHit::Memory) => format!("took {}", over(task::compile_memory_kb(task))),
-        Some(LimitHit::Output) => "printed far more than is kept".to_owned(),
-        Some(LimitHit::Processes) => "started too many processes".to_owned(),
-        Some(LimitHit::Sockets) => "opened too many internet sockets".to_owned(),
+        Some(LimitHit::Cpu) => (
+            Reason::CpuTime,
+            format!("took more than {} ms of CPU time", times.cpu_ms),
+        ),
+        Some(LimitHit::Wall) => (
+            Reason::WallTime,
+            format!("took more than {} ms of wall-clock time", times.wall_ms),
+        ),
+        Some(LimitHit::Memory) => (
+            Reason::Memory,
+            format!("took {}", over(task::compile_memory_kb(task))),
+        ),
+        Some(LimitHit::Output) => (Reason::Output, "printed far more than is kept".to_owned()),
+        Some(LimitHit::Processes) => (Reason::Processes, "started too many processes".to_owned()),
+        Some(LimitHit::Sockets) => (
+            Reason::Sockets,
+            "opened too many internet sockets".to_owned(),
+        ),
         None => match (report.exit_code, report.signal) {
-            (Some(code), _) => format!("ended with exit code {code}"),
-            (None, Some(signal)) => format!("was ended by signal {signal}{}", signal_name(signal)),
+            (Some(code), _) => (Reason::ExitCode, format!("ended with exit code {code}")),
+            (None, Some(signal)) => (
+                Reason::of_signal(signal),
+                format!("was ended by signal {signal}{}", signal_name(signal)),
+            ),
             (None, None) => return internal("the compiler could not be ended"),
         },
     };
-    Outcome::without_run(Verdict::CompileError, format!("the compile step {what}"))
+    Outcome::failed(
+        Party::Compiler.failed(reason),
+        format!("the compile step {what}"),
+    )
 }
 
-/// Returns the outcome for a program that could not be started. If the program is missing, the
+/// Returns the outcome for a program or a compiler that could not be started. If it is missing, the
 /// language or the machine is to blame, unless the path is relative: such a program is part of the
 /// job.
-fn not_started(task: &Task, error: &StartError, step: &str) -> Outcome {
+fn not_started(task: &Task, error: &StartError, party: Party) -> Outcome {
     let job_brings_it = error.program.contains('/') && !error.program.starts_with('/');
     if job_brings_it || error.is_submission() {
-        let verdict = match step {
-            "compile" => Verdict::CompileError,
-            _ => Verdict::RuntimeError,
-        };
-        return Outcome::without_run(verdict, error.to_string());
+        return Outcome::failed(party.failed(Reason::NotStarted), error.to_string());
     }
+    let step = match party {
+        Party::Compiler => "compile",
+        _ => "run",
+    };
     if error.not_found {
         return internal(format!(
             "the program {} ({step} step of {}) was not found in {}; install it there",
@@ -265,7 +278,7 @@ fn over(memory_kb: u64) -> String {
 }
 
 fn internal(message: impl Into<String>) -> Outcome {
-    Outcome::without_run(Verdict::InternalError, message)
+    Outcome::failed(Cause::CLUSTER, message)
 }
 
 fn compile_output(compile: Compiled) -> Compile {
@@ -327,10 +340,22 @@ pub(crate) fn failure(transcript: &Transcript, input: &mut Input) -> Option<Stri
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use quorun_ledger::job::Limits;
 
     use super::*;
+
+    /// Asserts that an outcome has a cause that fits its verdict, and that a cluster with older rules,
+    /// which does not record it, recovers the same one.
+    pub(crate) fn assert_recoverable(outcome: &Outcome) {
+        let mut stored = outcome.clone();
+        let cause = stored.recorded_cause.take();
+        assert_eq!(stored.cause(), cause, "{outcome:?}");
+        assert!(
+            cause.is_none_or(|cause| Verdict::of(cause) == outcome.verdict),
+            "{outcome:?}"
+        );
+    }
 
     fn task() -> Task {
         crate::task::tests::task(Limits {
@@ -482,6 +507,7 @@ mod tests {
         for (report, verdict, words) in table {
             let outcome = of_run(report.clone());
             assert_eq!(outcome.verdict, verdict, "{report:?}");
+            assert_recoverable(&outcome);
             assert_eq!(outcome.exit_code, report.exit_code);
             assert_eq!(outcome.signal, report.signal);
             if let Some(words) = words {
@@ -492,13 +518,38 @@ mod tests {
     }
 
     #[test]
+    fn cause_names_step_and_limit() {
+        let killed = |limit| ended(None, Some(9), Some(limit));
+        for (report, reason) in [
+            (killed(LimitHit::Cpu), Reason::CpuTime),
+            (killed(LimitHit::Wall), Reason::WallTime),
+            (killed(LimitHit::Memory), Reason::Memory),
+            (killed(LimitHit::Output), Reason::Output),
+            (killed(LimitHit::Processes), Reason::Processes),
+            (killed(LimitHit::Sockets), Reason::Sockets),
+            (ended(None, Some(25), None), Reason::FileSize),
+            (ended(None, Some(11), None), Reason::Signal(11)),
+            (ended(Some(3), None, None), Reason::ExitCode),
+            (missing("./main", 2, false), Reason::NotStarted),
+        ] {
+            for (party, outcome) in [
+                (Party::Program, of_run(report.clone())),
+                (Party::Compiler, of_compile(report).outcome),
+            ] {
+                assert_eq!(outcome.recorded_cause, Some(party.failed(reason)));
+                assert_recoverable(&outcome);
+            }
+        }
+    }
+
+    #[test]
     fn reported_memory_is_within_limit() {
-        for (memory_kb, shown) in [(9000, 9000), (70_000, 65_536)] {
+        for (memory_kb, reported) in [(9000, 9000), (70_000, 65_536)] {
             let report = Report {
                 memory_kb,
                 ..ended(Some(0), None, None)
             };
-            assert_eq!(of_run(report).memory_kb, shown);
+            assert_eq!(of_run(report).memory_kb, reported);
         }
     }
 
@@ -536,6 +587,7 @@ mod tests {
         for (report, verdict, words) in table {
             let result = of_compile(report);
             assert_eq!(result.outcome.verdict, verdict);
+            assert_recoverable(&result.outcome);
             // The program never ran.
             assert_eq!(
                 (result.outcome.exit_code, result.outcome.signal),
@@ -600,5 +652,6 @@ mod tests {
             Bytes::new(),
         );
         assert_eq!(result.outcome.verdict, Verdict::RuntimeError);
+        assert_recoverable(&result.outcome);
     }
 }

@@ -133,6 +133,7 @@ fn complete(number: u64) -> Command {
         result: JobResult {
             outcome: Outcome {
                 verdict: Verdict::Accepted,
+                recorded_cause: None,
                 exit_code: Some(0),
                 signal: None,
                 cpu_us: 12_345,

@@ -42,9 +42,7 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         key: Option<IdempotencyKey>,
     },
-    /// Accepts several jobs, all or none. Also used for a single job that an older version would
-    /// handle differently: such a version does not know this command, and stops instead of queueing
-    /// the job under other rules.
+    /// Accepts several jobs, all or none.
     SubmitAll {
         /// The jobs, in the order in which they are queued.
         jobs: Vec<Submission>,

@@ -1,9 +1,11 @@
 //! Jobs: what was submitted, their state and their result.
 
+mod cause;
 mod groups;
 mod judging;
 pub mod network;
 mod references;
+pub(crate) mod released;
 mod result;
 pub mod session;
 mod spec;
@@ -15,6 +17,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use self::cause::{Cause, Party, Reason};
 pub use self::groups::{Aggregation, Earned, GroupResult, GroupTree, Points, TestGroup};
 pub use self::judging::{
     Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase, TestResult, Tolerance,

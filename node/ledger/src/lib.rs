@@ -33,7 +33,7 @@
 //! - [`command`] defines the commands and their replies, [`event`] the events that applying them
 //!   emits.
 //! - `rules` applies batches. It implements the commands, one file for each kind. `versions` numbers
-//!   their changes.
+//!   their changes, and `gate` says which rules each command and each field needs.
 //! - [`keys`] defines the layout of the records, [`codec`] their encoding, `records` the list of
 //!   their types, [`hash`] the hash over them.
 //! - [`store`] is the trait through which records are read. [`transaction`] collects the writes on
@@ -52,6 +52,7 @@ pub mod counters;
 pub mod event;
 pub mod fair_queue;
 pub mod file;
+mod gate;
 pub mod hash;
 pub mod job;
 pub mod keys;
@@ -87,12 +88,13 @@ pub use counters::{
 pub use event::Event;
 pub use fair_queue::{FairQueue, OwnerQueue};
 pub use file::{FileHash, FileTotals, StoredFile};
+pub use gate::NewField;
 pub use hash::StateHash;
 pub use job::session;
 pub use job::{
-    Aggregation, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree, Job, JobId,
-    JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Points, Protocol, Score,
-    Terminal, TestCase, TestGroup, TestResult, Tolerance, Verdict, Words,
+    Aggregation, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree, Job,
+    JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Party, Points,
+    Protocol, Reason, Score, Terminal, TestCase, TestGroup, TestResult, Tolerance, Verdict, Words,
 };
 pub use language::{Definition, Language, LanguageEntry, Pinned};
 pub use node::{Admission, Node, NodeId};
@@ -102,8 +104,8 @@ pub use problem::{JobProblem, Manifest, Problem, ProblemContent, ProblemLimits};
 pub use program::{Commands, Limits, SourceFile, StepLimits};
 pub use requirement::{Labels, Requirement};
 pub use rules::{
-    CANCELLED, MAX_DIFFERENT_NEEDS, MAX_LANGUAGES, MAX_PROBLEMS, MAX_REJUDGINGS,
-    MAX_REJUDGINGS_OF_OWNER, PURGED_MS, first_commands, next_rules,
+    MAX_DIFFERENT_NEEDS, MAX_LANGUAGES, MAX_PROBLEMS, MAX_REJUDGINGS, MAX_REJUDGINGS_OF_OWNER,
+    PURGED_MS, first_commands, next_rules,
 };
 pub use settings::Settings;
 pub use store::{MemoryStore, Store, StoreError, Writes};

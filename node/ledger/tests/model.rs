@@ -121,7 +121,7 @@ struct State {
     workers: BTreeMap<NodeId, Worker>,
     under_way: BTreeSet<Message>,
     /// For each submission, the job ID that the ledger replied with.
-    told: BTreeMap<u8, JobId>,
+    accepted: BTreeMap<u8, JobId>,
     /// Output and verdict of each job when it finished.
     ended: BTreeMap<JobId, (Vec<u8>, &'static str)>,
     /// True if the ledger has fenced a report.
@@ -216,7 +216,7 @@ impl Cluster {
             Message::Submit { job } => {
                 let applied = state.apply(self.submission(job), self.nodes);
                 if let Reply::Submitted { job: joined, .. } = applied.replies[0] {
-                    state.told.insert(job, joined);
+                    state.accepted.insert(job, joined);
                 }
             }
             Message::Cancel { job } => {
@@ -262,7 +262,7 @@ impl Model for Cluster {
             records: Records::default(),
             workers: BTreeMap::new(),
             under_way: BTreeSet::new(),
-            told: BTreeMap::new(),
+            accepted: BTreeMap::new(),
             ended: BTreeMap::new(),
             fenced: false,
             confirmed_twice: false,
@@ -323,7 +323,12 @@ impl Model for Cluster {
             }
         }
         if state.cancels < self.cancels {
-            steps.extend(state.told.values().map(|job| Step::Cancel(number(*job))));
+            steps.extend(
+                state
+                    .accepted
+                    .values()
+                    .map(|job| Step::Cancel(number(*job))),
+            );
         }
     }
 
@@ -401,7 +406,7 @@ impl Model for Cluster {
             ),
             Property::always("what was acknowledged is there", |_, state: &State| {
                 let there = |job: &JobId| state.view().job(*job).unwrap().is_some();
-                state.told.values().all(there)
+                state.accepted.values().all(there)
             }),
             Property::always("a key is one job", |_, state: &State| {
                 let keyed = state
@@ -409,8 +414,11 @@ impl Model for Cluster {
                     .iter()
                     .filter(|job| number(job.id) < OTHER)
                     .count();
-                let told = |job| state.told.get(&job);
-                keyed <= 1 && told(FIRST).zip(told(RETRY)).is_none_or(|(a, b)| a == b)
+                let accepted = |job| state.accepted.get(&job);
+                keyed <= 1
+                    && accepted(FIRST)
+                        .zip(accepted(RETRY))
+                        .is_none_or(|(a, b)| a == b)
             }),
             Property::always("attempts are limited", |_, state: &State| {
                 state
@@ -460,7 +468,7 @@ impl Model for Cluster {
             ));
         }
         if self.retry {
-            let first = |_: &Self, state: &State| state.told.get(&FIRST) == Some(&id(RETRY));
+            let first = |_: &Self, state: &State| state.accepted.get(&FIRST) == Some(&id(RETRY));
             properties.push(Property::sometimes("the retry is first", first));
         }
         properties

@@ -193,7 +193,7 @@ impl Stage {
         let jobs = submitted(&commands);
         let applied = self.ledger.batch(commands);
         self.checker.check(&jobs, &applied, &self.ledger.store);
-        told(&applied)
+        render(&applied)
     }
 
     fn dump(&self) -> Outcome<String> {
@@ -375,7 +375,7 @@ impl Stage {
 }
 
 /// Formats replies and events completely, so that new fields show up in the scripts.
-fn told(applied: &Applied) -> String {
+fn render(applied: &Applied) -> String {
     let mut text = String::new();
     for reply in &applied.replies {
         let _ = writeln!(text, "{reply:?}");

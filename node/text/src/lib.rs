@@ -3,7 +3,10 @@
 //!
 //! Legacy code pages are rejected, and the error names them. The same bytes mean different letters
 //! in each of them, so a wrong guess would go unnoticed.
+//!
+//! [`compare`] has the comparisons of the built-in checkers.
 
+pub mod compare;
 pub mod document;
 
 use std::borrow::Cow;

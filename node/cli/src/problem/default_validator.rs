@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 /// arguments.
 const PROGRAM: &str = include_str!("default_validator.py");
 
-/// Comparison of an output with the answer.
+/// Arguments of the default validator. The nodes compare, with the checker that these select.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Comparison {
+pub struct ValidatorArgs {
     case_sensitive: bool,
     space_change_sensitive: bool,
     absolute: Option<f64>,
     relative: Option<f64>,
 }
 
-impl Comparison {
+impl ValidatorArgs {
     /// Reads the arguments of the default validator.
     pub fn parse(args: &[String]) -> anyhow::Result<Self> {
         let mut own = Self::default();
@@ -76,7 +76,7 @@ mod tests {
     fn arguments_select_the_checker() {
         let checker = |args: &str| {
             let args: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
-            Comparison::parse(&args).map(|comparison| comparison.checker())
+            ValidatorArgs::parse(&args).map(|comparison| comparison.checker())
         };
         assert_eq!(
             checker("").unwrap(),

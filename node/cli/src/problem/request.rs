@@ -7,7 +7,7 @@ use quorun_problems::{Aggregation, Group, Package, Program, Test};
 use serde_json::{Map, Value, json};
 
 use super::contents::Contents;
-use super::default_validator::{self, Comparison};
+use super::default_validator::{self, ValidatorArgs};
 use super::several_validators;
 
 /// Longest time of a validator that is asked for, in seconds. Packages often ask for far more than
@@ -182,7 +182,7 @@ fn limits(package: &Package, cpu_ms: u64) -> Value {
 
 /// Method that judges the output of the cases.
 struct Judge {
-    comparison: Option<Comparison>,
+    comparison: Option<ValidatorArgs>,
     is_program: bool,
 }
 
@@ -196,7 +196,7 @@ impl Judge {
             });
         }
         let mut comparisons = tests.iter().map(|(_, test)| {
-            let comparison = Comparison::parse(&test.validator_args);
+            let comparison = ValidatorArgs::parse(&test.validator_args);
             comparison.map_err(|error| error.context(format!("data/{}.in", test.name)))
         });
         let first = comparisons.next().transpose()?.unwrap_or_default();

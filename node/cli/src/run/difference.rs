@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use quorun_text::compare::{self, Comparison, Mismatch, Tolerance, WordOptions};
 use serde_json::Value;
 
 use super::super::printable;
@@ -34,83 +35,51 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// Compares two texts in the same way as the job's checker. Returns `None` if the checker sees
-    /// no difference.
+    /// Describes the first difference that the job's checker sees, if there is one.
     pub fn of(printed: &str, expected: &str, checker: &Value) -> Option<Self> {
-        let name = checker.as_str().or_else(|| checker["type"].as_str());
-        let ignores_case = checker["case_sensitive"] == false;
-        let same = |a: &str, b: &str| a == b || (ignores_case && a.eq_ignore_ascii_case(b));
-        // The white space differs if nothing else does.
-        let space = || {
-            let matters = checker["space_change_sensitive"] == true;
-            matters.then(|| Self::of_lines(printed, expected)).flatten()
-        };
-        match name.map(str::to_ascii_lowercase).as_deref() {
-            Some("tokens") => Self::of_words(printed, expected, same).or_else(space),
-            Some("floats") => {
-                let given = |name: &str| checker[name].as_f64();
-                let (absolute, relative) = match (given("absolute"), given("relative")) {
-                    (None, None) => (TOLERANCE, TOLERANCE),
-                    (absolute, relative) => {
-                        (absolute.unwrap_or_default(), relative.unwrap_or_default())
-                    }
-                };
-                Self::of_words(printed, expected, |printed, expected| {
-                    same(printed, expected) || is_near(printed, expected, absolute, relative)
-                })
-                .or_else(space)
+        let comparison = comparison(checker);
+        let mismatch = comparison.first_mismatch(printed.as_bytes(), expected.as_bytes())?;
+        Some(match mismatch {
+            Mismatch::Word(index) => Self::at_word(printed, expected, index),
+            Mismatch::Line(index) if comparison == Comparison::Lines => {
+                Self::at_line(&trimmed(printed), &trimmed(expected), index)
             }
-            Some("exact") => Self::of_lines(printed, expected),
-            _ => Self::of_lines(&trimmed(printed), &trimmed(expected)),
-        }
-    }
-
-    fn of_words(
-        printed: &str,
-        expected: &str,
-        are_same: impl Fn(&str, &str) -> bool,
-    ) -> Option<Self> {
-        let [printed, expected] =
-            [printed, expected].map(|text| text.split_ascii_whitespace().collect::<Vec<_>>());
-        let all = printed.len().max(expected.len());
-        let number = (0..all).find(|n| match (printed.get(*n), expected.get(*n)) {
-            (Some(printed), Some(expected)) => !are_same(printed, expected),
-            _ => true,
-        })?;
-        let shown = |words: &[&str]| match words.get(number..) {
-            Some(words @ [_, ..]) => window(&words.join(" ").chars().collect::<Vec<_>>(), 0, false),
-            _ => NOTHING.to_owned(),
-        };
-        Some(Self {
-            place: format!("word {}", number + 1),
-            printed: shown(&printed),
-            expected: shown(&expected),
-            column: 0,
-            marked: false,
-            prompt: None,
+            Mismatch::Line(index) => Self::at_line(printed, expected, index),
         })
     }
 
-    fn of_lines(printed: &str, expected: &str) -> Option<Self> {
-        if printed == expected {
-            return None;
+    fn at_word(printed: &str, expected: &str, index: usize) -> Self {
+        let render = |text: &str| {
+            let words: Vec<_> = compare::words(text.as_bytes()).skip(index).collect();
+            if words.is_empty() {
+                return NOTHING.to_owned();
+            }
+            let rest: Vec<_> = String::from_utf8_lossy(&words.join(&b' '))
+                .chars()
+                .collect();
+            window(&rest, 0, false)
+        };
+        Self {
+            place: format!("word {}", index + 1),
+            printed: render(printed),
+            expected: render(expected),
+            column: 0,
+            marked: false,
+            prompt: None,
         }
-        let [printed, expected] = [printed, expected].map(|text| text.chars().collect::<Vec<_>>());
+    }
+
+    fn at_line(printed: &str, expected: &str, index: usize) -> Self {
+        let [printed, expected] = [printed, expected].map(|text| {
+            let rest = text.split_inclusive('\n').skip(index);
+            rest.flat_map(str::chars).collect::<Vec<_>>()
+        });
         let both = printed.iter().zip(&expected);
-        let at = both
-            .take_while(|(printed, expected)| printed == expected)
-            .count();
-        let before = &expected[..at];
-        let number = before.iter().filter(|c| **c == '\n').count() + 1;
-        let start = before
-            .iter()
-            .rposition(|c| *c == '\n')
-            .map_or(0, |end| end + 1);
+        let at = both.take_while(|(one, other)| one == other).count();
         let marked = is_white_space(&printed[at..], &expected[at..])
             || is_white_space(&expected[at..], &printed[at..]);
-        let cut = (at - start).saturating_sub(BEFORE);
-        let [printed, expected] = [&printed[start..], &expected[start..]];
-        let shown = |text: &[char]| {
+        let cut = at.saturating_sub(BEFORE);
+        let render = |text: &[char]| {
             let line = text.split(|c| *c == '\n').next().unwrap_or_default();
             match (text, line) {
                 ([], _) => NOTHING.to_owned(),
@@ -119,15 +88,14 @@ impl Difference {
                 _ => window(line, cut, false),
             }
         };
-        let common = window(&expected[..at - start], cut, marked);
-        Some(Self {
-            place: format!("line {number}"),
-            printed: shown(printed),
-            expected: shown(expected),
-            column: common.chars().count(),
+        Self {
+            place: format!("line {}", index + 1),
+            printed: render(&printed),
+            expected: render(&expected),
+            column: window(&expected[..at], cut, marked).chars().count(),
             marked,
-            prompt: prompt(printed, expected),
-        })
+            prompt: prompt(&printed, &expected),
+        }
     }
 
     /// Formats the difference in several lines. `title` names the test case, and `input` is its
@@ -153,13 +121,36 @@ impl Difference {
     }
 }
 
-/// Returns a text as the checker `lines` compares it, without white space at the ends of lines and
-/// without empty lines at the end.
+/// Returns the comparison that the member `checker` of a submission asks for. For a checker that is a
+/// program, the default one gives a hint.
+fn comparison(checker: &Value) -> Comparison {
+    let name = checker.as_str().or_else(|| checker["type"].as_str());
+    let tolerance = match name.map(str::to_ascii_lowercase).as_deref() {
+        Some("tokens") => None,
+        Some("floats") => {
+            let (absolute, relative) = (checker["absolute"].as_f64(), checker["relative"].as_f64());
+            // A tolerance that is given replaces both defaults.
+            let default = absolute.or(relative).map_or(TOLERANCE, |_| 0.0);
+            Some(Tolerance {
+                absolute: absolute.unwrap_or(default),
+                relative: relative.unwrap_or(default),
+            })
+        }
+        Some("exact") => return Comparison::Exact,
+        _ => return Comparison::Lines,
+    };
+    Comparison::Words(WordOptions {
+        tolerance,
+        ignore_case: checker["case_sensitive"] == false,
+        same_space: checker["space_change_sensitive"] == true,
+    })
+}
+
+/// Returns a text with only what the checker `lines` compares.
 fn trimmed(text: &str) -> String {
-    let text = text.trim_ascii_end();
-    let lines = text.split('\n').filter(|_| !text.is_empty());
+    let lines = compare::lines(text.as_bytes()).filter(|_| !text.trim_ascii().is_empty());
     lines
-        .map(|line| format!("{}\n", line.trim_ascii_end()))
+        .map(|line| String::from_utf8_lossy(line) + "\n")
         .collect()
 }
 
@@ -183,19 +174,6 @@ fn prompt(printed: &[char], expected: &[char]) -> Option<String> {
         .filter(|_| !expected.is_empty())?;
     let asks = prompt.contains(char::is_alphabetic) && !prompt.ends_with(char::is_alphanumeric);
     asks.then(|| printable::beginning(prompt, WIDTH))
-}
-
-/// Returns whether two words are equal, or numbers within the tolerance.
-fn is_near(printed: &str, expected: &str, absolute: f64, relative: f64) -> bool {
-    let numbers = printed
-        .parse::<f64>()
-        .ok()
-        .zip(expected.parse::<f64>().ok());
-    printed == expected
-        || numbers.is_some_and(|(printed, expected)| {
-            let distance = (printed - expected).abs();
-            distance <= absolute || distance <= relative * expected.abs()
-        })
 }
 
 /// Returns a part of a text as one line of at most [`WIDTH`] characters, with an ellipsis where it
@@ -238,13 +216,13 @@ mod tests {
 
     use super::*;
 
-    fn said(printed: &str, expected: &str, checker: &Value) -> String {
+    fn describe(printed: &str, expected: &str, checker: &Value) -> String {
         let difference = Difference::of(printed, expected, checker);
         difference.map_or_else(String::new, |difference| difference.describe("test 1", ""))
     }
 
     fn by_lines(printed: &str, expected: &str) -> String {
-        said(printed, expected, &Value::Null)
+        describe(printed, expected, &Value::Null)
     }
 
     #[test]
@@ -275,19 +253,19 @@ mod tests {
             ("a\tb", "a b", ["a→b⏎", "a·b⏎", " ^"]),
             ("a\u{a0}b", "a b", ["a\\u{a0}b⏎", "a·b⏎", " ^"]),
         ] {
-            let said = by_lines(printed, expected);
-            let shown: Vec<_> = said
+            let text = by_lines(printed, expected);
+            let rendered: Vec<_> = text
                 .lines()
                 .skip(1)
                 .take(3)
                 .map(|line| &line[13..])
                 .collect();
-            assert_eq!(shown, lines, "{said}");
-            assert!(said.contains("· is a space"), "{said}");
+            assert_eq!(rendered, lines, "{text}");
+            assert!(text.contains("· is a space"), "{text}");
         }
-        let exact = said("3", "3\n", &json!("exact"));
+        let exact = describe("3", "3\n", &json!("exact"));
         assert!(exact.contains("printed:   3\n  expected:  3⏎\n"), "{exact}");
-        let exact = said("3 \n", "3\n", &json!("exact"));
+        let exact = describe("3 \n", "3\n", &json!("exact"));
         assert!(
             exact.contains("printed:   3·⏎\n  expected:  3⏎\n"),
             "{exact}"
@@ -303,15 +281,15 @@ mod tests {
     #[test]
     fn long_line_is_cut_around_difference() {
         let same = "x".repeat(100);
-        let said = by_lines(&format!("1\n{same}a{same}\n3"), &format!("1\n{same}b\n3"));
-        assert!(said.starts_with("test 1: line 2 is"), "{said}");
+        let text = by_lines(&format!("1\n{same}a{same}\n3"), &format!("1\n{same}b\n3"));
+        assert!(text.starts_with("test 1: line 2 is"), "{text}");
         let begin = format!("…{}", "x".repeat(25));
         let printed = format!("  printed:   {begin}a{}…\n", "x".repeat(34));
-        assert!(said.contains(&printed), "{said}");
-        assert!(said.contains(&format!("  expected:  {begin}b\n")), "{said}");
+        assert!(text.contains(&printed), "{text}");
+        assert!(text.contains(&format!("  expected:  {begin}b\n")), "{text}");
         assert!(
-            said.contains(&format!("\n{}^\n", " ".repeat(13 + 26))),
-            "{said}"
+            text.contains(&format!("\n{}^\n", " ".repeat(13 + 26))),
+            "{text}"
         );
         let less = by_lines("1\n", "1\n2\n");
         assert!(
@@ -326,7 +304,7 @@ mod tests {
 
     #[test]
     fn comparison_follows_checker() {
-        let tokens = |printed, expected| said(printed, expected, &json!("tokens"));
+        let tokens = |printed, expected| describe(printed, expected, &json!("tokens"));
         assert_eq!(tokens("1\n2  3", "1 2 3\n"), "");
         let other = tokens("1\n2 4 5", "1 2 3 5");
         assert!(other.starts_with("test 1: word 3 is"), "{other}");
@@ -334,18 +312,19 @@ mod tests {
             other.contains("printed:   4 5\n  expected:  3 5\n"),
             "{other}"
         );
-        assert_eq!(said("0.5000000000001 x", "0.5 x", &json!("floats")), "");
+        assert_eq!(describe("0.5000000000001 x", "0.5 x", &json!("floats")), "");
         let near = json!({ "type": "floats", "absolute": 0.1 });
-        assert_eq!(said("0.55", "0.5", &near), "");
-        assert!(said("0.7", "0.5", &near).contains("printed:   0.7"));
-        assert!(said("1", "1 2", &near).contains("printed:   (nothing)"));
+        assert_eq!(describe("0.55", "0.5", &near), "");
+        assert!(describe("0.7", "0.5", &near).contains("printed:   0.7"));
+        assert_eq!(describe("NaN", "nan", &near), "");
+        assert!(describe("1", "1 2", &near).contains("printed:   (nothing)"));
     }
 
     #[test]
     fn difference_escapes_control_characters() {
-        let said = by_lines("\u{1b}[2J\u{7}\u{202e}é\u{9b}3\r4", "3");
+        let text = by_lines("\u{1b}[2J\u{7}\u{202e}é\u{9b}3\r4", "3");
         let steers = |c: char| c != '\n' && c.is_control() || c == '\u{202e}';
-        assert!(!said.contains(steers), "{said:?}");
-        assert!(said.contains("\\u{1b}[2J"), "{said}");
+        assert!(!text.contains(steers), "{text:?}");
+        assert!(text.contains("\\u{1b}[2J"), "{text}");
     }
 }

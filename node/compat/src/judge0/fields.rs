@@ -259,7 +259,7 @@ fn field(name: &str, details: &Details, base64: bool) -> Result<Value, NotText> 
             Some(ended) => {
                 let mut printed = ended.compiler_output();
                 let reason = ended.outcome.message.as_deref().unwrap_or_default();
-                if compiled.is_none() && reason.ends_with(" time") {
+                if ended.is_compiler_late() {
                     printed = b"Compilation time limit exceeded.".to_vec();
                 } else if compiled.is_none() && printed.is_empty() {
                     printed = reason.as_bytes().to_vec();

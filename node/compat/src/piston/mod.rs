@@ -172,6 +172,7 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
         };
         let outcome = Outcome {
             verdict,
+            recorded_cause: ended.outcome.cause().filter(|_| failed),
             exit_code: compile.exit_code,
             signal: compile.signal,
             cpu_us: compile.cpu_us,

@@ -245,6 +245,7 @@ impl Jobs {
         let result = JobResult {
             outcome: Outcome {
                 verdict: Verdict::Accepted,
+                recorded_cause: None,
                 exit_code: Some(0),
                 signal: None,
                 cpu_us: 1234,

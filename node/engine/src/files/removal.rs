@@ -15,7 +15,7 @@ impl Files {
     pub fn users(&self, owner: String, hash: FileHash) -> BoxFuture<'_, Result<FileUsers, Error>> {
         Box::pin(async move {
             let users = ledger::read(&self.inner.consensus, move |view| {
-                view.file_users((&owner, hash), &mut Selecting::default())
+                view.file_users(&owner, hash, &mut Selecting::default())
             });
             Ok(users.await?)
         })

@@ -1,7 +1,7 @@
 //! Removal of a finished job before its retention period is over.
 
 use futures::future::BoxFuture;
-use quorun_ledger::{Command, JobId, RULES_FAIR_QUEUE, Rejection, Reply};
+use quorun_ledger::{Command, JobId, Rejection, Reply};
 
 use super::{Error, Jobs};
 use crate::ledger;
@@ -23,11 +23,11 @@ impl Jobs {
             if !there {
                 return Err(Error::NotFound(job));
             }
-            // Nodes that do not know these rules would stop at the command.
-            if rules < RULES_FAIR_QUEUE {
+            let command = Command::Purge { job };
+            if rules < command.needed_rules() {
                 return Err(Error::OlderNodes);
             }
-            match inner.propose(Command::Purge { job }, job).await? {
+            match inner.propose(command, job).await? {
                 Reply::Purged => Ok(()),
                 Reply::Rejected(Rejection::UnknownJob) => Err(Error::NotFound(job)),
                 Reply::Rejected(Rejection::NotFinished) => Err(Error::Unfinished(job)),

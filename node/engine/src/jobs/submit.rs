@@ -221,7 +221,7 @@ impl Inner {
         let watch = self.watchers.watch(id);
         let reply = match early_node(&spec) {
             Some(node) => self.submit_run(node, Submission { id, spec, key }).await?,
-            None => self.propose(submission(id, spec, key), id).await?,
+            None => self.propose(Command::Submit { id, spec, key }, id).await?,
         };
         let reply = match reply {
             Reply::SubmittedAll { jobs } => match jobs[..] {
@@ -303,14 +303,4 @@ impl Inner {
             Refused::NotReady => Error::LanguageNotReady(language),
         })
     }
-}
-
-/// Returns the command that submits one job. If earlier versions would handle the job differently,
-/// it is a command that they do not know.
-fn submission(id: JobId, spec: JobSpec, key: Option<IdempotencyKey>) -> Command {
-    if spec.is_plain() {
-        return Command::Submit { id, spec, key };
-    }
-    let jobs = vec![Submission { id, spec, key }];
-    Command::submit_all(jobs)
 }

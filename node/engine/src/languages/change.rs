@@ -4,9 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_executor::Presence;
-use quorun_ledger::{
-    Command, Language, Limits, NodeId, RULES_FILES, RULES_TEMPLATES, Rejection, Reply,
-};
+use quorun_ledger::{Command, Language, Limits, NewField, NodeId, Rejection, Reply};
 use tracing::info;
 
 use super::catalogue::{Age, Catalogue, LanguageStatus, NoReport, Reports, find, named};
@@ -196,13 +194,7 @@ impl Catalogue {
     /// Returns an error if a node may run a version of Quorun that would lose a field of the
     /// language.
     async fn check_rules(&self, language: &Language) -> Result<(), Error> {
-        let (field, rules) = if !language.requires.is_empty() {
-            ("requires", RULES_FILES)
-        } else if !language.network.is_empty() {
-            ("network", RULES_FILES)
-        } else if !language.preload.is_empty() {
-            ("preload", RULES_TEMPLATES)
-        } else {
+        let Some(NewField { name: field, rules }) = language.newest_field() else {
             return Ok(());
         };
         if ledger::has_rules(&self.parts.consensus, rules).await? {

@@ -1,7 +1,7 @@
 //! Derives the result of a test case from the way in which the checker ended.
 
 use bytes::Bytes;
-use quorun_ledger::job::{Compile, Outcome, Points, Score, Verdict};
+use quorun_ledger::job::{Cause, Compile, Outcome, Party, Points, Reason, Score, Verdict};
 
 use crate::runtime_errors;
 
@@ -13,6 +13,8 @@ const MAX_MESSAGE_BYTES: usize = 1 << 10;
 pub(crate) struct CheckResult {
     /// Verdict for a program that itself ran without an error.
     pub(crate) verdict: Verdict,
+    /// Cause of the verdict.
+    pub(crate) cause: Option<Cause>,
     /// Share of the case's weight that the program receives, if it does not follow from the
     /// verdict.
     pub(crate) score: Option<Score>,
@@ -29,10 +31,12 @@ pub(crate) struct CheckResult {
 }
 
 impl CheckResult {
-    /// Creates a verdict that needs no explanation.
-    pub(crate) const fn plain(verdict: Verdict) -> Self {
+    /// Creates the result of a check that has accepted or rejected the output.
+    pub(crate) fn judged(is_right: bool) -> Self {
+        let cause = (!is_right).then_some(Cause::WRONG_ANSWER);
         Self {
-            verdict,
+            verdict: cause.map_or(Verdict::Accepted, Verdict::of),
+            cause,
             score: None,
             message: None,
             checker_message: None,
@@ -42,44 +46,67 @@ impl CheckResult {
         }
     }
 
-    /// Creates a verdict with its reason.
-    pub(crate) fn because(verdict: Verdict, message: impl Into<String>) -> Self {
+    /// Creates a failure with its explanation.
+    pub(crate) fn failed(cause: Cause, message: impl Into<String>) -> Self {
         Self {
+            verdict: Verdict::of(cause),
+            cause: Some(cause),
             message: Some(message.into()),
-            ..Self::plain(verdict)
+            ..Self::judged(false)
         }
     }
 
     /// Creates the result for a case that could not be judged because the checker failed.
-    pub(super) fn fault(message: impl Into<String>, checker_message: Option<String>) -> Self {
+    pub(super) fn fault(
+        cause: Cause,
+        message: impl Into<String>,
+        checker_message: Option<String>,
+    ) -> Self {
         Self {
             checker_message,
-            ..Self::because(Verdict::InternalError, message)
+            ..Self::failed(cause, message)
         }
     }
 }
 
-/// Returns the exit code of a program that judges, or the result if it did not end by itself. `role`
-/// is what the program is, and `said` is its message.
+/// Returns the exit code of a checker or interactor, or the result if it did not end by itself.
+/// `printed` is its message.
 pub(super) fn exit_code(
-    role: &str,
+    party: Party,
     outcome: &Outcome,
     compile: Option<&Compile>,
-    said: Option<&str>,
+    printed: Option<&str>,
 ) -> Result<i32, Box<CheckResult>> {
+    let role = party.as_str();
     let why = || outcome.message.clone().unwrap_or_default();
     let result = match (outcome.verdict, outcome.exit_code) {
         (Verdict::Accepted | Verdict::RuntimeError, Some(code)) => return Ok(code),
-        (Verdict::Cancelled, _) => CheckResult::because(Verdict::Cancelled, "cancelled"),
+        (Verdict::Cancelled, _) => CheckResult {
+            verdict: Verdict::Cancelled,
+            message: Some("cancelled".to_owned()),
+            ..CheckResult::judged(true)
+        },
         (Verdict::CompileError, _) => {
             let checker_message =
                 compile.and_then(|compile| printed_message(&compile.stdout, &compile.stderr, true));
             CheckResult::fault(
+                party.failed(Reason::NotCompiled),
                 format!("the {role} cannot be compiled: {}", why()),
                 checker_message.map(|text| truncated(&text)),
             )
         }
-        _ => CheckResult::fault(format!("the {role}: {}", why()), said.map(truncated)),
+        _ => {
+            // The checker was the program of its own run.
+            let own = outcome
+                .cause()
+                .filter(|cause| cause.party == Party::Program);
+            let cause = own.map_or(Cause::CLUSTER, |own| party.failed(own.reason));
+            CheckResult::fault(
+                cause,
+                format!("the {role}: {}", why()),
+                printed.map(truncated),
+            )
+        }
     };
     Err(Box::new(result))
 }
@@ -93,57 +120,56 @@ pub(super) fn interpret(
     stderr: &[u8],
 ) -> CheckResult {
     let checker_message = printed_message(stdout, stderr, false);
-    let code = match exit_code("checker", outcome, compile, checker_message.as_deref()) {
+    let code = match exit_code(Party::Checker, outcome, compile, checker_message.as_deref()) {
         Ok(code) => code,
         Err(result) => return *result,
     };
+    let bad_exit = Party::Checker.failed(Reason::ExitCode);
     if matches!(code, 1 | 2) && runtime_errors::is_uncaught(entrypoint, code, stderr) {
         let fault = format!("the checker was ended by an error of its own (exit code {code})");
         let error = String::from_utf8_lossy(stderr.trim_ascii()).into_owned();
-        return CheckResult::fault(fault, Some(truncated(&error)));
+        return CheckResult::fault(bad_exit, fault, Some(truncated(&error)));
     }
     if let Some(text) = &checker_message
         && let Some(score) = partial_score(code, text)
     {
-        let verdict = if score == Score::FULL {
-            Verdict::Accepted
-        } else {
-            Verdict::WrongAnswer
-        };
         return CheckResult {
             score: Some(score),
             checker_message: Some(truncated(text)),
-            ..CheckResult::plain(verdict)
+            ..CheckResult::judged(score == Score::FULL)
         };
     }
     let (score, checker_message) = match checker_message.as_deref().map(score_line) {
         Some(Ok((score, rest))) => (score, Some(rest.to_owned())),
         Some(Err(number)) => {
             let fault = format!("the checker gave the score {number}; a score is from 0 to 1");
-            return CheckResult::fault(fault, checker_message.map(|text| truncated(&text)));
+            let cause = Party::Checker.failed(Reason::InvalidResult);
+            return CheckResult::fault(cause, fault, checker_message.map(|text| truncated(&text)));
         }
         None => (None, None),
     };
     let checker_message = checker_message
         .map(|text| truncated(&text))
         .filter(|text| !text.is_empty());
-    let judged = |verdict| CheckResult {
+    let judged = |is_right| CheckResult {
         score,
         checker_message: checker_message.clone(),
-        ..CheckResult::plain(verdict)
+        ..CheckResult::judged(is_right)
     };
     match (code, score) {
-        (0 | 42, _) => judged(Verdict::Accepted),
+        (0 | 42, _) => judged(true),
         // testlib also uses 4 (too much output) and 8 (too little output).
-        (1 | 2 | 4 | 8 | 43, _) => judged(Verdict::WrongAnswer),
+        (1 | 2 | 4 | 8 | 43, _) => judged(false),
         // Programs that use testlib exit with 7. Within testlib, 5 is the number of this result.
-        (5 | 7, Some(Score::FULL)) => judged(Verdict::Accepted),
-        (5 | 7, Some(_)) => judged(Verdict::WrongAnswer),
+        (5 | 7, Some(Score::FULL)) => judged(true),
+        (5 | 7, Some(_)) => judged(false),
         (code @ (5 | 7), None) => CheckResult::fault(
+            bad_exit,
             format!("the checker ended with exit code {code}, but its first line is not a score"),
             checker_message,
         ),
         (code, _) => CheckResult::fault(
+            bad_exit,
             format!("the checker ended with exit code {code}"),
             checker_message,
         ),
@@ -217,6 +243,17 @@ pub(super) fn truncated(text: &str) -> String {
 mod tests {
     use super::*;
 
+    impl CheckResult {
+        /// Like [`assert_recoverable`](crate::verdict::tests::assert_recoverable) for an outcome.
+        pub(crate) fn assert_recoverable(&self) {
+            crate::verdict::tests::assert_recoverable(&Outcome {
+                recorded_cause: self.cause,
+                message: self.message.clone(),
+                ..Outcome::without_run(self.verdict, "")
+            });
+        }
+    }
+
     fn ended(code: Option<i32>) -> Outcome {
         Outcome {
             exit_code: code,
@@ -233,13 +270,10 @@ mod tests {
     }
 
     fn of(code: i32, stdout: &str, stderr: &str) -> CheckResult {
-        interpret(
-            "a",
-            &ended(Some(code)),
-            None,
-            stdout.as_bytes(),
-            stderr.as_bytes(),
-        )
+        let (stdout, stderr) = (stdout.as_bytes(), stderr.as_bytes());
+        let checked = interpret("a", &ended(Some(code)), None, stdout, stderr);
+        checked.assert_recoverable();
+        checked
     }
 
     fn millionths(checked: &CheckResult) -> Option<u32> {
@@ -299,6 +333,25 @@ mod tests {
         assert_eq!(checked.verdict, Verdict::InternalError);
         assert!(checked.message.unwrap().contains("cannot be compiled"));
         assert_eq!(checked.checker_message.as_deref(), Some("line 1: no"));
+    }
+
+    #[test]
+    fn checker_is_blamed_for_its_own_failure_only() {
+        let late = Party::Program.failed(Reason::CpuTime);
+        let broken = Party::Compiler.failed(Reason::ExitCode);
+        for (own, message, cause) in [
+            (
+                late,
+                "more than 1 ms of CPU time",
+                Party::Checker.failed(Reason::CpuTime),
+            ),
+            (broken, "why", Party::Checker.failed(Reason::NotCompiled)),
+            (Cause::CLUSTER, "why", Cause::CLUSTER),
+        ] {
+            let checked = interpret("a", &Outcome::failed(own, message), None, b"", b"");
+            assert_eq!(checked.cause, Some(cause));
+            checked.assert_recoverable();
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //! answer and a folder, exits with 42 or 43, and may leave further information in that folder.
 
 use bytes::Bytes;
-use quorun_ledger::job::{JobResult, OutputFile, Points, Score, Verdict};
+use quorun_ledger::job::{JobResult, OutputFile, Party, Points, Reason, Score};
 use quorun_ledger::{Content, SourceFile};
 
 use super::check_result::{CheckResult, exit_code, printed_message, truncated};
@@ -62,42 +62,53 @@ fn path(name: &str) -> String {
 }
 
 /// Derives the result of a case, or of one of its passes, from the run of a checker or interactor.
-/// `role` says which of them it is.
-pub(super) fn interpret(role: &str, result: JobResult, feedback: &mut Feedback) -> CheckResult {
+/// `party` says which of them it is.
+pub(super) fn interpret(party: Party, result: JobResult, feedback: &mut Feedback) -> CheckResult {
     let JobResult { outcome, output } = result;
     let left = feedback.update(output.files);
     // An interactor's stdout was for the program.
-    let stdout = if role == "checker" {
+    let stdout = if party == Party::Checker {
         &output.stdout[..]
     } else {
         b""
     };
-    let said = feedback.text("judgemessage.txt");
-    let said = said.or_else(|| printed_message(stdout, &output.stderr, false));
-    let said = said.map(|text| truncated(&text));
-    let code = match exit_code(role, &outcome, output.compile.as_ref(), said.as_deref()) {
+    let checker_message = feedback.text("judgemessage.txt");
+    let checker_message =
+        checker_message.or_else(|| printed_message(stdout, &output.stderr, false));
+    let checker_message = checker_message.map(|text| truncated(&text));
+    let code = match exit_code(
+        party,
+        &outcome,
+        output.compile.as_ref(),
+        checker_message.as_deref(),
+    ) {
         Ok(code) => code,
         Err(result) => return *result,
     };
-    let fault = |why: String| CheckResult::fault(format!("the {role} {why}"), said.clone());
+    let failed = |reason, why: String| {
+        let message = format!("the {} {why}", party.as_str());
+        CheckResult::fault(party.failed(reason), message, checker_message.clone())
+    };
+    let fault = |why| failed(Reason::InvalidResult, why);
     if let Err(why) = left {
         return fault(format!("left a file that cannot be read: {why}"));
     }
     let next_pass = feedback.take("nextpass.in");
-    let verdict = match code {
-        42 => Verdict::Accepted,
+    let is_right = match code {
+        42 => true,
         43 if next_pass.is_some() => {
             return fault("asked for another pass, but exited with 43".to_owned());
         }
-        43 => Verdict::WrongAnswer,
+        43 => false,
         _ => {
-            return fault(format!(
-                "ended with exit code {code}, which is neither 42 nor 43"
-            ));
+            return failed(
+                Reason::ExitCode,
+                format!("ended with exit code {code}, which is neither 42 nor 43"),
+            );
         }
     };
     let (mut points, mut score) = (None, None);
-    if verdict == Verdict::Accepted {
+    if is_right {
         if let Some(text) = feedback.text("score.txt") {
             points = text.parse().ok().and_then(Points::new);
             if points.is_none() {
@@ -115,16 +126,16 @@ pub(super) fn interpret(role: &str, result: JobResult, feedback: &mut Feedback) 
     CheckResult {
         score,
         points,
-        checker_message: said,
+        checker_message,
         team_message: feedback.text("teammessage.txt"),
         next_pass,
-        ..CheckResult::plain(verdict)
+        ..CheckResult::judged(is_right)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::job::{Outcome, Output};
+    use quorun_ledger::job::{Outcome, Output, Verdict};
 
     use super::*;
 
@@ -147,7 +158,9 @@ mod tests {
                 ..Output::default()
             },
         };
-        interpret("checker", result, feedback)
+        let checked = interpret(Party::Checker, result, feedback);
+        checked.assert_recoverable();
+        checked
     }
 
     #[test]

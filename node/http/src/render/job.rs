@@ -8,7 +8,7 @@ use uuid::{Uuid, uuid};
 
 use super::delivery;
 use super::results::{self, ViewOptions};
-use super::values::{Encoding, priority, state, time, us_to_ms, verdict, whole_ms};
+use super::values::{Encoding, cause, priority, state, time, us_to_ms, verdict, whole_ms};
 
 /// Returns the id of a job as answers contain it.
 pub fn id(id: ledger::JobId) -> Uuid {
@@ -20,9 +20,9 @@ pub fn summary(job: &ledger::Job) -> Job {
     let outcome = job.outcome.as_ref();
     let judged = outcome.and_then(|o| o.judged);
     let earned = judged.and_then(|j| j.earned);
-    let kept = outcome.and_then(|o| o.message.as_deref());
     Job {
         attempts: job.attempt,
+        cause: outcome.and_then(cause),
         cpu_ms: outcome.map(|o| us_to_ms(o.cpu_us)),
         exit_code: outcome.and_then(|o| o.exit_code),
         finished_at: job.finished_ms.map(time),
@@ -31,7 +31,7 @@ pub fn summary(job: &ledger::Job) -> Job {
         language: job.language.clone(),
         max_points: earned.map(|earned| earned.most.get()),
         memory_kb: outcome.map(|o| o.memory_kb),
-        message: kept.map(|kept| message(kept).to_owned()),
+        message: outcome.and_then(|o| o.public_message().map(str::to_owned)),
         node: job.node,
         owner: job.owner.clone(),
         points: earned.map(|earned| earned.points.get()),
@@ -52,17 +52,6 @@ pub fn summary(job: &ledger::Job) -> Job {
         verdict: outcome.map(|o| verdict(o.verdict)),
         wall_ms: outcome.map(|o| us_to_ms(o.wall_us)),
         ..Job::default()
-    }
-}
-
-/// Returns a message as clients see it.
-///
-/// The ledger has one text for cancelled jobs, which must be the same on nodes of all versions. It
-/// names the submitter, but an admin may have cancelled the job, so clients see a neutral word.
-pub fn message(kept: &str) -> &str {
-    match kept {
-        ledger::CANCELLED => "cancelled",
-        other => other,
     }
 }
 

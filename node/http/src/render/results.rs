@@ -9,7 +9,7 @@ use quorun_api::words;
 use quorun_ledger::job::network;
 use quorun_ledger::{self as ledger, Content, Points, Score, SourceFile, TestCase};
 
-use super::values::{Encoding, us_to_ms, verdict};
+use super::values::{Encoding, cause, us_to_ms, verdict};
 use crate::submission::content::{shown_file, shown_text};
 
 /// Encoding and optional parts of a job's representation.
@@ -144,6 +144,7 @@ pub fn ended(attempt: u32, index: u32, result: &ledger::TestResult) -> TestEvent
     let outcome = &result.outcome;
     TestEvent {
         attempt,
+        cause: cause(outcome),
         cpu_ms: us_to_ms(outcome.cpu_us),
         exit_code: outcome.exit_code,
         hidden: result.hidden,
@@ -178,6 +179,7 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
     let secret = result.hidden && show.cases.is_none();
     let outcome = &result.outcome;
     let mut shown = TestResult {
+        cause: cause(outcome),
         cpu_ms: Some(us_to_ms(outcome.cpu_us)),
         exit_code: Some(outcome.exit_code),
         hidden: result.hidden,

@@ -6,9 +6,10 @@ use std::time::{Duration, SystemTime};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
+use quorun_api::job::Cause;
 use quorun_api::words;
 use quorun_executor::Stream;
-use quorun_ledger::{DeliveryState, JobState, Priority, Verdict};
+use quorun_ledger::{DeliveryState, JobState, Outcome, Party, Priority, Reason, Verdict};
 
 /// Converts microseconds to milliseconds, rounded.
 pub const fn us_to_ms(us: u64) -> u64 {
@@ -47,6 +48,45 @@ pub const fn verdict(verdict: Verdict) -> words::Verdict {
         Verdict::Cancelled => words::Verdict::Cancelled,
         Verdict::InternalError => words::Verdict::InternalError,
     }
+}
+
+/// Returns the cause of an outcome's verdict, if it has one.
+pub fn cause(outcome: &Outcome) -> Option<Cause> {
+    let cause = outcome.cause()?;
+    let party = match cause.party {
+        Party::Program => words::Party::Program,
+        Party::Compiler => words::Party::Compiler,
+        Party::Checker => words::Party::Checker,
+        Party::Interactor => words::Party::Interactor,
+        Party::Cluster => words::Party::Cluster,
+    };
+    let reason = match cause.reason {
+        Reason::CpuTime => words::Reason::CpuTime,
+        Reason::WallTime => words::Reason::WallTime,
+        Reason::Memory => words::Reason::Memory,
+        Reason::Output => words::Reason::Output,
+        Reason::FileSize => words::Reason::FileSize,
+        Reason::Processes => words::Reason::Processes,
+        Reason::Sockets => words::Reason::Sockets,
+        Reason::Signal(_) => words::Reason::Signal,
+        Reason::ExitCode => words::Reason::ExitCode,
+        Reason::NotStarted => words::Reason::NotStarted,
+        Reason::SyntaxError => words::Reason::SyntaxError,
+        Reason::WrongAnswer => words::Reason::WrongAnswer,
+        Reason::LongAnswer => words::Reason::LongAnswer,
+        Reason::NotCompiled => words::Reason::NotCompiled,
+        Reason::InvalidResult => words::Reason::InvalidResult,
+        Reason::Internal => words::Reason::Internal,
+    };
+    let signal = match cause.reason {
+        Reason::Signal(signal) => Some(signal),
+        _ => None,
+    };
+    Some(Cause {
+        party,
+        reason,
+        signal,
+    })
 }
 
 /// Returns the word for a priority.

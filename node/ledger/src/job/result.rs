@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::cause::{Cause, Party, Reason};
 use super::groups::GroupResult;
 use super::judging::{Judged, OutputFile, TestResult};
 use super::network::Connections;
@@ -46,6 +47,29 @@ impl Verdict {
         Self::InternalError,
     ];
 
+    /// Returns the verdict that a cause leads to.
+    #[must_use]
+    pub const fn of(cause: Cause) -> Self {
+        match cause.party {
+            Party::Compiler => Self::CompileError,
+            Party::Checker | Party::Interactor | Party::Cluster => Self::InternalError,
+            Party::Program => match cause.reason {
+                Reason::CpuTime | Reason::WallTime => Self::TimeLimit,
+                Reason::Memory => Self::MemoryLimit,
+                Reason::Output => Self::OutputLimit,
+                Reason::SyntaxError | Reason::NotCompiled => Self::CompileError,
+                Reason::WrongAnswer | Reason::LongAnswer => Self::WrongAnswer,
+                Reason::FileSize
+                | Reason::Processes
+                | Reason::Sockets
+                | Reason::Signal(_)
+                | Reason::ExitCode
+                | Reason::NotStarted => Self::RuntimeError,
+                Reason::InvalidResult | Reason::Internal => Self::InternalError,
+            },
+        }
+    }
+
     /// Returns the verdict with this name in the API.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
@@ -76,6 +100,10 @@ impl Verdict {
 pub struct Outcome {
     /// Verdict on the attempt.
     pub verdict: Verdict,
+    /// Cause of the verdict. Read it with [`cause`](Self::cause), because the ledger records it only
+    /// under the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
+    #[serde(rename = "cause", default, skip_serializing_if = "Option::is_none")]
+    pub recorded_cause: Option<Cause>,
     /// Exit code of the program. `None` if a signal ended it or if it never ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
@@ -91,7 +119,7 @@ pub struct Outcome {
     /// Peak memory of the run step, in KiB.
     #[serde(default)]
     pub memory_kb: u64,
-    /// The limit that was exceeded, or the reason why Quorun could not run the job.
+    /// Explanation of the verdict for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// Summary of the test cases, if the job has any.
@@ -100,11 +128,29 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// Creates an outcome for a job that Quorun ended itself, without running the program.
+    /// Creates the outcome of a failure, without measurements.
+    #[must_use]
+    pub fn failed(cause: Cause, message: impl Into<String>) -> Self {
+        Self {
+            recorded_cause: Some(cause),
+            ..Self::without_run(Verdict::of(cause), message)
+        }
+    }
+
+    /// Turns the outcome into a failure with this cause. The measurements stay.
+    pub fn fail(&mut self, cause: Cause, message: impl Into<String>) {
+        self.verdict = Verdict::of(cause);
+        self.recorded_cause = Some(cause);
+        self.message = Some(message.into());
+    }
+
+    /// Creates an outcome without measurements and without a cause. For a failure, use
+    /// [`failed`](Self::failed).
     #[must_use]
     pub fn without_run(verdict: Verdict, message: impl Into<String>) -> Self {
         Self {
             verdict,
+            recorded_cause: None,
             exit_code: None,
             signal: None,
             cpu_us: 0,
@@ -231,7 +277,7 @@ impl JobResult {
     #[must_use]
     pub fn internal_error(message: impl Into<String>) -> Self {
         Self {
-            outcome: Outcome::without_run(Verdict::InternalError, message),
+            outcome: Outcome::failed(Cause::CLUSTER, message),
             output: Output::default(),
         }
     }

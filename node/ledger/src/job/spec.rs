@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::groups::TestGroup;
-use super::judging::{Checker, Protocol, TestCase, is_lines};
+use super::judging::{Checker, TestCase, is_lines};
 use super::session::InSession;
 use super::{JobProblem, Rejudge};
-use crate::callback::{Callback, CallbackFormat};
+use crate::callback::Callback;
 use crate::codec::is_false;
 use crate::content::{Content, StoredContent};
 use crate::language::{Pinned, needed};
@@ -17,7 +17,6 @@ use crate::owner::Owner;
 use crate::priority::Priority;
 use crate::program::{Commands, Limits, SourceFile};
 use crate::requirement::with_requirements;
-use crate::versions::{RULES_FILES, RULES_TEMPLATES};
 
 /// Size of a terminal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,62 +136,6 @@ pub struct JobSpec {
 }
 
 impl JobSpec {
-    /// Returns whether all versions of Quorun queue, count and run the job in the same way.
-    #[must_use]
-    pub fn is_plain(&self) -> bool {
-        self.priority == Priority::Normal
-            && self.callback.is_none()
-            && self.owner.is_none()
-            && self.tests.is_empty()
-            && is_lines(&self.checker)
-            && self.outputs.is_empty()
-            && !self.interactive
-            && self.definition.is_none()
-            && self.compile_args.is_empty()
-            && !self.fresh_interpreter
-            && self.problem.is_none()
-            && self.requires.is_empty()
-            && self.commands.is_none()
-            && self.session.is_none()
-            && !self.output_order
-            && self.trace.is_none()
-            && self.network.is_empty()
-    }
-
-    /// Returns the rules that all nodes must know before the job can be submitted. Nodes without them
-    /// lose a field of the job, or cannot read it.
-    #[must_use]
-    pub fn needed_rules(&self) -> u32 {
-        let program = self.checker.program();
-        let is_new = matches!(self.checker, Checker::Words(_) | Checker::Interactor(_))
-            || program.is_some_and(|p| p.protocol != Protocol::Testlib || !p.args.is_empty())
-            || !self.groups.is_empty()
-            || self.passes.is_some()
-            || self.parallel.is_some()
-            || self.problem.is_some()
-            || !self.requires.is_empty()
-            || self.commands.is_some()
-            || self.session.is_some()
-            || self.output_order
-            || self.trace.is_some()
-            || !self.network.is_empty()
-            || self
-                .callback
-                .as_ref()
-                .is_some_and(|c| c.format != CallbackFormat::Quorun)
-            || self.stored_files().next().is_some()
-            || self.tests.iter().any(|case| {
-                !case.args.is_empty() || case.checker_args.is_some() || !case.files.is_empty()
-            });
-        if is_new {
-            RULES_FILES
-        } else if self.fresh_interpreter {
-            RULES_TEMPLATES
-        } else {
-            0
-        }
-    }
-
     /// Returns what a node must meet to run the job. See [`Job::needs`](crate::Job::needs).
     #[must_use]
     pub fn needs(&self) -> Cow<'_, str> {
@@ -369,33 +312,6 @@ mod tests {
             assert!(!holds(&spec, name) && !holds(&output, name), "{name}");
         }
         assert!(!codec::decode::<JobSpec>(&spec).unwrap().stop_on_failure);
-    }
-
-    #[test]
-    fn is_plain_detects_new_fields() {
-        let plain = JobSpec::default();
-        assert!(plain.is_plain());
-        let changes: [fn(&mut JobSpec); 14] = [
-            |spec| spec.priority = Priority::High,
-            |spec| spec.callback = Some(Callback::default()),
-            |spec| spec.owner = Some(Owner::default()),
-            |spec| spec.tests.push(TestCase::default()),
-            |spec| spec.checker = Checker::Exact,
-            |spec| spec.outputs.push("a".to_owned()),
-            |spec| spec.interactive = true,
-            |spec| spec.compile_args.push("-g".to_owned()),
-            |spec| spec.fresh_interpreter = true,
-            |spec| spec.requires.push("gpu".to_owned()),
-            |spec| spec.commands = Some(Box::default()),
-            |spec| spec.output_order = true,
-            |spec| spec.trace = Some(String::new()),
-            |spec| spec.network.push("host".to_owned()),
-        ];
-        for (n, change) in changes.iter().enumerate() {
-            let mut spec = plain.clone();
-            change(&mut spec);
-            assert!(!spec.is_plain(), "change {n}");
-        }
     }
 
     #[test]

@@ -2,8 +2,9 @@
 //!
 //! All nodes must apply an entry in the same way, so new rules begin with an entry of the log. The
 //! log of a new cluster begins with the [`first_commands`]: no job exists yet, so nothing has to be
-//! converted. In any other ledger, the leader proposes the command that [`next_rules`] returns, as
-//! soon as all nodes know the rules.
+//! converted. They stop short of the newest rules, because a founding node may run the previous
+//! release. From then on, the leader proposes the command that [`next_rules`] returns, as soon as all
+//! nodes know the rules.
 
 use crate::command::{Command, Reply};
 use crate::counters::{
@@ -21,8 +22,8 @@ use super::released;
 /// apply.
 const AT_ONCE: u32 = 500;
 
-/// The newest rules that every version knows that can be in one cluster with this one.
-const KNOWN_TO_ALL: u32 = RULES_FAIR_QUEUE;
+/// Rules of the previous release, the oldest version that can form a cluster with this one.
+const KNOWN_TO_ALL: u32 = RULES_FILES;
 
 /// Returns the rules in their order, each with the command that begins them.
 const fn steps() -> [(u32, Command); 6] {

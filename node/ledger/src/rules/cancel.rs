@@ -2,15 +2,12 @@
 
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
+use crate::job::released::CANCELLED;
 use crate::job::{JobId, JobResult, JobState, Outcome, Output, Verdict};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
 use super::jobs;
-
-/// Message of a cancelled job. It must never change, because all nodes must write the same record.
-/// The ledger does not know who cancelled the job.
-pub const CANCELLED: &str = "cancelled by the submitter";
 
 /// Ends the job at once. If the job is running, its worker is told to stop it. The attempt keeps
 /// its slot until the worker has done so.

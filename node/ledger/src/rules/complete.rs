@@ -1,7 +1,7 @@
 //! Reports by workers about the end of an attempt.
 
 use crate::command::{Completion, Reply};
-use crate::job::{Job, JobId, JobResult, JobState};
+use crate::job::{Job, JobId, JobResult, JobState, Outcome};
 use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
@@ -92,11 +92,17 @@ fn is_current(job: &Job, attempt: u32, node: NodeId) -> bool {
     job.state == JobState::Running && job.attempt == attempt && job.node == Some(node)
 }
 
+/// Returns whether the job has this result already. Causes are not compared, because the first report
+/// may have lost its cause to older rules.
 fn is_repeated(job: &Job, attempt: u32, node: NodeId, result: &JobResult) -> bool {
+    let without_cause = |outcome: &Outcome| Outcome {
+        recorded_cause: None,
+        ..outcome.clone()
+    };
     job.state == JobState::Finished
         && job.attempt == attempt
         && job.node == Some(node)
-        && job.outcome.as_ref() == Some(&result.outcome)
+        && job.outcome.as_ref().map(without_cause) == Some(without_cause(&result.outcome))
 }
 
 /// Frees the slot of an attempt that its worker has reported, even if the job was cancelled

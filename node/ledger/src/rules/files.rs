@@ -113,7 +113,7 @@ pub(super) fn store_outputs<S: Store>(
         let Some(hash) = file.stored else {
             continue;
         };
-        let stored = store(tx, (owner, hash), file.size, retention_ms, max_bytes, None)?;
+        let stored = store(tx, owner, hash, file.size, retention_ms, max_bytes, None)?;
         if matches!(stored, Reply::Rejected(_)) {
             file.stored = None;
             file.not_stored = Some(NO_ROOM.to_owned());
@@ -128,13 +128,14 @@ pub(super) fn store_outputs<S: Store>(
 /// that are judged by the old version hold only its manifest, so each file records that manifest.
 pub(super) fn release_for_problem<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, name): (&str, &str),
+    owner: &str,
+    name: &str,
     old: &ProblemContent,
     kept: &BTreeSet<FileHash>,
 ) -> Result<(), StoreError> {
     if tx.counters.rules >= RULES_KEEPING {
         for hash in &old.files {
-            forget_versions(tx, (owner, *hash))?;
+            forget_versions(tx, owner, *hash)?;
             // Even without such a job: a submission may be on its way.
             if tx.view().file(owner, *hash)?.is_some() {
                 tx.put(keys::file_of_version(*hash, owner, old.manifest.hash), &())?;
@@ -143,7 +144,7 @@ pub(super) fn release_for_problem<S: Store>(
     }
     for hash in old.all_files().filter(|hash| !kept.contains(hash)) {
         tx.remove(keys::file_of_problem(hash, owner, name))?;
-        extend(tx, (owner, hash), POSTPONED_MS)?;
+        extend(tx, owner, hash, POSTPONED_MS)?;
     }
     Ok(())
 }
@@ -151,7 +152,8 @@ pub(super) fn release_for_problem<S: Store>(
 /// Removes a file's records of earlier versions of problems by which no job is judged any more.
 fn forget_versions<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
 ) -> Result<(), StoreError> {
     for manifest in tx.view().versions_with_file(owner, hash)? {
         if tx.view().judged_by(owner, manifest)?.is_none() {
@@ -164,14 +166,15 @@ fn forget_versions<S: Store>(
 /// Adds a file to those of an owner, or extends its retention if the owner has it already.
 pub(super) fn store<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
     size: u64,
     retention_ms: u64,
     max_bytes: u64,
     name: Option<&str>,
 ) -> Result<Reply, StoreError> {
-    if let Some(file) = extend(tx, (owner, hash), retention_ms)? {
-        set_name(tx, (owner, hash), name)?;
+    if let Some(file) = extend(tx, owner, hash, retention_ms)? {
+        set_name(tx, owner, hash, name)?;
         let created = false;
         return Ok(Reply::FileStored { file, created });
     }
@@ -195,7 +198,7 @@ pub(super) fn store<S: Store>(
     tx.put(keys::file(hash, owner), &file)?;
     tx.put(keys::owned_file(owner, hash), &())?;
     tx.put(keys::file_expiry(file.expires_ms, hash, owner), &())?;
-    set_name(tx, (owner, hash), name)?;
+    set_name(tx, owner, hash, name)?;
     tx.events.push(Event::FileChanged { hash });
     let created = true;
     Ok(Reply::FileStored { file, created })
@@ -205,7 +208,8 @@ pub(super) fn store<S: Store>(
 /// first one.
 fn set_name<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
     name: Option<&str>,
 ) -> Result<(), StoreError> {
     let Some(name) = name else { return Ok(()) };
@@ -216,7 +220,7 @@ fn set_name<S: Store>(
     }
     let names = names_of(tx, owner, hash)?;
     if names.len() >= MAX_NAMES {
-        remove_name(tx, (owner, hash), &names[0])?;
+        remove_name(tx, owner, hash, &names[0])?;
     }
     tx.put(keys::file_name(owner, name), &hash)?;
     tx.put(keys::name_of_file(hash, owner, name), &())
@@ -240,7 +244,8 @@ fn names_of<S: Store>(
 
 fn remove_name<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
     name: &str,
 ) -> Result<(), StoreError> {
     tx.remove(keys::file_name(owner, name))?;
@@ -250,10 +255,11 @@ fn remove_name<S: Store>(
 /// Extends the retention of a file because it was used.
 pub(super) fn keep<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
     retention_ms: u64,
 ) -> Result<Reply, StoreError> {
-    Ok(match extend(tx, (owner, hash), retention_ms)? {
+    Ok(match extend(tx, owner, hash, retention_ms)? {
         Some(file) => Reply::FileStored {
             file,
             created: false,
@@ -273,7 +279,7 @@ pub(super) fn remove<S: Store>(
     }
     let mut removed = false;
     while let Some((owner, file)) = tx.view().find_file(only, hash)? {
-        remove_one(tx, (&owner, hash), file)?;
+        remove_one(tx, &owner, hash, file)?;
         removed = true;
     }
     Ok(if removed {
@@ -298,11 +304,11 @@ pub(super) fn expire<S: Store>(tx: &mut Transaction<S>, limit: u32) -> Result<Re
             break;
         }
         let file = tx.view().file(owner, hash)?.ok_or_else(|| missing(hash))?;
-        let users = tx.view().file_users((owner, hash), &mut selecting)?;
+        let users = tx.view().file_users(owner, hash, &mut selecting)?;
         if users.found.is_empty() {
-            remove_one(tx, (owner, hash), file)?;
+            remove_one(tx, owner, hash, file)?;
         } else {
-            extend(tx, (owner, hash), POSTPONED_MS)?;
+            extend(tx, owner, hash, POSTPONED_MS)?;
         }
         files += 1;
     }
@@ -326,7 +332,7 @@ pub(super) fn keep_until<S: Store>(
         if expires_ms >= until_ms {
             return Ok(false);
         }
-        extend_until(tx, (owner, hash), until_ms)?.ok_or_else(|| missing(hash))?;
+        extend_until(tx, owner, hash, until_ms)?.ok_or_else(|| missing(hash))?;
     }
     Ok(true)
 }
@@ -338,16 +344,18 @@ fn missing(hash: FileHash) -> StoreError {
 /// Extends the retention of a file. Returns `None` if the owner does not have it.
 fn extend<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
     retention_ms: u64,
 ) -> Result<Option<StoredFile>, StoreError> {
     let until = tx.counters.time_ms.saturating_add(retention_ms);
-    extend_until(tx, (owner, hash), until)
+    extend_until(tx, owner, hash, until)
 }
 
 fn extend_until<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
     until: u64,
 ) -> Result<Option<StoredFile>, StoreError> {
     let Some(mut file) = tx.view().file(owner, hash)? else {
@@ -364,13 +372,14 @@ fn extend_until<S: Store>(
 
 fn remove_one<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, hash): (&str, FileHash),
+    owner: &str,
+    hash: FileHash,
     file: StoredFile,
 ) -> Result<(), StoreError> {
     for name in names_of(tx, owner, hash)? {
-        remove_name(tx, (owner, hash), &name)?;
+        remove_name(tx, owner, hash, &name)?;
     }
-    forget_versions(tx, (owner, hash))?;
+    forget_versions(tx, owner, hash)?;
     tx.remove(keys::file(hash, owner))?;
     tx.remove(keys::owned_file(owner, hash))?;
     tx.remove(keys::file_expiry(file.expires_ms, hash, owner))?;

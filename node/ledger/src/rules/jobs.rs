@@ -134,8 +134,9 @@ pub(super) fn free_slot<S: Store>(
 pub(super) fn finish<S: Store>(
     tx: &mut Transaction<S>,
     mut job: Job,
-    result: JobResult,
+    mut result: JobResult,
 ) -> Result<(), StoreError> {
+    result.restrict_to(tx.counters.rules);
     match job.state {
         JobState::Queued => dequeue(tx, &mut job).map(drop)?,
         JobState::Running => tx.counters.running -= 1,

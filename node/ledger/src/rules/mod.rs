@@ -32,7 +32,6 @@ use crate::store::{Store, StoreError};
 use crate::transaction::{Applied, Transaction};
 
 pub use begin::{first_commands, next_rules};
-pub use cancel::CANCELLED;
 pub use languages::MAX_ENTRIES as MAX_LANGUAGES;
 pub use problems::MAX_PROBLEMS;
 pub use purge::PURGED_MS;
@@ -183,20 +182,20 @@ fn apply<S: Store>(
             name,
         } => {
             let name = name.as_deref();
-            files::store(tx, (&owner, hash), size, retention_ms, max_bytes, name)
+            files::store(tx, &owner, hash, size, retention_ms, max_bytes, name)
         }
         Command::KeepFile {
             owner,
             hash,
             retention_ms,
-        } => files::keep(tx, (&owner, hash), retention_ms),
+        } => files::keep(tx, &owner, hash, retention_ms),
         Command::RemoveFile { only, hash } => files::remove(tx, only.as_deref(), hash),
         Command::ExpireFiles { limit } => files::expire(tx, limit),
         Command::StoreProblem {
             owner,
             name,
             content,
-        } => problems::store(tx, (&owner, name), *content),
+        } => problems::store(tx, &owner, name, *content),
         Command::RemoveProblem { owner, name } => problems::remove(tx, &owner, &name),
         Command::Rejudge { id, selection } => rejudge::create(tx, id, *selection),
         Command::RejudgeJobs {

@@ -18,7 +18,8 @@ pub const MAX_PROBLEMS: u32 = 10_000;
 /// Adds a problem, or replaces the owner's problem with this name.
 pub(super) fn store<S: Store>(
     tx: &mut Transaction<S>,
-    (owner, name): (&str, String),
+    owner: &str,
+    name: String,
     content: ProblemContent,
 ) -> Result<Reply, StoreError> {
     let old = tx.view().problem(owner, &name)?;
@@ -45,7 +46,7 @@ pub(super) fn store<S: Store>(
         tx.put(keys::file_of_problem(*hash, owner, &name), &())?;
     }
     if let Some(old) = &old {
-        files::release_for_problem(tx, (owner, &name), &old.content, &new)?;
+        files::release_for_problem(tx, owner, &name, &old.content, &new)?;
     }
     let now = tx.counters.time_ms;
     let version = old.as_ref().map_or(0, |old| old.version) + 1;
@@ -68,7 +69,7 @@ pub(super) fn remove<S: Store>(
     let Some(old) = tx.view().problem(owner, name)? else {
         return Ok(Reply::Rejected(Rejection::UnknownProblem));
     };
-    files::release_for_problem(tx, (owner, name), &old.content, &BTreeSet::new())?;
+    files::release_for_problem(tx, owner, name, &old.content, &BTreeSet::new())?;
     tx.remove(keys::problem(owner, name))?;
     match tx.view().problems_of(owner)? {
         0 | 1 => tx.remove(keys::problem_count(owner))?,

@@ -1,6 +1,6 @@
 //! Older rules: replay of logs that began with them, and conversion of their jobs.
 //!
-//! The released program (commit 5241073) began the log of each new cluster with older rules, and
+//! The first release began the log of each new cluster with older rules, and
 //! switched to today's some seconds later. This module exists for such logs. A cluster that this
 //! program forms never enters it, see [`begin`](super::begin).
 //!
@@ -141,7 +141,7 @@ fn convert_size<S: Store>(tx: &mut Transaction<S>, mut job: Job) -> Result<u64, 
     let view = tx.view();
     let Some(spec) = view.spec(job.id)? else {
         return Err(StoreError::Inconsistent(format!(
-            "of job {} it is not there what was submitted",
+            "the submission of job {} is missing",
             job.id
         )));
     };

@@ -46,7 +46,7 @@ impl<S: Store> View<S> {
             if expires_ms > now_ms {
                 break;
             }
-            let users = self.file_users((owner, hash), &mut selecting)?;
+            let users = self.file_users(owner, hash, &mut selecting)?;
             expired.files += u64::from(users.found.iter().all(ends));
         }
         Ok(expired)

@@ -60,7 +60,8 @@ impl<S: Store> View<S> {
     /// Returns an error if the store cannot be read.
     pub fn file_users(
         &self,
-        (owner, hash): (&str, FileHash),
+        owner: &str,
+        hash: FileHash,
         selecting: &mut Selecting,
     ) -> Result<FileUsers, StoreError> {
         let mut users = FileUsers::default();
@@ -115,7 +116,7 @@ impl<S: Store> View<S> {
             if only.is_some_and(|only| only != owner) {
                 continue;
             }
-            let users = self.file_users((owner, hash), &mut selecting)?;
+            let users = self.file_users(owner, hash, &mut selecting)?;
             if !users.found.is_empty() {
                 return Ok(Some((owner.to_owned(), users)));
             }

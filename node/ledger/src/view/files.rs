@@ -183,7 +183,7 @@ impl<S: Store> View<S> {
                     owner: owner.to_owned(),
                     hash,
                     file,
-                    users: self.file_users((owner, hash), &mut selecting)?,
+                    users: self.file_users(owner, hash, &mut selecting)?,
                 });
             }
             page.next = Some(key[1..].to_vec());

@@ -458,6 +458,6 @@ pub fn check_hash(store: &MemoryStore) {
     for (key, value) in store.iter().filter(|(key, _)| key[..] != *keys::COUNTERS) {
         hash.add(key, value);
     }
-    let said = View::new(store).counters().unwrap().hash;
-    assert_eq!(said, hash, "the hash is over all records");
+    let stored = View::new(store).counters().unwrap().hash;
+    assert_eq!(stored, hash, "the hash is over all records");
 }

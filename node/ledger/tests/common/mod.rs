@@ -200,6 +200,7 @@ pub fn result(text: &str) -> JobResult {
     JobResult {
         outcome: Outcome {
             verdict: Verdict::Accepted,
+            recorded_cause: None,
             exit_code: Some(0),
             signal: None,
             cpu_us: 10,

@@ -98,7 +98,7 @@ fn unhex(text: &str) -> Result<Vec<u8>, Box<dyn Error>> {
 }
 
 /// Decodes a value and encodes it again, because this version must be able to write what it reads.
-fn shown<T: DeserializeOwned + serde::Serialize + Debug>(
+fn render<T: DeserializeOwned + serde::Serialize + Debug>(
     bytes: &[u8],
 ) -> Result<String, Box<dyn Error>> {
     let value: T = decode(bytes).map_err(|error| {
@@ -137,25 +137,25 @@ fn compared(value: &impl Debug, today: &[u8], read: &[u8]) -> String {
 
 fn read(kind: &str, bytes: &[u8]) -> Result<String, Box<dyn Error>> {
     match kind {
-        "batch" => shown::<Batch>(bytes),
-        "command" => shown::<Command>(bytes),
-        "reply" => shown::<Reply>(bytes),
-        "job" => shown::<Job>(bytes),
-        "spec" => shown::<JobSpec>(bytes),
-        "output" => shown::<Output>(bytes),
-        "node" => shown::<Node>(bytes),
-        "key" => shown::<KeyRecord>(bytes),
-        "owner-load" => shown::<OwnerLoad>(bytes),
+        "batch" => render::<Batch>(bytes),
+        "command" => render::<Command>(bytes),
+        "reply" => render::<Reply>(bytes),
+        "job" => render::<Job>(bytes),
+        "spec" => render::<JobSpec>(bytes),
+        "output" => render::<Output>(bytes),
+        "node" => render::<Node>(bytes),
+        "key" => render::<KeyRecord>(bytes),
+        "owner-load" => render::<OwnerLoad>(bytes),
         "counters" => {
             let counters = Counters::decode(bytes)?;
             Ok(compared(&counters, &counters.encode(), bytes))
         }
-        "admission" => shown::<Admission>(bytes),
-        "settings" => shown::<Settings>(bytes),
-        "delivery" => shown::<Delivery>(bytes),
-        "language" => shown::<LanguageEntry>(bytes),
-        "stored-file" => shown::<StoredFile>(bytes),
-        "file-totals" => shown::<FileTotals>(bytes),
+        "admission" => render::<Admission>(bytes),
+        "settings" => render::<Settings>(bytes),
+        "delivery" => render::<Delivery>(bytes),
+        "language" => render::<LanguageEntry>(bytes),
+        "stored-file" => render::<StoredFile>(bytes),
+        "file-totals" => render::<FileTotals>(bytes),
         other => Err(format!("there is no kind {other}").into()),
     }
 }

@@ -73,6 +73,7 @@ pub fn full_spec() -> JobSpec {
 pub fn full_result() -> JobResult {
     let outcome = Outcome {
         verdict: Verdict::TimeLimit,
+        recorded_cause: None,
         exit_code: Some(-1),
         signal: Some(9),
         cpu_us: 1,

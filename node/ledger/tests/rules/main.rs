@@ -7,6 +7,7 @@ mod common;
 
 mod attempts;
 mod callbacks;
+mod gate;
 mod identity;
 mod lists;
 mod members;

@@ -69,7 +69,7 @@ fn remove(ledger: &mut Ledger, only: Option<&str>, n: u8) -> Reply {
 
 fn users(ledger: &Ledger, n: u8) -> FileUsers {
     let view = ledger.view();
-    let users = view.file_users(("", file(n)), &mut Selecting::default());
+    let users = view.file_users("", file(n), &mut Selecting::default());
     users.unwrap()
 }
 

@@ -5,9 +5,8 @@ use crate::common::{
     Ledger, begin_rules, complete, id, node_up, result, spec, submit, submit_of, submit_with,
 };
 use quorun_ledger::{
-    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_FAIR_QUEUE, RULES_FILES,
-    RULES_KEEPING, RULES_STORED_SIZE, RULES_TEMPLATES, Reply, SizeMethod, Transaction, codec, keys,
-    next_rules,
+    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_FILES, RULES_KEEPING,
+    RULES_STORED_SIZE, Reply, SizeMethod, Transaction, codec, keys, next_rules,
 };
 
 #[test]
@@ -127,12 +126,10 @@ fn begin_rejects_unknown_rules() {
 #[test]
 fn new_ledger_has_the_newest_rules_that_all_versions_know() {
     let mut ledger = Ledger::default();
-    assert_eq!(ledger.view().counters().unwrap().rules, RULES_FAIR_QUEUE);
-    for next in [RULES_TEMPLATES, RULES_FILES, RULES_KEEPING] {
-        let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
-        assert_eq!(rules, next);
-        ledger.run(command);
-    }
+    assert_eq!(ledger.view().counters().unwrap().rules, RULES_FILES);
+    let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
+    assert_eq!(rules, RULES_KEEPING);
+    ledger.run(command);
     assert_eq!(next_rules(&ledger.view().counters().unwrap()), None);
     let mut released = Ledger::released();
     released.begin_rules();

@@ -26,7 +26,6 @@ use quorun_text as text;
 use crate::access::Caller;
 use crate::app::App;
 use crate::error::{ApiError, ErrorType};
-use crate::render;
 use crate::render::values::us_to_ms;
 use crate::request::admission::{self, Admission};
 use crate::request::body;
@@ -251,8 +250,8 @@ fn behind_stdout(details: &Details, last: Option<u8>) -> Vec<u8> {
 /// Returns the verdict and its reason in one line.
 fn reason(outcome: &Outcome) -> String {
     let verdict = outcome.verdict.as_str().replace('_', " ");
-    let why = match (&outcome.message, outcome.exit_code) {
-        (Some(kept), _) => render::job::message(kept).replace('\n', " "),
+    let why = match (outcome.public_message(), outcome.exit_code) {
+        (Some(message), _) => message.replace('\n', " "),
         (None, Some(code)) => format!("exit code {code}"),
         (None, None) => String::new(),
     };

@@ -1,0 +1,465 @@
+//! The gate for new rules: which rules each command and each field needs.
+//!
+//! An older node stops at a command that it does not know. Worse, it silently drops a field that it
+//! does not know, and its ledger then differs. So neither may take effect before its rules have begun:
+//!
+//! - A node proposes a command only if the ledger has its [`Command::needed_rules`].
+//! - A result cannot wait for rules, so the ledger [drops](JobResult::restrict_to) what is too new.
+//!
+//! Every pattern here is exhaustive and has no `..`. A new command or field therefore does not
+//! compile until it is named here: with `_` if all released versions know it, otherwise with its rules.
+
+use crate::callback::{Callback, CallbackFormat};
+use crate::command::{Command, Submission};
+use crate::content::Content;
+use crate::job::session::InSession;
+use crate::job::{
+    Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged, Outcome,
+    Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup, TestResult, Words,
+};
+use crate::language::{Language, Pinned};
+use crate::owner::Owner;
+use crate::problem::ProblemContent;
+use crate::program::{Commands, Limits, SourceFile, StepLimits};
+use crate::rejudging::{NewJob, Selection};
+use crate::settings::Settings;
+use crate::versions::{RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_TEMPLATES};
+
+/// The rules of what every released version knows.
+const ALWAYS: u32 = 0;
+
+/// A value that a command can contain.
+trait Gated {
+    /// Returns the rules that must have begun before the value enters the log.
+    fn rules(&self) -> u32;
+}
+
+/// Returns the rules of a field that needs them only if it is used.
+const fn if_used(is_used: bool, rules: u32) -> u32 {
+    if is_used { rules } else { ALWAYS }
+}
+
+fn newest(rules: impl IntoIterator<Item = u32>) -> u32 {
+    rules.into_iter().max().unwrap_or(ALWAYS)
+}
+
+impl<T: Gated> Gated for Option<T> {
+    fn rules(&self) -> u32 {
+        self.as_ref().map_or(ALWAYS, T::rules)
+    }
+}
+
+impl<T: Gated> Gated for Box<T> {
+    fn rules(&self) -> u32 {
+        T::rules(self)
+    }
+}
+
+impl<T: Gated> Gated for Vec<T> {
+    fn rules(&self) -> u32 {
+        newest(self.iter().map(T::rules))
+    }
+}
+
+/// Implements [`Gated`] for structs whose fields all came with the same rules.
+macro_rules! unchanged_since {
+    ($rules:ident: $($name:ident { $($field:ident),+ })+) => {$(
+        impl Gated for $name {
+            fn rules(&self) -> u32 {
+                let Self { $($field: _),+ } = self;
+                $rules
+            }
+        }
+    )+};
+}
+
+unchanged_since! { ALWAYS:
+    Limits { cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
+    Owner { name, max_jobs, queue_percent }
+    Settings { retention_ms, retention_bytes, replace_voter_ms }
+    StepLimits { cpu_ms, wall_ms }
+    Terminal { rows, columns }
+}
+
+unchanged_since! { RULES_FILES:
+    Commands { compile, run }
+    JobProblem { name, manifest, tests_only, own_limits }
+    NewJob { id, of, manifest, limits }
+    ProblemContent { title, tests, manifest, files }
+    Selection { owner, jobs, problems, languages, labels, verdicts, from_ms, until_ms }
+    TestGroup { name, points, aggregation, require_pass, stop_on_failure, checker_args }
+    Words { tolerance, ignore_case, same_space }
+}
+
+impl Command {
+    /// Returns the rules that must have begun before the command is proposed.
+    #[must_use]
+    #[rustfmt::skip] // one line for each command
+    pub fn needed_rules(&self) -> u32 {
+        match self {
+            // These begin rules. The leader proposes them as `next_rules` says.
+            Self::OrderByAge { limit: _ }
+            | Self::Reweigh { limit: _ }
+            | Self::Begin { rules: _ }
+            // Every released version knows these.
+            | Self::Assign { job: _, node: _ }
+            | Self::CallbackAgain { job: _ }
+            | Self::CallbackTried { job: _, attempt: _, outcome: _, retry_ms: _ }
+            | Self::Cancel { job: _ }
+            | Self::Complete { job: _, attempt: _, node: _, result: _ }
+            | Self::DisableLanguage { name: _, disabled: _, expected: _ }
+            | Self::Drain { node: _, draining: _ }
+            | Self::Expire { limit: _, keep_bytes: _ }
+            | Self::ExpireOldest { limit: _, finished_ms: _, keep_bytes: _ }
+            | Self::NodeLost { node: _, incarnation: _ }
+            | Self::Release { job: _, attempt: _, node: _, reason: _ }
+            | Self::Remove { node: _ }
+            | Self::RemoveLanguage { name: _, expected: _ } => ALWAYS,
+
+            Self::Submit { id: _, spec, key: _ } => spec.needed_rules(),
+            Self::SubmitAll { jobs } | Self::SubmitCompiled { jobs } => jobs.rules(),
+            Self::Configure { settings } => settings.rules(),
+            Self::SetLanguage { image: _, language, disabled: _, expected: _ } => language.rules(),
+            Self::Admit { peer: _, http: _, floor: _, executor } => if_used(*executor, RULES_FILES),
+            Self::NodeUp {
+                node: _, incarnation: _, http: _, slots: _, languages: _, version: _, labels,
+            } => if_used(!labels.is_empty(), RULES_FILES),
+
+            Self::Purge { job: _ } => RULES_FAIR_QUEUE,
+
+            Self::CompleteWithFiles { job: _, attempt: _, node: _, result: _, max_bytes: _ }
+            | Self::ContinueRejudging { id: _, limit: _ }
+            | Self::ExpireFiles { limit: _ }
+            | Self::KeepFile { owner: _, hash: _, retention_ms: _ }
+            | Self::RemoveFile { only: _, hash: _ }
+            | Self::RemoveProblem { owner: _, name: _ }
+            | Self::SettleRejudging { id: _, apply: _ }
+            | Self::StoreFile { owner: _, hash: _, size: _, retention_ms: _, max_bytes: _, name: _ }
+            => RULES_FILES,
+            Self::Rejudge { id: _, selection } => selection.rules(),
+            Self::RejudgeJobs { id: _, behind: _, jobs, next: _ } => jobs.rules().max(RULES_FILES),
+            Self::StoreProblem { owner: _, name: _, content } => content.rules(),
+
+            Self::Defer { job: _, attempt: _, node: _, reason: _ }
+            | Self::ForgetFiles { files: _, until_ms: _ }
+            | Self::Identify { identity: _ }
+            | Self::Resume { limit: _ }
+            | Self::Vacate { job: _, attempt: _, node: _, reason: _ } => RULES_KEEPING,
+        }
+    }
+}
+
+impl Gated for Submission {
+    fn rules(&self) -> u32 {
+        let Self {
+            id: _,
+            spec,
+            key: _,
+        } = self;
+        spec.needed_rules()
+    }
+}
+
+impl JobSpec {
+    /// Returns the rules that must have begun before the job is submitted.
+    #[must_use]
+    pub fn needed_rules(&self) -> u32 {
+        let Self {
+            language: _,
+            definition,
+            files,
+            entrypoint: _,
+            stdin,
+            tests,
+            stop_on_failure: _,
+            checker,
+            groups,
+            passes,
+            parallel,
+            outputs: _,
+            args: _,
+            compile_args: _,
+            env: _,
+            limits,
+            labels: _,
+            isolation_key: _,
+            owner,
+            retention_ms: _,
+            max_attempts: _,
+            priority: _,
+            callback,
+            interactive: _,
+            terminal,
+            problem,
+            fresh_interpreter,
+            requires,
+            commands,
+            rejudge,
+            session,
+            output_order,
+            network,
+            trace,
+        } = self;
+        newest([
+            definition.rules(),
+            files.rules(),
+            stdin.rules(),
+            tests.rules(),
+            checker.rules(),
+            groups.rules(),
+            limits.rules(),
+            owner.rules(),
+            callback.rules(),
+            terminal.rules(),
+            problem.rules(),
+            commands.rules(),
+            session.rules(),
+            if_used(*fresh_interpreter, RULES_TEMPLATES),
+            if_used(passes.is_some(), RULES_FILES),
+            if_used(parallel.is_some(), RULES_FILES),
+            if_used(!requires.is_empty(), RULES_FILES),
+            if_used(rejudge.is_some(), RULES_FILES),
+            if_used(*output_order, RULES_FILES),
+            if_used(!network.is_empty(), RULES_FILES),
+            if_used(trace.is_some(), RULES_FILES),
+        ])
+    }
+}
+
+impl Gated for Content {
+    fn rules(&self) -> u32 {
+        match self {
+            Self::Inline(_) => ALWAYS,
+            Self::Stored(_) => RULES_FILES,
+        }
+    }
+}
+
+impl Gated for SourceFile {
+    fn rules(&self) -> u32 {
+        let Self { name: _, content } = self;
+        content.rules()
+    }
+}
+
+impl Gated for TestCase {
+    fn rules(&self) -> u32 {
+        let Self {
+            stdin,
+            expected,
+            name: _,
+            weight: _,
+            hidden: _,
+            cpu_ms: _,
+            wall_ms: _,
+            group,
+            args,
+            files,
+            checker_args,
+        } = self;
+        newest([
+            stdin.rules(),
+            expected.rules(),
+            files.rules(),
+            if_used(group.is_some(), RULES_FILES),
+            if_used(!args.is_empty(), RULES_FILES),
+            if_used(!files.is_empty(), RULES_FILES),
+            if_used(checker_args.is_some(), RULES_FILES),
+        ])
+    }
+}
+
+impl Gated for Checker {
+    fn rules(&self) -> u32 {
+        match self {
+            Self::Lines
+            | Self::Exact
+            | Self::Tokens
+            | Self::Floats {
+                absolute: _,
+                relative: _,
+            } => ALWAYS,
+            Self::Program(program) => program.rules(),
+            Self::Words(words) => words.rules(),
+            Self::Interactor(program) => program.rules().max(RULES_FILES),
+        }
+    }
+}
+
+impl Gated for CheckerProgram {
+    fn rules(&self) -> u32 {
+        let Self {
+            language: _,
+            files,
+            entrypoint: _,
+            limits,
+            protocol,
+            args,
+        } = self;
+        let protocol = match protocol {
+            Protocol::Testlib => ALWAYS,
+            Protocol::Kattis => RULES_FILES,
+        };
+        let args = if_used(!args.is_empty(), RULES_FILES);
+        newest([files.rules(), limits.rules(), protocol, args])
+    }
+}
+
+impl Gated for Callback {
+    fn rules(&self) -> u32 {
+        let Self {
+            url: _,
+            headers: _,
+            secret: _,
+            format,
+        } = self;
+        match format {
+            CallbackFormat::Quorun => ALWAYS,
+            CallbackFormat::Judge0 => RULES_FILES,
+        }
+    }
+}
+
+impl Gated for InSession {
+    fn rules(&self) -> u32 {
+        let Self {
+            id: _,
+            after: _,
+            interpreter: _,
+            key: _,
+            max_bytes,
+        } = self;
+        newest([RULES_FILES, if_used(max_bytes.is_some(), RULES_KEEPING)])
+    }
+}
+
+impl Gated for Pinned {
+    fn rules(&self) -> u32 {
+        let Self {
+            version: _,
+            language,
+        } = self;
+        language.rules()
+    }
+}
+
+/// A field that not all released versions know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NewField {
+    /// Name of the field in the API.
+    pub name: &'static str,
+    /// Rules that it needs.
+    pub rules: u32,
+}
+
+impl Language {
+    /// Returns the field that needs the newest rules, if any needs rules.
+    #[must_use]
+    pub fn newest_field(&self) -> Option<NewField> {
+        let Self {
+            name: _,
+            aliases: _,
+            title: _,
+            image: _,
+            source: _,
+            compile: _,
+            run: _,
+            env: _,
+            zygote: _,
+            preload,
+            extensions: _,
+            limits,
+            compile_limits,
+            example: _,
+            version_command: _,
+            requires,
+            network,
+        } = self;
+        let fields = [
+            ("limits", limits.rules()),
+            ("compile_limits", compile_limits.rules()),
+            ("preload", if_used(!preload.is_empty(), RULES_TEMPLATES)),
+            ("network", if_used(!network.is_empty(), RULES_FILES)),
+            ("requires", if_used(!requires.is_empty(), RULES_FILES)),
+        ];
+        let (name, rules) = fields.into_iter().max_by_key(|(_, rules)| *rules)?;
+        (rules > ALWAYS).then_some(NewField { name, rules })
+    }
+}
+
+impl Gated for Language {
+    fn rules(&self) -> u32 {
+        self.newest_field().map_or(ALWAYS, |field| field.rules)
+    }
+}
+
+impl JobResult {
+    /// Drops what a node with these rules would drop, so that all nodes store the same bytes. Fields
+    /// that only answer a field of the submission need no rules of their own.
+    #[rustfmt::skip] // lists of fields
+    pub(crate) fn restrict_to(&mut self, rules: u32) {
+        let Self { outcome, output } = self;
+        let Output {
+            stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
+            groups: _, files, attempt_us: _, order: _, network: _,
+        } = output;
+        restrict(outcome, rules);
+        if let Some(compile) = compile {
+            let Compile {
+                exit_code: _, signal: _, stdout: _, stderr: _, truncated: _, cpu_us: _, wall_us: _,
+                memory_kb: _, cached: _,
+            } = compile;
+        }
+        for test in tests {
+            let TestResult {
+                outcome, stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, name: _,
+                hidden: _, score: _, checker: _, group: _, team_message: _, points: _, skipped: _,
+            } = test;
+            restrict(outcome, rules);
+        }
+        for file in files {
+            let OutputFile {
+                name: _, size: _, content: _, truncated: _, missing: _, stored: _, not_stored: _,
+            } = file;
+        }
+    }
+}
+
+#[rustfmt::skip] // lists of fields
+fn restrict(outcome: &mut Outcome, rules: u32) {
+    let Outcome {
+        verdict: _, recorded_cause, exit_code: _, signal: _, cpu_us: _, wall_us: _, memory_kb: _,
+        message: _, judged,
+    } = outcome;
+    recorded_cause.take_if(|cause| cause.rules() > rules);
+    if let Some(judged) = judged {
+        let Judged { passed: _, total: _, score: _, earned: _ } = judged;
+    }
+}
+
+impl Gated for Cause {
+    fn rules(&self) -> u32 {
+        let Self {
+            party:
+                Party::Program | Party::Compiler | Party::Checker | Party::Interactor | Party::Cluster,
+            reason:
+                Reason::CpuTime
+                | Reason::WallTime
+                | Reason::Memory
+                | Reason::Output
+                | Reason::FileSize
+                | Reason::Processes
+                | Reason::Sockets
+                | Reason::Signal(_)
+                | Reason::ExitCode
+                | Reason::NotStarted
+                | Reason::SyntaxError
+                | Reason::WrongAnswer
+                | Reason::LongAnswer
+                | Reason::NotCompiled
+                | Reason::InvalidResult
+                | Reason::Internal,
+        } = self;
+        RULES_KEEPING
+    }
+}

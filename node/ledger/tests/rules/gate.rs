@@ -1,0 +1,120 @@
+//! What needs new rules, and what the ledger drops before they begin.
+
+use quorun_ledger::{
+    Cause, Checker, Command, Completion, Content, JobResult, JobSpec, Outcome, Party, RULES_FILES,
+    RULES_KEEPING, RULES_TEMPLATES, Reason, Reply, StoredContent, TestCase, TestResult, Words,
+};
+
+use crate::common::{Ledger, file, id, node_up, result, spec, submit};
+
+const LATE: Cause = Party::Program.failed(Reason::WallTime);
+
+/// Returns the report of a job whose test case was too slow. A released node has no `cause`.
+fn report(recorded_cause: Option<Cause>) -> Command {
+    let outcome = Outcome {
+        recorded_cause,
+        ..Outcome::failed(LATE, "more than 5000 ms of wall-clock time")
+    };
+    let mut output = result("").output;
+    output.tests = vec![TestResult::new(&TestCase::default(), outcome.clone())];
+    Command::Complete {
+        job: id(1),
+        attempt: 1,
+        node: 1,
+        result: JobResult { outcome, output },
+    }
+}
+
+fn running() -> Ledger {
+    let mut ledger = Ledger::default();
+    ledger.batch(vec![node_up(1, 1, 1), submit(1)]);
+    ledger
+}
+
+fn outcome(ledger: &Ledger) -> Outcome {
+    ledger.view().job(id(1)).unwrap().unwrap().outcome.unwrap()
+}
+
+#[test]
+fn cause_changes_no_byte_before_its_rules() {
+    let (mut new, mut released) = (running(), running());
+    for _repeated in 0..2 {
+        assert_eq!(new.run(report(Some(LATE))), released.run(report(None)));
+        assert_eq!(new.store, released.store);
+    }
+    assert_eq!(outcome(&new).cause(), Some(LATE));
+}
+
+#[test]
+fn cause_is_recorded_under_its_rules() {
+    let mut ledger = running();
+    ledger.begin_rules();
+    ledger.run(report(Some(LATE)));
+    assert_eq!(outcome(&ledger).recorded_cause, Some(LATE));
+    let output = ledger.view().output(id(1)).unwrap().unwrap();
+    assert_eq!(output.tests[0].outcome.recorded_cause, Some(LATE));
+}
+
+#[test]
+fn report_repeated_under_new_rules_is_not_fenced() {
+    let mut ledger = running();
+    ledger.run(report(Some(LATE)));
+    ledger.begin_rules();
+    let (reply, _) = ledger.run(report(Some(LATE)));
+    assert_eq!(reply, Reply::Completed(Completion::Committed));
+}
+
+#[test]
+fn ledger_records_its_own_cause_only_under_its_rules() {
+    for recorded in [None, Some(Cause::CLUSTER)] {
+        let mut ledger = running();
+        if recorded.is_some() {
+            ledger.begin_rules();
+        }
+        // Each restart of the node costs an attempt.
+        for incarnation in 2..=4 {
+            ledger.run(node_up(1, incarnation, 1));
+        }
+        assert_eq!(outcome(&ledger).recorded_cause, recorded);
+        assert_eq!(outcome(&ledger).cause(), Some(Cause::CLUSTER));
+    }
+}
+
+#[test]
+fn command_needs_rules_of_its_newest_field() {
+    fn case(spec: &mut JobSpec) -> &mut TestCase {
+        spec.tests.push(TestCase::default());
+        &mut spec.tests[0]
+    }
+    fn stored() -> Content {
+        let (hash, size) = (file(1), 1);
+        Content::Stored(StoredContent { hash, size })
+    }
+    let needed = |change: fn(&mut JobSpec)| {
+        let (id, mut spec, key) = (id(1), spec("python"), None);
+        change(&mut spec);
+        Command::Submit { id, spec, key }.needed_rules()
+    };
+    assert_eq!(needed(|spec| case(spec).hidden = true), 0);
+    assert_eq!(
+        needed(|spec| spec.fresh_interpreter = true),
+        RULES_TEMPLATES
+    );
+    let changes: [fn(&mut JobSpec); 11] = [
+        |spec| spec.files[0].content = stored(),
+        |spec| case(spec).expected = Some(stored()),
+        |spec| case(spec).args.push("a".to_owned()),
+        |spec| spec.checker = Checker::Words(Words::default()),
+        |spec| spec.passes = Some(2),
+        |spec| spec.parallel = Some(2),
+        |spec| spec.requires.push("gpu".to_owned()),
+        |spec| spec.commands = Some(Box::default()),
+        |spec| spec.trace = Some(String::new()),
+        |spec| spec.network.push("host".to_owned()),
+        |spec| (spec.output_order, spec.fresh_interpreter) = (true, true),
+    ];
+    for (n, change) in changes.into_iter().enumerate() {
+        assert_eq!(needed(change), RULES_FILES, "change {n}");
+    }
+    assert_eq!(Command::Resume { limit: 1 }.needed_rules(), RULES_KEEPING);
+}
