@@ -24,7 +24,7 @@ pub type GroupsRequest = BoundedVec<GroupRequest, MAX_GROUPS>;
 
 /// A test group. It contains the test cases that name it, and the groups whose names begin with its
 /// name and a slash.
-#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 #[schema(as = TestGroup)]
 pub struct GroupRequest {

@@ -14,6 +14,9 @@ use super::submission::{
 /// Maximum number of languages that a problem names.
 pub const MAX_LANGUAGES: usize = 256;
 
+/// Key in `included` of the files for languages that have none of their own.
+pub const DEFAULT_INCLUDED: &str = "default";
+
 /// A problem to store. `tests` and what belongs to them are as in a submission.
 #[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -38,7 +38,7 @@ pub type FilesRequest = BoundedVec<FileRequest, MAX_FILES>;
 
 /// Limits of a run. Omitted limits are those of the language. The settings of the nodes cap each
 /// value.
-#[derive(Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 #[schema(as = Limits)]
 pub struct LimitsRequest {

@@ -10,9 +10,11 @@ use axum::routing::{get, post, put};
 use axum::{Extension, Router};
 use http::{HeaderMap, StatusCode};
 use quorun_api::submission::LimitsRequest;
+use quorun_engine::files::Files;
 use quorun_engine::jobs::Details;
 use quorun_engine::language_registry::RegisteredLanguage;
 use quorun_engine::limits::LEAST;
+use quorun_engine::submission::{Data, Draft, DraftFile};
 use quorun_ledger::{Commands, Language, Limits, Verdict};
 use serde_json::{Map, Value, json};
 
@@ -25,8 +27,8 @@ use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
 use quorun_http::render::language::render;
-use quorun_http::submission::guest::{Guest, Program};
-use quorun_http::submission::inherited;
+use quorun_http::request::Requester;
+use quorun_http::v1::jobs::submit_draft;
 
 /// Maximum time to wait for a program.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -112,8 +114,14 @@ fn file_name(id: &str) -> Option<String> {
     valid.then(|| format!("{FILES}{id}"))
 }
 
-async fn store(guest: Guest, Path(id): Path<String>, headers: HeaderMap, body: Body) -> Answer {
-    let (_admission, bytes) = guest.read(&headers, body, false).await?;
+async fn store(
+    State(files): State<Files>,
+    requester: Requester,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let (_admission, bytes) = requester.admit_bytes(&headers, body, false).await?;
     let request: Value = serde_json::from_slice(&bytes).unwrap_or_default();
     drop(bytes);
     let contents = request.get("file_contents").and_then(Value::as_str);
@@ -121,19 +129,20 @@ async fn store(guest: Guest, Path(id): Path<String>, headers: HeaderMap, body: B
     let not_base64 = || bad(format!("put: contents of file {id} are not valid base-64"));
     let contents = base64_text::decode_strictly(contents).ok_or_else(not_base64)?;
     let name = file_name(&id).ok_or_else(|| bad(format!("put: {id} is not the id of a file")))?;
-    guest.store(contents.into(), Some(name)).await?;
+    let caller = requester.principal();
+    files
+        .write(caller.owner_name(), contents.into(), Some(name))
+        .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
 async fn has_file(
-    State(app): State<App>,
+    State(files): State<Files>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
 ) -> Answer {
     let found = match file_name(&id) {
-        Some(name) => inherited::named_file(&app, &caller, &name)
-            .await
-            .map_err(ApiError::from)?,
+        Some(name) => files.named_by(&caller.principal(), &name).await?,
         None => None,
     };
     let there = if found.is_some() {
@@ -144,9 +153,14 @@ async fn has_file(
     Ok(there.into_response())
 }
 
-async fn run(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
-    let app = &guest.app;
-    let (admission, bytes) = guest.read(&headers, body, true).await?;
+async fn run(
+    State(app): State<App>,
+    requester: Requester,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let app = &app;
+    let (admission, bytes) = requester.admit_bytes(&headers, body, true).await?;
     let request: Map<String, Value> =
         serde_json::from_slice(&bytes).map_err(|_| bad("Non-JSON post data received"))?;
     drop(bytes);
@@ -154,7 +168,7 @@ async fn run(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
     let spec = spec.ok_or_else(|| bad("No run_spec attribute found in post data"))?;
     let current = app.languages.current();
     let most = &app.options.ceilings.limits;
-    let mut program = program(
+    let mut draft = draft(
         spec,
         |name| {
             let names = LANGUAGES
@@ -180,15 +194,13 @@ async fn run(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
             .and_then(file_name)
             .zip(part(1).filter(|name| is_name(name)));
         let (id, name) = named.ok_or_else(|| bad(format!("Invalid file specifier: {file}")))?;
-        let found = inherited::named_file(app, &guest.caller, &id)
-            .await
-            .map_err(ApiError::from)?;
+        let found = app.files.named_by(&requester.principal(), &id).await?;
         let missing = "One or more of the specified files is missing/unavailable";
         let hash = found.ok_or_else(|| Refusal::own(StatusCode::NOT_FOUND, missing.into()))?;
-        program.stored.push((name.to_owned(), hash));
+        draft.files.push(DraftFile::new(name, Data::Stored(hash)));
     }
-    let checked = CHECKED.contains(&program.language.as_str());
-    let mut accepted = guest.submit(admission.place, program, None).await?;
+    let checked = CHECKED.contains(&draft.language.as_str());
+    let mut accepted = submit_draft(app, &requester, admission.place, draft, None).await?;
     let details = tokio::select! {
         details = app.jobs.finish(&mut accepted, Instant::now() + PATIENCE) => details?,
         () = app.shutdown_grace_over() => None,
@@ -222,12 +234,12 @@ impl Parameters<'_> {
     }
 }
 
-/// Validates the description of a run and turns it into a program.
-fn program<'a>(
+/// Validates the description of a run and turns it into a draft.
+fn draft<'a>(
     spec: &Map<String, Value>,
     find: impl Fn(&str) -> Option<&'a RegisteredLanguage>,
     most: &Limits,
-) -> Result<Program, Refusal> {
+) -> Result<Draft, Refusal> {
     let text = |name: &str| spec.get(name).and_then(Value::as_str);
     let required = |name: &str| {
         let missing = format!("run_spec is missing the required attribute '{name}'");
@@ -280,10 +292,10 @@ fn program<'a>(
         "java" | "pascal" => parameters.words("compileargs").unwrap_or_default(),
         _ => Vec::new(),
     };
-    Ok(Program {
+    Ok(Draft {
         language: language.name.clone(),
-        files: vec![(file, source.as_bytes().to_vec())],
-        stdin: text("input").unwrap_or_default().as_bytes().to_vec(),
+        files: vec![DraftFile::spill(file, source.to_owned())],
+        stdin: Some(Data::spill(text("input").unwrap_or_default().to_owned())),
         args,
         compile_args,
         commands: commands(language, &parameters),
@@ -301,7 +313,7 @@ fn program<'a>(
             ..LimitsRequest::default()
         },
         labels: vec![Api::Jobe.name().to_owned()],
-        ..Program::default()
+        ..Draft::default()
     })
 }
 
@@ -440,9 +452,9 @@ fn shown_text(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorun_http::submission::sample;
+    use quorun_engine::submission::sample;
 
-    fn read(spec: &Value) -> Result<Program, Value> {
+    fn read(spec: &Value) -> Result<Draft, Value> {
         let rules = sample::rules();
         let find = |name: &str| {
             let names = LANGUAGES
@@ -455,7 +467,7 @@ mod tests {
             wall_ms: 60_000,
             ..Limits::default()
         };
-        program(spec.as_object().unwrap(), find, &limits).map_err(|refusal| match refusal {
+        draft(spec.as_object().unwrap(), find, &limits).map_err(|refusal| match refusal {
             Refusal::Own(_, text) => text,
             Refusal::Error(problem) => problem.to_json(),
         })
@@ -491,18 +503,18 @@ mod tests {
 
     #[test]
     fn arguments_are_split_like_in_a_shell() {
-        let program = read(&json!({
+        let draft = read(&json!({
             "sourcecode": "1", "language_id": "python3",
             "parameters": { "interpreterargs": ["-c \"print(1)\""], "runargs": ["a b", "'c d'"], "cputime": "x" },
         }));
-        let program = program.unwrap();
+        let draft = draft.unwrap();
         assert_eq!(
-            program.commands.unwrap().run,
+            draft.commands.unwrap().run,
             ["python3", "-c", "print(1)", "{source}"]
         );
-        assert_eq!(program.args, ["a", "b", "c d"]);
-        assert_eq!(program.limits.cpu_ms, Some(5000));
-        assert_eq!(program.files[0].0, "prog.py");
+        assert_eq!(draft.args, ["a", "b", "c d"]);
+        assert_eq!(draft.limits.cpu_ms, Some(5000));
+        assert_eq!(draft.files[0].name, "prog.py");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use quorun_engine::languages;
 
 use crate::languages::LANGUAGES;
-use quorun_http::submission::sample::CEILINGS;
+use quorun_engine::submission::sample::CEILINGS;
 
 /// Marker in the page. The text after it is generated.
 const WRITTEN: &str = "<!-- From here on written by `QUORUN_WRITE_DOCS=1 cargo test`. -->\n\n";

@@ -259,6 +259,18 @@ impl From<quorun_engine::jobs::Error> for Refusal {
     }
 }
 
+impl From<quorun_engine::submission::Error> for Refusal {
+    fn from(error: quorun_engine::submission::Error) -> Self {
+        ApiError::from(error).into()
+    }
+}
+
+impl From<quorun_engine::files::Error> for Refusal {
+    fn from(error: quorun_engine::files::Error) -> Self {
+        ApiError::from(error).into()
+    }
+}
+
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         match self {

@@ -1,5 +1,6 @@
 //! The parts of a node that deal with jobs, independent of how clients reach it.
 //!
+//! - `submission` validates the drafts of jobs and problems. It describes the whole way of a job.
 //! - `jobs` proposes submissions to the consensus and waits for the ledger.
 //! - `files` stores files and keeps copies of them on the nodes.
 //! - `scheduler` runs on the leader and decides which nodes may be given work.
@@ -14,6 +15,7 @@
 pub mod admission;
 pub mod agreement;
 pub mod callbacks;
+pub mod caller;
 pub mod clock;
 pub mod cluster;
 pub mod disk_space;
@@ -46,9 +48,11 @@ pub mod settings;
 #[cfg(test)]
 mod simulation;
 pub mod stream_cursor;
+pub mod submission;
 pub mod throughput;
 pub mod traces;
 pub mod watchers;
+pub mod wording;
 pub mod worker;
 
 /// Version of this program.

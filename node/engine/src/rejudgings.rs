@@ -11,16 +11,14 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
 use quorun_ledger::rejudging::{NewJob, Phase, Rejudging, RejudgingId, Selection};
-use quorun_ledger::{
-    Command, JobId, JobSpec, Limits, Manifest, QueueBound, RULES_FILES, Rejection, RejudgedPage,
-    Reply,
-};
+use quorun_ledger::{Command, JobId, RULES_FILES, Rejection, RejudgedPage, Reply};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
 use self::selection::{Batch, OpenJobs, select};
 use crate::files::{self, Problems};
+use crate::submission::Submissions;
 use crate::{jobs, ledger};
 
 /// Time limit of a proposal.
@@ -70,9 +68,6 @@ impl From<ledger::ReadFailed> for Error {
         Self::Cluster(error.into())
     }
 }
-
-/// Returns the limits that a job has by a version of its problem.
-pub type LimitsOf = dyn Fn(&JobSpec, &Manifest) -> Limits + Send + Sync;
 
 /// The cluster's rejudgings. Cheap to clone.
 #[derive(Clone)]
@@ -244,7 +239,7 @@ impl Rejudgings {
     }
 
     /// Brings the rejudgings forward while this node leads. Runs until the node shuts down.
-    pub fn run(self, limits: Arc<LimitsOf>, queue: QueueBound) -> BoxFuture<'static, ()> {
+    pub fn run(self, submissions: Submissions) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut status = self.consensus.status();
             loop {
@@ -253,7 +248,7 @@ impl Rejudgings {
                 if status.wait_for(|status| status.leading).await.is_err() {
                     return;
                 }
-                if let Err(error) = self.proceed(&*limits, queue).await {
+                if let Err(error) = self.proceed(&submissions).await {
                     warn!(%error, "a rejudging could not be brought forward");
                     tokio::time::sleep(PAUSE).await;
                 }
@@ -262,7 +257,7 @@ impl Rejudgings {
     }
 
     /// Proposes the next batch of each rejudging that has one. Returns the last error.
-    async fn proceed(&self, limits: &LimitsOf, queue: QueueBound) -> Result<(), Error> {
+    async fn proceed(&self, submissions: &Submissions) -> Result<(), Error> {
         let mut result = Ok(());
         let all = ledger::read(&self.consensus, |view| view.rejudgings()).await?;
         let mut open = OpenJobs::of(all.iter().map(|(_, record)| record));
@@ -274,7 +269,7 @@ impl Rejudgings {
                     Ok(Some(Command::ContinueRejudging { id, limit }))
                 }
                 _ if age > KEPT_MS => Ok(Some(Command::SettleRejudging { id, apply: false })),
-                Phase::Selecting => self.next_jobs(id, record, limits, queue, &mut open).await,
+                Phase::Selecting => self.next_jobs(id, record, submissions, &mut open).await,
                 Phase::Judging | Phase::Applied => continue,
             };
             let proposed = match command {
@@ -295,10 +290,10 @@ impl Rejudgings {
         &self,
         id: RejudgingId,
         record: Rejudging,
-        limits: &LimitsOf,
-        queue: QueueBound,
+        submissions: &Submissions,
         open: &mut OpenJobs,
     ) -> Result<Option<Command>, Error> {
+        let queue = submissions.ceilings().queue;
         if !open.has_room(&record, queue) {
             return Ok(None);
         }
@@ -323,7 +318,10 @@ impl Rejudgings {
                 new.manifest = Some(stored);
                 if !own.tests_only && !own.own_limits {
                     let manifest = self.problems.manifest(stored).await?;
-                    new.limits = Some(limits(&spec, &manifest));
+                    let limits = submissions
+                        .rules()
+                        .limits_by_problem(&spec.language, &manifest);
+                    new.limits = Some(limits.unwrap_or(spec.limits));
                 }
             }
             jobs.push(new);

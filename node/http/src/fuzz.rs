@@ -6,11 +6,15 @@ use std::fmt::Display;
 use http::{HeaderMap, HeaderValue, Uri};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
+use quorun_engine::submission::Rules;
+use quorun_ledger::JobSpec;
 use serde_json::{Map, Value, json};
 
 use crate::error::ApiError;
 use crate::error::types::{self, ErrorType};
-pub use crate::submission::sample::{CEILINGS, HOSTS, rules};
+use crate::request::{body, draft};
+
+pub use quorun_engine::submission::sample::{CEILINGS, rules};
 
 /// Size that no error response to an invalid request may reach, in bytes.
 const LARGE: usize = 8192;
@@ -28,6 +32,11 @@ const FOREIGN: [&str; 10] = [
     " f64",
     ", expected a ",
 ];
+
+/// Turns the body of a submission into a job, as `POST /v1/jobs` does.
+pub fn job(rules: &Rules<'_>, bytes: &[u8]) -> Result<JobSpec, ApiError> {
+    Ok(rules.check(draft::job(body::json(bytes)?)?)?)
+}
 
 /// Checks that a client can act on an error: it is a client error, names the field, and is short
 /// even if the request was long.
@@ -481,8 +490,7 @@ pub const NAMES: &[&str] = &[
 
 #[test]
 fn unchanged_submissions_are_valid() {
-    for job in [submission(), interactive_submission(), talking_submission()] {
-        let request = crate::request::body::json(job.to_string().as_bytes()).expect("a request");
-        rules().check(request).expect("a job");
+    for valid in [submission(), interactive_submission(), talking_submission()] {
+        job(&rules(), valid.to_string().as_bytes()).expect("a job");
     }
 }

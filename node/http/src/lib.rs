@@ -25,7 +25,6 @@ mod probes;
 pub mod render;
 pub mod request;
 mod server;
-pub mod submission;
 pub mod v1;
 
 use std::sync::Arc;
@@ -60,7 +59,6 @@ pub use middleware::authorization::NeededRole;
 pub use openapi::printed as openapi_json;
 pub use server::Server;
 pub use server::listener::Clients;
-pub use v1::rejudgings::limits_of;
 
 /// All routes, each made from the OpenAPI description of its call.
 fn routes() -> OpenApiRouter<App> {

@@ -22,7 +22,7 @@ use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::request::admission;
-use quorun_http::submission::guest::Guest;
+use quorun_http::v1::sessions::Guest;
 use quorun_http::v1::sessions::chain::Head;
 use quorun_http::v1::sessions::run::{self, LANGUAGES, Settings, Step};
 use quorun_http::v1::sessions::{self, patience};

@@ -16,9 +16,9 @@ use super::{Answer, Failure, inside};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
-use quorun_http::submission::guest::Guest;
 use quorun_http::v1::files::receive;
 use quorun_http::v1::sessions;
+use quorun_http::v1::sessions::Guest;
 use quorun_http::v1::sessions::archive::Entry;
 use quorun_http::v1::sessions::run::{Settings, Step};
 
@@ -140,7 +140,7 @@ pub async fn write(
 
 /// Stores a file, which may be too large for the memory.
 async fn store(guest: &Guest, headers: &HeaderMap, mut body: Body) -> Result<FileHash, Failure> {
-    let (app, owner) = (&guest.app, guest.owner());
+    let (app, owner) = (&guest.app, guest.principal().owner_name().to_owned());
     let received = receive(app, (guest.client, &owner), None, headers, &mut body).await?;
     app.files.add(&owner, received).await?;
     Ok(received.0)

@@ -13,8 +13,8 @@ use super::Answer;
 use super::sandbox::{Found, load};
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
-use quorun_http::submission::guest::Guest;
 use quorun_http::v1::jobs::list::moment;
+use quorun_http::v1::sessions::Guest;
 use quorun_http::v1::sessions::chain;
 
 /// Maximum number of sandboxes on a page.

@@ -27,7 +27,7 @@ use crate::Form;
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, Explanation};
 use quorun_http::render::json::Json;
-use quorun_http::submission::guest::Guest;
+use quorun_http::v1::sessions::Guest;
 use sandbox::Found;
 
 /// Lifetime of a sandbox without a timeout, in seconds. The first version of the call has a shorter one.

@@ -28,7 +28,7 @@ use quorun_http::app::App;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::request::{admission, body};
-use quorun_http::submission::guest::Guest;
+use quorun_http::v1::sessions::Guest;
 use quorun_http::v1::sessions::chain::{self, Head};
 use quorun_http::v1::sessions::run::{self, Settings, Step};
 use quorun_http::v1::sessions::{self, patience};

@@ -18,8 +18,8 @@ use quorun_http::access::Caller;
 use quorun_http::error::{ApiError, ErrorType, quoted};
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
-use quorun_http::submission::guest::Guest;
 use quorun_http::v1::sessions;
+use quorun_http::v1::sessions::Guest;
 use quorun_http::v1::sessions::chain::{self, Head};
 use quorun_http::v1::sessions::run::{self, Settings, Step};
 
@@ -69,7 +69,7 @@ impl Sandbox {
 
     /// Begins a new lifetime.
     fn live(guest: &Guest, settings: &mut Settings, seconds: u64) {
-        let longest = guest.app.rules().longest_retention_s();
+        let longest = guest.app.submissions.longest_retention_s();
         Self::change(settings, |sandbox| {
             sandbox.end_ms = now(guest) + seconds * 1000;
             sandbox.is_paused = false;
@@ -191,7 +191,7 @@ struct New {
 /// Returns a lifetime if sessions can be kept as long.
 fn lifetime(guest: &Guest, asked: Option<u64>, default: u64) -> Result<u64, ApiError> {
     let seconds = asked.unwrap_or(default);
-    let longest = guest.app.rules().longest_retention_s();
+    let longest = guest.app.submissions.longest_retention_s();
     if seconds > longest {
         return Err(ApiError::over_limit("timeout", seconds, longest));
     }
@@ -322,7 +322,7 @@ pub async fn pause(guest: Guest, Path(id): Path<String>) -> Answer {
     }
     let step = |settings: &mut Settings| {
         Sandbox::change(settings, |sandbox| sandbox.is_paused = true);
-        keep(settings, guest.app.rules().longest_retention_s());
+        keep(settings, guest.app.submissions.longest_retention_s());
         Step::default()
     };
     sessions::change(&guest, &id, step).await?;

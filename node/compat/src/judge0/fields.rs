@@ -14,7 +14,6 @@ use crate::ended::Ended;
 use quorun_http::app::App;
 use quorun_http::error::ApiError;
 use quorun_http::render::values::time;
-use quorun_http::submission::guest::read_content;
 
 /// Fields of an answer if the request names none.
 pub const DEFAULT: [&str; 8] = [
@@ -312,7 +311,7 @@ async fn submitted(
 ) -> Result<Result<Value, NotText>, ApiError> {
     let shown = async |content: Option<&Content>| {
         let content = match content {
-            Some(content) => read_content(app, content).await?,
+            Some(content) => app.files.read(content).await?,
             None => return Ok(Ok(Value::Null)),
         };
         Ok::<_, ApiError>(text(&content, base64))
@@ -340,7 +339,7 @@ async fn submitted(
         _ => {
             let mut files = Vec::new();
             for file in spec.files.iter().skip(usize::from(has_source)) {
-                files.push((file.name.clone(), read_content(app, &file.content).await?));
+                files.push((file.name.clone(), app.files.read(&file.content).await?));
             }
             let archive = (!files.is_empty()).then(|| zip(&files).unwrap_or_default());
             Ok(archive.map(|archive| encode(&archive)).into())

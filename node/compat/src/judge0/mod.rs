@@ -15,6 +15,7 @@ use axum::routing::{get, post};
 use axum::{Extension, Router};
 use http::{HeaderMap, StatusCode};
 use quorun_engine::jobs::{Accepted, Details};
+use quorun_engine::submission::Draft;
 use quorun_ledger::{Job, JobFilter, JobId, JobState};
 use serde_json::{Value, json};
 
@@ -26,9 +27,9 @@ use quorun_http::access::tokens::Role;
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::{Json, text};
-use quorun_http::request::admission;
+use quorun_http::request::Requester;
 use quorun_http::request::idempotency::idempotency;
-use quorun_http::submission::guest::{Guest, Program};
+use quorun_http::v1::jobs::submit_draft;
 use submission::LANGUAGE_ID;
 
 /// Maximum time to wait for the end of a submission. The client can ask for it later.
@@ -125,20 +126,26 @@ fn bad_request(text: &str) -> Refusal {
 const NOT_TEXT: &str = "some attributes for this submission cannot be converted to UTF-8, use base64_encoded=true query parameter";
 const SOME_NOT_TEXT: &str = "some attributes for one or more submissions cannot be converted to UTF-8, use base64_encoded=true query parameter";
 
-async fn create(guest: Guest, RawQuery(query): RawQuery, headers: HeaderMap, body: Body) -> Answer {
-    let app = &guest.app;
-    let (admission, bytes) = guest.read(&headers, body, false).await?;
+async fn create(
+    State(app): State<App>,
+    requester: Requester,
+    RawQuery(query): RawQuery,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let app = &app;
+    let (admission, bytes) = requester.admit_bytes(&headers, body, false).await?;
     let parameters = Parameters::read(query.as_deref(), &bytes)?;
     drop(bytes);
     let fields = fields::wanted(parameters.text("fields"))?;
     let base64 = parameters.is_true("base64_encoded");
     let waits = parameters.is_true("wait");
-    let waits = waits.then(|| admission::waiting_slot(app, guest.client));
+    let waits = waits.then(|| requester.waiting_slot());
     let waits = waits.transpose()?;
-    let program = program(app, &parameters, base64)
+    let draft = draft(app, &parameters, base64)
         .map_err(|errors| Refusal::own(StatusCode::UNPROCESSABLE_ENTITY, errors))?;
     let key = idempotency(&headers, || parameters.into_value())?;
-    let mut accepted = guest.submit(admission.place, program, key).await?;
+    let mut accepted = submit_draft(app, &requester, admission.place, draft, key).await?;
     let token = accepted.job.to_string();
     if waits.is_none() {
         return Ok((StatusCode::CREATED, Json(json!({ "token": token }))).into_response());
@@ -158,20 +165,21 @@ async fn create(guest: Guest, RawQuery(query): RawQuery, headers: HeaderMap, bod
     Ok((StatusCode::CREATED, Json(shown)).into_response())
 }
 
-fn program(app: &App, parameters: &Parameters, base64: bool) -> Result<Program, Value> {
+fn draft(app: &App, parameters: &Parameters, base64: bool) -> Result<Draft, Value> {
     let known = app.languages.current();
     let most = &app.options.ceilings.limits;
     submission::read(parameters, base64, &known, most).map_err(Value::Object)
 }
 
 async fn create_batch(
-    guest: Guest,
+    State(app): State<App>,
+    requester: Requester,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let app = &guest.app;
-    let (mut admission, bytes) = guest.read(&headers, body, false).await?;
+    let app = &app;
+    let (mut admission, bytes) = requester.admit_bytes(&headers, body, false).await?;
     let parameters = Parameters::read(query.as_deref(), &bytes)?;
     drop(bytes);
     let base64 = parameters.is_true("base64_encoded");
@@ -179,19 +187,20 @@ async fn create_batch(
     let submissions = submissions.map_or(&[][..], Vec::as_slice);
     check_size(submissions.len())?;
     let mut answers = Vec::with_capacity(submissions.len());
-    let mut jobs = Vec::new();
+    let (caller, mut jobs) = (requester.principal(), Vec::new());
     for submission in submissions {
-        let program = program(app, &Parameters::of(submission), base64);
-        let answer = match program {
+        let draft = draft(app, &Parameters::of(submission), base64);
+        let answer = match draft {
             Err(errors) => Some(errors),
-            Ok(program) => match guest.job(program).await {
+            Ok(draft) => match app.submissions.prepare(&caller, draft).await {
                 Ok(job) => {
                     jobs.push((job, None));
                     None
                 }
-                Err(problem) => {
-                    let field = problem.to_json()["field"].as_str().map(str::to_owned);
-                    Some(invalid(field.as_deref(), problem.detail()))
+                Err(error) => {
+                    let error = ApiError::from(error);
+                    let field = error.to_json()["field"].as_str().map(str::to_owned);
+                    Some(invalid(field.as_deref(), error.detail()))
                 }
             },
         };

@@ -1,10 +1,11 @@
-//! Submissions of Judge0: their validation, with its messages, and their translation into programs.
+//! Submissions of Judge0: their validation, with its messages, and their translation into drafts.
 
 use std::io::{Cursor, Read as _};
 
 use quorun_api::submission::MAX_FILES;
 use quorun_engine::language_registry::{RegisteredLanguage, Snapshot};
-use quorun_ledger::{Commands, Limits};
+use quorun_engine::submission::{Data, Draft, DraftFile, DraftJudging, DraftTest};
+use quorun_ledger::{Callback, CallbackFormat, Commands, Limits};
 use serde_json::{Map, Value};
 use zip::ZipArchive;
 
@@ -12,7 +13,6 @@ use super::limits::{self, RUNS, SETTINGS};
 use super::parameters::Parameters;
 use crate::Api;
 use crate::languages::{ForeignNames, LANGUAGES};
-use quorun_http::submission::guest::Program;
 
 /// Languages that Judge0 no longer runs, with the number of their versions. Their ids begin with 1.
 const ARCHIVED: [(&str, usize); 20] = [
@@ -81,13 +81,13 @@ pub fn archived() -> impl Iterator<Item = (u64, &'static str)> {
     (1..).zip(ARCHIVED.into_iter().flat_map(versions))
 }
 
-/// Validates a submission and turns it into a program.
+/// Validates a submission and turns it into a draft.
 pub fn read(
     parameters: &Parameters,
     base64: bool,
     known: &Snapshot,
     most: &Limits,
-) -> Result<Program, Errors> {
+) -> Result<Draft, Errors> {
     let mut errors = Errors::new();
     let mut wrong = |name: &str, message: String| {
         let messages = errors
@@ -104,16 +104,16 @@ pub fn read(
     let id = asked.and_then(|id| u64::try_from(id).ok());
     let found = id.and_then(|id| language(id, known));
     if found.is_none() {
-        let shown = asked.map_or_else(String::new, |id| id.to_string());
-        if shown.is_empty() {
+        let sent = asked.map_or_else(String::new, |id| id.to_string());
+        if sent.is_empty() {
             wrong(LANGUAGE_ID, "can't be blank".to_owned());
         }
         wrong(
             LANGUAGE_ID,
             if archived().any(|(old, _)| Some(old) == id) {
-                format!("language with id {shown} is archived and cannot be used anymore")
+                format!("language with id {sent} is archived and cannot be used anymore")
             } else {
-                format!("language with id {shown} doesn't exist")
+                format!("language with id {sent} doesn't exist")
             },
         );
     }
@@ -214,22 +214,53 @@ pub fn read(
     let value = |name: &str| values.get(name).and_then(Value::as_f64);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let runs = value(RUNS).unwrap_or(1.0) as usize;
-    Ok(Program {
+    let stdin = Data::spill(parameters.content("stdin", base64).unwrap_or_default());
+    let expected = parameters
+        .content("expected_output", base64)
+        .map(Data::spill);
+    let (stdin, judging) = if expected.is_some() || runs > 1 {
+        (None, as_tests(stdin, expected, runs))
+    } else {
+        (Some(stdin), DraftJudging::default())
+    };
+    let url = parameters
+        .text("callback_url")
+        .filter(|url| !url.is_empty());
+    let files = files.into_iter();
+    Ok(Draft {
         language: names.language.clone(),
-        files,
-        stdin: parameters.content("stdin", base64).unwrap_or_default(),
-        expected: parameters.content("expected_output", base64),
-        runs,
+        files: files
+            .map(|(name, content)| DraftFile::spill(name, content))
+            .collect(),
+        lists_files: true,
+        stdin,
+        judging,
         args,
         compile_args,
         commands,
         limits: limits::limits(value, most),
         labels,
-        callback: parameters
-            .text("callback_url")
-            .filter(|url| !url.is_empty()),
-        ..Program::default()
+        callback: url.map(|url| Callback {
+            url,
+            format: CallbackFormat::Judge0,
+            ..Callback::default()
+        }),
+        ..Draft::default()
     })
+}
+
+/// Returns a test case for each run of a submission. They stop at the first failure.
+fn as_tests(stdin: Data, expected: Option<Data>, runs: usize) -> DraftJudging {
+    let test = DraftTest {
+        stdin: Some(stdin),
+        expected,
+        ..DraftTest::default()
+    };
+    DraftJudging {
+        tests: Some(vec![test; runs.max(1)]),
+        stop_on_failure: runs > 1,
+        ..DraftJudging::default()
+    }
 }
 
 /// Returns the commands that replace those of the language, if any do.
@@ -255,11 +286,11 @@ fn commands(
 
 /// Adds the files of an archive to those that are there, without replacing any.
 fn unzip(archive: Vec<u8>, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), String> {
-    let said = |error: &dyn std::fmt::Display| format!("is not a ZIP archive: {error}");
-    let mut archive = ZipArchive::new(Cursor::new(archive)).map_err(|error| said(&error))?;
+    let not_zip = |error: &dyn std::fmt::Display| format!("is not a ZIP archive: {error}");
+    let mut archive = ZipArchive::new(Cursor::new(archive)).map_err(|error| not_zip(&error))?;
     let mut room = MAX_EXTRACTED;
     for index in 0..archive.len() {
-        let member = archive.by_index(index).map_err(|error| said(&error))?;
+        let member = archive.by_index(index).map_err(|error| not_zip(&error))?;
         // Names that leave the folder are skipped.
         let Some(path) = member.enclosed_name().filter(|_| member.is_file()) else {
             continue;
@@ -278,7 +309,7 @@ fn unzip(archive: Vec<u8>, files: &mut Vec<(String, Vec<u8>)>) -> Result<(), Str
         // The size that the archive claims may be wrong.
         let mut content = Vec::new();
         let read = member.take(room + 1).read_to_end(&mut content);
-        read.map_err(|error| said(&error))?;
+        read.map_err(|error| not_zip(&error))?;
         let size = content.len() as u64;
         let left = room.checked_sub(size);
         room = left.ok_or_else(|| format!("is larger than {} KB", MAX_EXTRACTED >> 10))?;
@@ -304,9 +335,9 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use quorun_http::submission::sample;
+    use quorun_engine::submission::sample;
 
-    fn submit(body: &Value) -> Result<Program, Errors> {
+    fn submit(body: &Value) -> Result<Draft, Errors> {
         let parameters = Parameters::of(body);
         let rules = sample::rules();
         read(&parameters, false, &rules.languages, &Limits::default())
@@ -388,20 +419,20 @@ mod tests {
 
     #[test]
     fn labels_keep_parameters() {
-        let program = submit(&json!({
+        let draft = submit(&json!({
             "source_code": "1", "language_id": 71, "memory_limit": 64_000, "cpu_time_limit": 5,
             "redirect_stderr_to_stdout": true, "command_line_arguments": "a 'b c' $(d)",
         }));
-        let program = program.unwrap();
-        assert_eq!(program.args, ["a", "b c", "(d)"]);
-        let labels = &program.labels;
+        let draft = draft.unwrap();
+        assert_eq!(draft.args, ["a", "b c", "(d)"]);
+        let labels = &draft.labels;
         assert_eq!(labels[0], "judge0");
         assert_eq!(kept(labels, LANGUAGE_ID), Some("71"));
         assert_eq!(kept(labels, "memory_limit"), Some("64000"));
         assert_eq!(kept(labels, REDIRECT), Some("true"));
         assert_eq!(kept(labels, "cpu_time_limit"), None, "it is the default");
         assert_eq!(
-            program.commands.unwrap().run[..4],
+            draft.commands.unwrap().run[..4],
             ["sh", "-c", "exec \"$@\" 2>&1", "sh"]
         );
     }

@@ -28,7 +28,7 @@ use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::request::{admission, body, idempotency};
-use quorun_http::submission::guest::Guest;
+use quorun_http::v1::sessions::Guest;
 use request::{Fault, LEGACY, Request, TASKS};
 use tools::{Call, Tool};
 

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use axum::body::Body;
-use http::HeaderMap;
 use quorun_api::session::RunRequest;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::Details;
+use quorun_engine::submission::{Data, Draft, DraftFile};
 use quorun_ledger::{IdempotencyKey, JobId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -17,9 +16,8 @@ use serde_json::{Map, Value, json};
 use super::results::{of_job, of_run, shortened, text};
 use quorun_http::app::App;
 use quorun_http::error::ApiError;
-use quorun_http::request::admission;
-use quorun_http::submission::guest::{Guest, Program};
-use quorun_http::v1::sessions::{self, run};
+use quorun_http::v1::jobs::submit_draft;
+use quorun_http::v1::sessions::{self, Guest, run};
 
 /// Maximum size of a file that a tool reads, in bytes.
 const MAX_READ: u64 = 8 << 20;
@@ -212,30 +210,26 @@ impl Call {
 
     async fn run_code(&self, arguments: RunCode) -> Result<Answer, ApiError> {
         let guest = &self.guest;
-        let rules = self.guest.app.rules();
-        let source = rules.language(&arguments.language)?.source.clone();
-        let mut files = vec![(source, arguments.code.into_bytes())];
-        files.extend(
-            arguments
-                .files
-                .into_iter()
-                .map(|(name, text)| (name, text.into_bytes())),
-        );
-        let program = Program {
+        let source = guest
+            .app
+            .submissions
+            .rules()
+            .language(&arguments.language)?
+            .source
+            .clone();
+        let files = std::iter::once((source, arguments.code)).chain(arguments.files);
+        let draft = Draft {
             language: arguments.language,
-            files,
-            stdin: arguments.stdin.into_bytes(),
+            files: files
+                .map(|(name, text)| DraftFile::spill(name, text))
+                .collect(),
+            stdin: Some(Data::spill(arguments.stdin)),
             limits: self.limits(arguments.timeout_ms),
             labels: vec!["mcp".to_owned()],
-            ..Program::default()
+            ..Draft::default()
         };
-        let headers = HeaderMap::new();
-        let client = (guest.client, &guest.caller);
-        let admitted =
-            admission::admit(&self.guest.app, client, &headers, Body::empty(), 0, false).await?;
-        let accepted = guest
-            .submit(admitted.0.place, program, self.key.clone())
-            .await?;
+        let permit = guest.admit_without_body(false).await?.place;
+        let accepted = submit_draft(&guest.app, guest, permit, draft, self.key.clone()).await?;
         self.start(accepted.job);
         let deadline = Instant::now() + PATIENCE;
         let deadline = self.until.unwrap_or(deadline);

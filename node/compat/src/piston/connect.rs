@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use axum::extract::State;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::response::Response;
 use futures::StreamExt as _;
-use http::{HeaderMap, StatusCode};
+use http::StatusCode;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::input_channel::InputEvent;
 use quorun_engine::jobs::Details;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::stream_cursor::StreamCursor;
+use quorun_engine::submission::Draft;
 use quorun_executor::Stream as Std;
 use quorun_ledger::{Commands, JobId, JobState, NodeId, Verdict};
 use serde_json::{Map, Value, json};
@@ -22,9 +24,9 @@ use crate::Refusal;
 use crate::ended::{Ended, signal_name, signal_number};
 use quorun_http::app::App;
 use quorun_http::error::ApiError;
-use quorun_http::request::admission::{self, Admission};
-use quorun_http::submission::guest::{Guest, Program};
-use quorun_http::v1::jobs::attach;
+use quorun_http::request::Requester;
+use quorun_http::request::admission::Admission;
+use quorun_http::v1::jobs::{attach, submit_draft};
 
 /// Time for the first message to arrive.
 const INIT: Duration = Duration::from_secs(1);
@@ -40,12 +42,16 @@ const ONLY_STDIN: u16 = 4004;
 const INVALID_SIGNAL: u16 = 4005;
 const COMPLETED: u16 = 4999;
 
-pub async fn connect(guest: Guest, upgrade: WebSocketUpgrade) -> Response {
-    let limit = guest.app.options.ceilings.largest_json();
+pub async fn connect(
+    State(app): State<App>,
+    requester: Requester,
+    upgrade: WebSocketUpgrade,
+) -> Response {
+    let limit = requester.largest_body();
     let upgrade = upgrade.max_message_size(limit).max_frame_size(limit);
     upgrade.on_upgrade(move |socket| async move {
         let mut socket = socket;
-        let (code, reason) = match serve(&guest, &mut socket).await {
+        let (code, reason) = match serve(&app, &requester, &mut socket).await {
             Ok(end) => end,
             Err(Stopped::Gone) => return,
             Err(Stopped::Refused(refusal)) => {
@@ -117,7 +123,7 @@ async fn init(socket: &mut WebSocket) -> Result<Option<Map<String, Value>>, Stop
     }
 }
 
-async fn serve(guest: &Guest, socket: &mut WebSocket) -> Result<End, Stopped> {
+async fn serve(app: &App, requester: &Requester, socket: &mut WebSocket) -> Result<End, Stopped> {
     let Ok(first) = tokio::time::timeout(INIT, init(socket)).await else {
         return Ok((INIT_TIMEOUT, "Initialization Timeout"));
     };
@@ -125,66 +131,61 @@ async fn serve(guest: &Guest, socket: &mut WebSocket) -> Result<End, Stopped> {
         return Ok((NOT_INITIALIZED, "Not yet initialized"));
     };
     let request = Request::of(first);
-    let runtimes = runtimes(&guest.app).await;
+    let runtimes = runtimes(app).await;
     let runtime = request.runtime(&runtimes)?;
-    let limits = &guest.app.options.ceilings.limits;
+    let limits = &app.options.ceilings.limits;
     let started =
         json!({ "type": "runtime", "language": runtime.name, "version": runtime.version });
-    let program = || request.program(runtime, limits);
-    program()?;
+    let draft = request.draft(runtime, limits)?;
     send(socket, &started).await?;
-    if runtime.compiled && !compile(guest, runtime, program()?, socket).await? {
+    if runtime.compiled && !compile(app, requester, runtime, draft.clone(), socket).await? {
         return Ok((COMPLETED, "Job Completed"));
     }
     send(socket, &json!({ "type": "stage", "stage": "run" })).await?;
-    let program = program()?;
-    let program = Program {
+    let draft = Draft {
         interactive: true,
-        stdin: Vec::new(),
+        stdin: None,
         limits: LimitsRequest {
             output_kb: Some(limits.output_kb),
-            ..program.limits
+            ..draft.limits
         },
-        ..program
+        ..draft
     };
-    let (job, _waits) = submit(guest, program).await?;
-    talk(&guest.app, job, socket).await
+    let (job, _waits) = submit(app, requester, draft).await?;
+    talk(app, job, socket).await
 }
 
 async fn submit(
-    guest: &Guest,
-    program: Program,
+    app: &App,
+    requester: &Requester,
+    draft: Draft,
 ) -> Result<(JobId, Option<quorun_engine::admission::Permit>), ApiError> {
-    let headers = HeaderMap::new();
-    let client = (guest.client, &guest.caller);
-    let body = axum::body::Body::empty();
-    let admitted = admission::admit(&guest.app, client, &headers, body, 0, true).await?;
-    let (Admission { place, waits }, _) = admitted;
-    let accepted = guest.submit(place, program, None).await?;
+    let Admission { place, waits } = requester.admit_without_body(true).await?;
+    let accepted = submit_draft(app, requester, place, draft, None).await?;
     Ok((accepted.job, waits))
 }
 
 /// Compiles the program in a job of its own, which leaves it in the cache for the run. Returns whether
 /// it was compiled.
 async fn compile(
-    guest: &Guest,
+    app: &App,
+    requester: &Requester,
     runtime: &Runtime,
-    program: Program,
+    draft: Draft,
     socket: &mut WebSocket,
 ) -> Result<bool, Stopped> {
-    let app = &guest.app;
     send(socket, &json!({ "type": "stage", "stage": "compile" })).await?;
     let language = app.languages.current();
     let known = language.find(&runtime.language);
-    let program = Program {
+    let draft = Draft {
         commands: Some(Commands {
             compile: known.and_then(|known| known.language.compile.clone()),
             run: vec!["true".to_owned()],
         }),
         args: Vec::new(),
-        ..program
+        ..draft
     };
-    let (job, _waits) = submit(guest, program).await?;
+    let (job, _waits) = submit(app, requester, draft).await?;
     let deadline = std::time::Instant::now() + PATIENCE;
     let Some(details) = app.jobs.wait(job, deadline).await? else {
         return Err(Stopped::Gone);

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use http::{HeaderMap, StatusCode};
 use quorun_engine::jobs::Details;
+use quorun_engine::submission::Draft;
 use quorun_ledger::{Outcome, StepLimits, Verdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -23,7 +24,8 @@ use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
 use quorun_http::render::language::render;
-use quorun_http::submission::guest::{Guest, Program};
+use quorun_http::request::Requester;
+use quorun_http::v1::jobs::submit_draft;
 use request::{Request, accepts};
 
 /// Maximum time to wait for a program.
@@ -133,18 +135,23 @@ async fn list(State(app): State<App>) -> Response {
     Json(runtimes.collect::<Vec<Value>>()).into_response()
 }
 
-async fn execute(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
-    let app = &guest.app;
-    let (admission, bytes) = guest.read(&headers, body, true).await?;
+async fn execute(
+    State(app): State<App>,
+    requester: Requester,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let app = &app;
+    let (admission, bytes) = requester.admit_bytes(&headers, body, true).await?;
     let request = Request::read(&bytes)?;
     drop(bytes);
     let runtimes = runtimes(app).await;
     let runtime = request.runtime(&runtimes)?;
-    let program = Program {
+    let draft = Draft {
         output_order: true,
-        ..request.program(runtime, &app.options.ceilings.limits)?
+        ..request.draft(runtime, &app.options.ceilings.limits)?
     };
-    let mut accepted = guest.submit(admission.place, program, None).await?;
+    let mut accepted = submit_draft(app, &requester, admission.place, draft, None).await?;
     let details = tokio::select! {
         details = app.jobs.finish(&mut accepted, Instant::now() + PATIENCE) => details?,
         () = app.shutdown_grace_over() => None,

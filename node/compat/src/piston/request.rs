@@ -1,15 +1,15 @@
-//! Requests of Piston: their validation, with its messages, and their translation into programs.
+//! Requests of Piston: their validation, with its messages, and their translation into drafts.
 
 use http::StatusCode;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::limits::LEAST;
+use quorun_engine::submission::{Data, Draft, DraftFile};
 use quorun_ledger::Limits;
 use serde_json::{Map, Value, json};
 
 use super::{Runtime, refuse};
 use crate::base64_text;
 use crate::{Api, Refusal};
-use quorun_http::submission::guest::Program;
 
 /// Time limits of a run that names none, in milliseconds.
 const RUN_MS: u64 = 3_000;
@@ -58,14 +58,14 @@ impl Request {
         found.ok_or_else(|| bad(format!("{name}-{version} runtime is unknown")))
     }
 
-    /// Validates the request and turns it into a program.
-    pub fn program(&self, runtime: &Runtime, most: &Limits) -> Result<Program, Refusal> {
+    /// Validates the request and turns it into a draft.
+    pub fn draft(&self, runtime: &Runtime, most: &Limits) -> Result<Draft, Refusal> {
         let (mut files, data) = self.files()?;
         if files.is_empty() {
             return Err(bad("files must include at least one utf8 encoded file"));
         }
-        for (n, (name, _)) in files.iter_mut().enumerate() {
-            name_source(name, n == 0, runtime);
+        for (n, file) in files.iter_mut().enumerate() {
+            name_source(&mut file.name, n == 0, runtime);
         }
         files.extend(data);
         // The compile step has the limits of the language. Piston has no maximum for the memory.
@@ -92,10 +92,10 @@ impl Request {
             .and_then(Value::as_array)
             .into_iter()
             .flatten();
-        Ok(Program {
+        Ok(Draft {
             language: runtime.language.clone(),
             files,
-            stdin: stdin.into_bytes(),
+            stdin: Some(Data::spill(stdin)),
             args: args
                 .map(|arg| arg.as_str().map_or_else(|| arg.to_string(), str::to_owned))
                 .collect(),
@@ -114,7 +114,7 @@ impl Request {
                 ..LimitsRequest::default()
             },
             labels: vec![Api::Piston.name().to_owned()],
-            ..Program::default()
+            ..Draft::default()
         })
     }
 
@@ -131,8 +131,7 @@ impl Request {
     }
 
     /// Returns the text files, of which the first one is the program, and the others.
-    #[expect(clippy::type_complexity)]
-    fn files(&self) -> Result<(Vec<(String, Vec<u8>)>, Vec<(String, Vec<u8>)>), Refusal> {
+    fn files(&self) -> Result<(Vec<DraftFile>, Vec<DraftFile>), Refusal> {
         let (mut texts, mut data) = (Vec::new(), Vec::new());
         for (n, (file, content)) in self.contents()?.into_iter().enumerate() {
             let name = file.get("name").and_then(Value::as_str).unwrap_or_default();
@@ -145,10 +144,10 @@ impl Request {
                 Some("base64") => {
                     // Node.js accepts the alphabet for URLs as well.
                     let content = content.replace('-', "+").replace('_', "/");
-                    data.push((name, base64_text::decode(&content)));
+                    data.push(DraftFile::spill(name, base64_text::decode(&content)));
                 }
-                Some("hex") => data.push((name, hex(content))),
-                _ => texts.push((name, content.as_bytes().to_vec())),
+                Some("hex") => data.push(DraftFile::spill(name, hex(content))),
+                _ => texts.push(DraftFile::spill(name, content.to_owned())),
             }
         }
         Ok((texts, data))
@@ -316,8 +315,8 @@ mod tests {
         ] {
             let request = Request::read(body.to_string().as_bytes()).unwrap();
             let runtime = request.runtime(&runtimes);
-            let program = runtime.and_then(|runtime| request.program(runtime, &Limits::default()));
-            let Err(Refusal::Own(status, answer)) = program else {
+            let draft = runtime.and_then(|runtime| request.draft(runtime, &Limits::default()));
+            let Err(Refusal::Own(status, answer)) = draft else {
                 panic!("{body} is valid");
             };
             assert_eq!(
@@ -336,15 +335,15 @@ mod tests {
             "files": [{ "name": null, "content": "6869", "encoding": "hex" }, { "content": "main" }],
         });
         let request = Request::read(body.to_string().as_bytes()).unwrap();
-        let program = request
-            .program(&runtime("python", "3.13.5"), &Limits::default())
+        let draft = request
+            .draft(&runtime("python", "3.13.5"), &Limits::default())
             .unwrap();
-        let file = |name: &str, content: &str| (name.to_owned(), content.as_bytes().to_vec());
+        let file = |name: &str, content: &str| DraftFile::spill(name, content.to_owned());
         assert_eq!(
-            program.files,
+            draft.files,
             [file("main.py", "main"), file("file0.code", "hi")]
         );
-        assert_eq!(program.stdin, b"a\n");
-        assert_eq!(program.limits.wall_ms, Some(5000));
+        assert_eq!(draft.stdin, Some(Data::spill("a\n")));
+        assert_eq!(draft.limits.wall_ms, Some(5000));
     }
 }

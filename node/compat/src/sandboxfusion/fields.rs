@@ -1,6 +1,7 @@
 //! Fields of a request, with the errors of FastAPI for those that are not valid.
 
 use http::StatusCode;
+use quorun_engine::submission::DraftFile;
 use serde_json::{Map, Value, json};
 
 use super::local;
@@ -165,7 +166,7 @@ impl Fields {
     }
 
     /// Returns the files that the request brings.
-    pub fn files(&mut self) -> Vec<(String, Vec<u8>)> {
+    pub fn files(&mut self) -> Vec<DraftFile> {
         let name = || Value::from("files");
         let given = match self.fields.get("files").cloned() {
             None => return Vec::new(),
@@ -182,7 +183,7 @@ impl Fields {
                 (Value::Null, _) => {}
                 _ if path.contains(IGNORED) => {}
                 (Value::String(content), Some(path)) => {
-                    files.push((path, base64_text::decode(&content)));
+                    files.push(DraftFile::spill(path, base64_text::decode(&content)));
                 }
                 (content @ Value::String(_), None) => {
                     let message = "Value error, the file should be in the folder of the program";

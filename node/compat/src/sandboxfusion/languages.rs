@@ -69,7 +69,7 @@ pub static RUNNERS: LazyLock<BTreeMap<String, Runner>> = LazyLock::new(|| {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorun_http::submission::sample;
+    use quorun_engine::submission::sample;
 
     #[test]
     fn commands_contain_arguments_of_language() {

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::Body;
+use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use base64::Engine as _;
@@ -18,10 +19,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use quorun_api::submission::LimitsRequest;
-use quorun_engine::admission::{Permit, Resource};
+use quorun_engine::admission::{AdmissionControl, Permit, Resource};
 use quorun_engine::jobs::Details;
 use quorun_engine::language_registry::Snapshot;
 use quorun_engine::limits::LEAST;
+use quorun_engine::submission::{Data, Draft, DraftFile};
 use quorun_executor::kernel::{self, REQUEST, RESULT};
 use quorun_ledger::{Content, IdempotencyKey, Language, Limits, StoredContent, Verdict};
 use serde_json::{Map, Value, json};
@@ -33,8 +35,8 @@ use languages::{RUNNERS, Runner};
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType};
 use quorun_http::render::json::Json;
-use quorun_http::request::admission::{self, Admission};
-use quorun_http::submission::guest::{Guest, Program, read_content};
+use quorun_http::request::Requester;
+use quorun_http::request::admission::Admission;
 use quorun_http::v1::languages::rejection;
 
 /// Maximum size of the files in an answer, in bytes.
@@ -93,11 +95,15 @@ fn limits(seconds: f64, memory_mb: f64, most: &Limits) -> LimitsRequest {
     }
 }
 
-async fn run_code(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
-    let app = &guest.app;
+async fn run_code(
+    State(app): State<App>,
+    requester: Requester,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let app = &app;
     let began = Instant::now();
-    let (_memory, bytes) = read(&guest, &headers, body).await?;
-    let bytes = bytes;
+    let (_memory, bytes) = read(&app.admission, &requester, &headers, body).await?;
     let mut fields = Fields::read(&bytes)?;
     drop(bytes);
     let compile_seconds = fields.number("compile_timeout", 10.0);
@@ -116,15 +122,15 @@ async fn run_code(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
     else {
         return Ok(no_runner(&missing(&name, runner, &current)));
     };
-    let program = Program {
-        stdin: stdin.into_bytes(),
+    let draft = Draft {
+        stdin: Some(Data::spill(stdin)),
         limits: limits(seconds, memory_mb, &app.options.ceilings.limits),
         outputs: outputs(&wanted),
         labels: vec![Api::SandboxFusion.name().to_owned()],
-        ..program(runner, &known.language, code, files)
+        ..draft(runner, &known.language, code, files)
     };
     let deadline = began + patience(seconds.max(0.0) + compile_seconds.max(0.0));
-    let details = match run(&guest, program, deadline).await {
+    let details = match run(app, &requester, draft, deadline).await {
         Err(Refusal::Error(problem)) if problem.is(ErrorType::LanguageUnavailable) => {
             return Ok(no_runner(problem.detail()));
         }
@@ -155,13 +161,13 @@ fn missing(name: &str, runner: Option<&Runner>, known: &Snapshot) -> String {
     )
 }
 
-/// Returns a program with its files and commands.
-fn program(
+/// Returns a draft with the files and commands of a program.
+fn draft(
     runner: &Runner,
     language: &Language,
     mut code: String,
-    mut files: Vec<(String, Vec<u8>)>,
-) -> Program {
+    mut files: Vec<DraftFile>,
+) -> Draft {
     let mut source = runner.source.as_ref().unwrap_or(&language.source).clone();
     let mut compile_args = Vec::new();
     match language.name.as_str() {
@@ -173,17 +179,17 @@ fn program(
     }
     // Java files are called like their class. Other programs do not know their name, and may have a
     // file with it.
-    while language.name != "java" && files.iter().any(|(name, _)| *name == source) {
+    while language.name != "java" && files.iter().any(|file| file.name == source) {
         source.insert(0, 'x');
     }
-    files.retain(|(name, _)| *name != source);
-    files.insert(0, (source, code.into_bytes()));
-    Program {
+    files.retain(|file| file.name != source);
+    files.insert(0, DraftFile::spill(source, code));
+    Draft {
         language: language.name.clone(),
         files,
         compile_args,
         commands: runner.commands(language),
-        ..Program::default()
+        ..Draft::default()
     }
 }
 
@@ -194,18 +200,19 @@ fn outputs(wanted: &[String]) -> Vec<String> {
 }
 
 /// Reads the body of a request, as soon as the node has the memory for it.
-async fn read(guest: &Guest, headers: &HeaderMap, body: Body) -> Result<(Permit, Bytes), Refusal> {
-    let limit = guest.app.options.ceilings.largest_json();
+async fn read(
+    admission: &AdmissionControl,
+    requester: &Requester,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<(Permit, Bytes), Refusal> {
+    let limit = requester.largest_body();
     let size = quorun_http::request::body::length(headers)
         .unwrap_or(u64::MAX)
         .min(limit as u64);
     let deadline = Instant::now() + GRACE;
     let mut memory = loop {
-        match guest
-            .app
-            .admission
-            .acquire(guest.client, Resource::BodyBytes, size)
-        {
+        match admission.acquire(requester.client, Resource::BodyBytes, size) {
             Ok(memory) => break memory,
             Err(_) if Instant::now() < deadline => tokio::time::sleep(PAUSE).await,
             Err(_) => return Err(too_late()),
@@ -230,16 +237,23 @@ fn patience(seconds: f64) -> Duration {
 }
 
 /// Runs a program. What the cluster cannot take now is tried again until the client would give up.
-async fn run(guest: &Guest, program: Program, deadline: Instant) -> Result<Details, Refusal> {
-    let app = &guest.app;
+async fn run(
+    app: &App,
+    requester: &Requester,
+    draft: Draft,
+    deadline: Instant,
+) -> Result<Details, Refusal> {
     // A try that was not confirmed may have been accepted.
     let key = IdempotencyKey {
         key: uuid::Uuid::now_v7().to_string(),
         fingerprint: [0; 16],
     };
-    let spec = guest.job(program).await?;
+    let spec = app
+        .submissions
+        .prepare(&requester.principal(), draft)
+        .await?;
     let (mut accepted, _waits) = loop {
-        let refusal = match submit(guest, spec.clone(), key.clone()).await {
+        let refusal = match submit(app, requester, spec.clone(), key.clone()).await {
             Ok(accepted) => break accepted,
             Err(problem) => problem,
         };
@@ -268,17 +282,15 @@ async fn run(guest: &Guest, program: Program, deadline: Instant) -> Result<Detai
 }
 
 async fn submit(
-    guest: &Guest,
+    app: &App,
+    requester: &Requester,
     spec: quorun_ledger::JobSpec,
     key: IdempotencyKey,
 ) -> Result<(quorun_engine::jobs::Accepted, Option<Permit>), ApiError> {
-    let client = (guest.client, &guest.caller);
-    let headers = HeaderMap::new();
-    let admitted = admission::admit(&guest.app, client, &headers, Body::empty(), 0, true).await?;
-    let (Admission { place, waits }, _) = admitted;
-    match guest.app.jobs.submit(place, spec, Some(key)).await {
+    let Admission { place, waits } = requester.admit_without_body(true).await?;
+    match app.jobs.submit(place, spec, Some(key)).await {
         Ok(accepted) => Ok((accepted, waits)),
-        Err(error) => Err(rejection(&guest.app, error).await),
+        Err(error) => Err(rejection(app, error).await),
     }
 }
 
@@ -379,7 +391,11 @@ async fn left(
     Ok(match file.stored {
         Some(hash) => {
             let size = file.size;
-            Some(read_content(app, &Content::Stored(StoredContent { hash, size })).await?)
+            Some(
+                app.files
+                    .read(&Content::Stored(StoredContent { hash, size }))
+                    .await?,
+            )
         }
         None => Some(file.content.clone()).filter(|_| !file.truncated),
     })
@@ -398,11 +414,15 @@ async fn fetched(app: &App, details: &Details, wanted: &[String]) -> Result<Valu
     Ok(files.into())
 }
 
-async fn run_jupyter(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
-    let app = &guest.app;
+async fn run_jupyter(
+    State(app): State<App>,
+    requester: Requester,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let app = &app;
     let began = Instant::now();
-    let (_memory, bytes) = read(&guest, &headers, body).await?;
-    let bytes = bytes;
+    let (_memory, bytes) = read(&app.admission, &requester, &headers, body).await?;
     let mut fields = Fields::read(&bytes)?;
     drop(bytes);
     let cells = fields.list("cells", true);
@@ -415,23 +435,23 @@ async fn run_jupyter(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
     let files = fields.files();
     let wanted = fields.list("fetch_files", false);
     fields.check()?;
-    let mut program = Program {
+    let mut draft = Draft {
         language: "python".to_owned(),
         files: kernel::PROGRAMS
-            .map(|(name, text)| (name.to_owned(), text.into()))
+            .map(|(name, text)| DraftFile::spill(name, text))
             .into(),
         limits: limits(seconds, memory_mb, &app.options.ceilings.limits),
         outputs: vec![RESULT.to_owned()],
         labels: vec![Api::SandboxFusion.name().to_owned()],
-        ..Program::default()
+        ..Draft::default()
     };
-    program.files.push((
-        REQUEST.to_owned(),
-        json!({ "cells": cells }).to_string().into(),
+    draft.files.push(DraftFile::spill(
+        REQUEST,
+        json!({ "cells": cells }).to_string(),
     ));
-    program.files.extend(files);
-    program.outputs.extend(outputs(&wanted));
-    let details = run(&guest, program, began + patience(seconds)).await?;
+    draft.files.extend(files);
+    draft.outputs.extend(outputs(&wanted));
+    let details = run(app, &requester, draft, began + patience(seconds)).await?;
     let result = result(&details, false);
     let mut room = MAX_FETCHED;
     let cells = left(app, &details, RESULT, &mut room).await?;

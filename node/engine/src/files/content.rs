@@ -44,6 +44,32 @@ impl Files {
         })
     }
 
+    /// Reads all of the content that a job has or refers to into memory.
+    ///
+    /// # Errors
+    /// Returns an error if the bytes of a stored file cannot be found.
+    pub fn read<'a>(
+        &'a self,
+        content: &'a quorun_ledger::Content,
+    ) -> BoxFuture<'a, Result<Bytes, Error>> {
+        Box::pin(async move {
+            let stored = match content {
+                quorun_ledger::Content::Inline(bytes) => return Ok(bytes.clone()),
+                quorun_ledger::Content::Stored(stored) => stored,
+            };
+            let mut opened = self.open(stored.hash).await?;
+            let mut bytes = Vec::new();
+            while (bytes.len() as u64) < stored.size {
+                let piece = opened.read(bytes.len() as u64).await?;
+                if piece.is_empty() {
+                    break;
+                }
+                bytes.extend_from_slice(&piece);
+            }
+            Ok(bytes.into())
+        })
+    }
+
     async fn source(&self, hash: FileHash) -> Result<Source, Error> {
         match self.reader(hash).await {
             Err(Error::DiskFull) => {}

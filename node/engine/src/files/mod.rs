@@ -22,6 +22,7 @@ mod content;
 mod copies;
 mod error;
 mod identity;
+mod inherited;
 mod objects;
 mod outage;
 mod outputs;
@@ -250,6 +251,26 @@ impl Files {
                 }
                 _ => Err(Error::Unconfirmed),
             }
+        })
+    }
+
+    /// Stores content that is in memory as a file of an owner, optionally with a name.
+    ///
+    /// # Errors
+    /// Same as [`upload`](Self::upload) and [`add`](Self::add).
+    pub fn write<'a>(
+        &'a self,
+        owner: &'a str,
+        content: bytes::Bytes,
+        name: Option<String>,
+    ) -> BoxFuture<'a, Result<FileHash, Error>> {
+        Box::pin(async move {
+            let (mut upload, quota) = self.upload(owner, None).await?;
+            quota.check(content.len() as u64)?;
+            upload.write(content).await?;
+            let (hash, size) = upload.finish(None).await?;
+            self.add_named(owner, (hash, size), name).await?;
+            Ok(hash)
         })
     }
 

@@ -18,6 +18,7 @@ pub mod tokens;
 
 use std::sync::Arc;
 
+use quorun_engine::caller::{Principal, Reach};
 use quorun_ledger::{Job, Owner, Priority};
 
 use tokens::{Role, Token};
@@ -32,18 +33,32 @@ pub enum Caller {
 }
 
 impl Caller {
+    /// Returns the caller as the engine knows it.
+    #[must_use]
+    pub fn principal(&self) -> Principal {
+        let Some(owner) = self.owner() else {
+            return Principal::ANYBODY;
+        };
+        let reach = match self.only() {
+            None => Reach::All,
+            Some(_) if self.inherits() => Reach::OwnAndInherited,
+            Some(_) => Reach::Own,
+        };
+        Principal::new(owner, reach, self.max_priority())
+    }
+
     /// Returns whether the caller may see and change a job. For other callers, the job does not
     /// exist.
     #[must_use]
     pub fn sees(&self, job: &Job) -> bool {
-        self.reaches(job.owner.as_deref().unwrap_or_default())
+        self.principal().sees(job)
     }
 
     /// Returns whether the caller has access to what belongs to an owner. The name is empty for what
     /// has no owner.
     #[must_use]
     pub fn reaches(&self, owner: &str) -> bool {
-        self.only().is_none_or(|own| own == owner) || owner.is_empty() && self.inherits()
+        self.principal().reaches(owner)
     }
 
     /// Returns whether the caller has a token that can use what has no owner, because it was stored

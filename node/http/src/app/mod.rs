@@ -19,14 +19,13 @@ use quorun_engine::languages::Catalogue;
 use quorun_engine::limits::Ceilings;
 use quorun_engine::membership::Membership;
 use quorun_engine::metrics::{Exporter, Metrics};
-use quorun_engine::network;
 use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::settings::ClusterSettings;
+use quorun_engine::submission::Submissions;
 use quorun_ledger::NodeId;
 use tokio_util::sync::CancellationToken;
 
 use crate::access::config::Access;
-use crate::submission::rules::Rules;
 use clusters::Federation;
 use request_metrics::RequestMetrics;
 
@@ -49,8 +48,6 @@ pub struct Options {
     pub access: Access,
     /// Upper bounds of what a submission may request.
     pub ceilings: Ceilings,
-    /// Permits callbacks to addresses outside the public internet.
-    pub private_callbacks: bool,
     /// Maximum number of sessions of an owner.
     pub sessions_per_owner: u64,
     /// File to which administrative calls are appended.
@@ -59,8 +56,6 @@ pub struct Options {
     pub trace_percent: Option<u8>,
     /// Clusters that share an address with this one.
     pub federation: Option<Arc<Federation>>,
-    /// Hosts that jobs may reach.
-    pub network: Arc<network::Rules>,
 }
 
 /// State behind [`App`].
@@ -71,6 +66,8 @@ pub struct AppState {
     pub languages: LanguageRegistry,
     /// Languages with their state on the nodes.
     pub catalogue: Catalogue,
+    /// Validation of jobs and problems.
+    pub submissions: Submissions,
     /// Submission and lookup of jobs.
     pub jobs: Jobs,
     /// Stored files.
@@ -117,18 +114,6 @@ impl From<AppState> for App {
 }
 
 impl App {
-    /// Returns the rules that submissions are validated against.
-    pub fn rules(&self) -> Rules<'_> {
-        Rules {
-            languages: self.languages.current(),
-            ceilings: &self.options.ceilings,
-            retention: self.settings.current().retention,
-            private_callbacks: self.options.private_callbacks,
-            hosts: &self.options.network,
-            problems: Default::default(),
-        }
-    }
-
     /// Returns when the grace period of the shutdown is over and a client that still waits needs a
     /// response.
     pub async fn shutdown_grace_over(&self) {

@@ -32,4 +32,5 @@ parts! {
     rejudgings: quorun_engine::rejudgings::Rejudgings,
     requests: super::request_metrics::RequestMetrics,
     settings: quorun_engine::settings::ClusterSettings,
+    submissions: quorun_engine::submission::Submissions,
 }

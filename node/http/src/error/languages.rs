@@ -1,17 +1,18 @@
 //! Responses to the errors of requests about languages.
 
-use quorun_engine::language_registry::Snapshot;
 use quorun_engine::languages::{DefinitionError, Error};
+use quorun_engine::submission::Invalid;
 use serde_json::{Value, json};
 
-use super::{ApiError, ErrorType, quoted};
-use crate::request::suggestions;
+use super::{ApiError, ErrorType};
 
 impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         let detail = error.to_string();
         match error {
-            Error::Unknown { name, languages } => Self::unknown_language(&languages, &name),
+            Error::Unknown { name, languages } => {
+                Invalid::unknown_language(&languages, &name).into()
+            }
             Error::Unavailable { name, reasons } => {
                 let nodes = reasons.iter();
                 let nodes = nodes.map(|(node, reason)| json!({ "node": node, "reason": reason }));
@@ -58,31 +59,6 @@ impl From<DefinitionError> for ApiError {
             Some(limit) => invalid.with("limit", limit),
             None => invalid,
         }
-    }
-}
-
-impl ApiError {
-    /// Error for a name that no language has. It lists the languages and suggests the nearest.
-    fn unknown_language(languages: &Snapshot, name: &str) -> Self {
-        let known = languages.all().filter(|known| !known.disabled);
-        let known: Vec<&str> = known.map(|k| k.language.name.as_str()).collect();
-        let all = known.join(", ");
-        let image = languages.extra_image(name);
-        let meant = match (image, suggestions::nearest(name, known.iter().copied())) {
-            (Some(image), _) => format!("no node has its image, {image}; it has {all}"),
-            (None, Some(meant)) => format!("did you mean {meant}? It has {all}"),
-            (None, None) => format!("it has {all}"),
-        };
-        Self::new(
-            ErrorType::UnknownLanguage,
-            format!(
-                "{} is not a language of this cluster; {meant}",
-                quoted(name)
-            ),
-        )
-        .with("field", "language")
-        .with("value", name)
-        .with("languages", known)
     }
 }
 

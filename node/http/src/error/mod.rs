@@ -10,21 +10,19 @@ mod cluster;
 mod languages;
 pub(crate) mod types;
 
-use std::borrow::Cow;
-
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use quorun_engine::admission::{LimitExceeded, Resource, Scope};
+use quorun_engine::submission::{self, Invalid, InvalidKind};
+use quorun_engine::wording::QUOTED;
 use quorun_engine::{files, jobs};
 use serde_json::{Map, Value};
 
 use types::PAGES;
 
+pub use quorun_engine::wording::{cut, quoted};
 pub use types::ErrorType;
 
-/// Maximum length of a quoted value from the request, in characters. It is enough to recognize the
-/// value.
-const QUOTED: usize = 100;
 /// Maximum length of a field's name, in characters. The name can contain text from the request.
 const FIELD: usize = 200;
 /// Number of characters that are kept at the beginning and at the end of a long detail. Both parts
@@ -81,44 +79,22 @@ impl ApiError {
 
     /// Error for a value that is not among the allowed ones.
     pub fn no_such(field: &str, value: &str, should: &str) -> Self {
-        let quoted = cut(value, QUOTED);
-        Self::invalid(
-            field,
-            format!("{field} is \"{quoted}\"; it should be {should}"),
-        )
-        .with("value", value)
+        Invalid::no_such(field, value, should).into()
     }
 
     /// Error for a number that exceeds its limit.
     pub fn over_limit(field: &str, value: u64, limit: u64) -> Self {
-        Self::invalid(
-            field,
-            format!("{field} is {value}; at most {limit} is allowed"),
-        )
-        .with("value", value)
-        .with("limit", limit)
+        Invalid::over_limit(field, value, limit).into()
     }
 
     /// Error for a text or a list that exceeds its length limit. `of` is the unit.
     pub fn too_long(field: &str, value: usize, limit: usize, of: &str) -> Self {
-        Self::invalid(
-            field,
-            format!("{field} has {value} {of}; at most {limit} are allowed"),
-        )
-        .with("value", value)
-        .with("limit", limit)
+        Invalid::too_long(field, value, limit, of).into()
     }
 
     /// Error for a body, or a part of it, that exceeds its size limit in bytes.
     pub fn too_large(field: &str, limit: u64) -> Self {
-        Self::new(
-            ErrorType::TooLarge,
-            format!(
-                "{field} is larger than {limit} bytes, which is the most that this cluster accepts"
-            ),
-        )
-        .with("field", field)
-        .with("limit", limit)
+        Invalid::too_large(field, limit).into()
     }
 
     /// Adds the names of the settings that define the limit, if the error is about a size limit.
@@ -156,19 +132,6 @@ impl ApiError {
 
     fn text(&self, name: &str) -> Option<&str> {
         self.members.get(name).and_then(Value::as_str)
-    }
-
-    /// Prefixes the name of the field, because the field is nested in another one. If the detail
-    /// begins with the name, it gets the prefix too.
-    pub fn within(mut self, prefix: &str) -> Self {
-        let field = self.text("field").unwrap_or("language").to_owned();
-        let detail = self.text("detail").unwrap_or_default();
-        if detail.starts_with(&field) {
-            let detail = format!("{prefix}{detail}");
-            self.put("detail", detail.into());
-        }
-        self.put("field", format!("{prefix}{field}").into());
-        self
     }
 
     /// Closes the connection after the response, so that the rest of the request is not read.
@@ -229,14 +192,6 @@ impl ApiError {
     }
 }
 
-/// Truncates a text to `most` characters.
-pub fn cut(text: &str, most: usize) -> Cow<'_, str> {
-    match text.char_indices().nth(most) {
-        None => text.into(),
-        Some((end, _)) => format!("{}…", &text[..end]).into(),
-    }
-}
-
 /// Removes the middle of a text that is longer than both parts together.
 fn without_middle(text: String, (beginning, end): (usize, usize)) -> String {
     let Some(left) = text.chars().count().checked_sub(beginning + end + 1) else {
@@ -248,11 +203,6 @@ fn without_middle(text: String, (beginning, end): (usize, usize)) -> String {
         .chain(['…'])
         .chain(end)
         .collect()
-}
-
-/// Quotes a value from the request, truncated.
-pub fn quoted(text: &str) -> String {
-    format!("\"{}\"", cut(text, QUOTED))
 }
 
 impl ApiError {
@@ -338,6 +288,42 @@ impl From<LimitExceeded> for ApiError {
             .with("value", value)
             .with("limit", limit)
             .retry_after(retry_s)
+    }
+}
+
+impl From<Invalid> for ApiError {
+    fn from(invalid: Invalid) -> Self {
+        let detail = invalid.detail;
+        let mut error = match invalid.kind {
+            InvalidKind::Field => Self::new(ErrorType::InvalidRequest, detail),
+            InvalidKind::TooLarge => Self::new(ErrorType::TooLarge, detail),
+            InvalidKind::EmptySource => Self::new(ErrorType::EmptySource, detail),
+            InvalidKind::UnknownLanguage { known } => {
+                Self::new(ErrorType::UnknownLanguage, detail).with("languages", known)
+            }
+            InvalidKind::UnknownProblem { name } => {
+                Self::new(ErrorType::UnknownProblem, detail).with("problem", name)
+            }
+            InvalidKind::UnknownFile { hash } => {
+                Self::new(ErrorType::UnknownFile, detail).with("sha256", hash.to_string())
+            }
+        };
+        for (name, member) in [("value", invalid.value), ("limit", invalid.limit)] {
+            if let Some(member) = member {
+                error = error.with(name, *member);
+            }
+        }
+        error.with("field", invalid.field)
+    }
+}
+
+impl From<submission::Error> for ApiError {
+    fn from(error: submission::Error) -> Self {
+        match error {
+            submission::Error::Invalid(error) => error.into(),
+            submission::Error::Jobs(error) => error.into(),
+            submission::Error::Files(error) => error.into(),
+        }
     }
 }
 

@@ -12,20 +12,19 @@ use super::credentials;
 use crate::app::clusters::Federation;
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::Json;
-use crate::request::{admission, body};
-use crate::submission::guest::Guest;
+use crate::request::{Requester, body};
 use crate::v1::jobs::cancel::CancelledJobs;
 use crate::v1::jobs::ids::MAX_BODY;
 use crate::v1::jobs::wait::{Waited, WaitedItem};
 
 /// Waits for jobs or cancels them in all clusters, and merges the answers.
 pub async fn ask_all(
-    guest: &Guest,
+    requester: &Requester,
     federation: &Federation,
     head: &Parts,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let _waits = admission::waiting_slot(&guest.app, guest.client)?;
+    let _waits = requester.waiting_slot()?;
     let mut request: Value = body::json(&body::read(&head.headers, body, MAX_BODY).await?)?;
     let (path, headers) = (
         head.uri.path_and_query().map_or("/", |path| path.as_str()),

@@ -24,9 +24,8 @@ use uuid::Uuid;
 use crate::app::App;
 use crate::app::clusters::{Cluster, PASSED_TO};
 use crate::error::{ApiError, ErrorType};
-use crate::request::{admission, body};
-use crate::submission::guest::Guest;
-use crate::v1::sessions::chain;
+use crate::request::{Requester, body};
+use crate::v1::sessions::{Guest, chain};
 
 pub use crate::app::clusters::Federation;
 
@@ -76,7 +75,7 @@ pub(crate) async fn route(
             _ => locate(&guest, &federation, &head).await?,
         };
         match other {
-            Some(cluster) => pass_on(&guest, cluster, head, body).await,
+            Some(cluster) => pass_on(&app, &guest, cluster, head, body).await,
             None => Ok(next.run(Request::from_parts(head, body)).await),
         }
     };
@@ -112,7 +111,7 @@ async fn locate<'a>(
     if is_here().await? {
         return Ok(None);
     }
-    let _waits = admission::waiting_slot(&guest.app, guest.client)?;
+    let _waits = guest.waiting_slot()?;
     let (path, headers) = (&format!("/v1/{kind}/{id}"), &credentials(head));
     let mut asked = FuturesUnordered::new();
     for cluster in &federation.others {
@@ -154,20 +153,19 @@ fn credentials(head: &Parts) -> HeaderMap {
 
 /// Passes a request on, and returns the answer as it arrives. Connects the two sides of a WebSocket.
 async fn pass_on(
-    guest: &Guest,
+    app: &App,
+    requester: &Requester,
     cluster: &Cluster,
     mut head: Parts,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let Guest { app, client, .. } = guest;
-    let waits = admission::waiting_slot(app, *client)?;
-    let limit = app.options.ceilings.largest_json();
+    let waits = requester.waiting_slot()?;
+    let limit = requester.largest_body();
     let size = http_body::Body::size_hint(&body)
         .upper()
         .unwrap_or(u64::MAX)
         .min(limit as u64);
-    let memory = app.admission.acquire(*client, Resource::BodyBytes, size);
-    let mut memory = memory.inspect_err(|full| app.metrics.refused(full))?;
+    let mut memory = requester.acquire(Resource::BodyBytes, size)?;
     let body = body::whole(&head.headers, body, limit).await?;
     memory.shrink(body.len() as u64);
     let upgrade = head.extensions.remove::<OnUpgrade>();

@@ -420,10 +420,9 @@ mod tests {
         use quorun_api::submission::{
             MAX_ARGS, MAX_ENV, MAX_FILES, MAX_LABELS, MAX_OUTPUTS, MAX_TESTS,
         };
+        use quorun_engine::submission;
 
         use crate::request::idempotency;
-        use crate::submission;
-        use crate::submission::{interactive, judging};
         use crate::v1::jobs::{batch, cancel, ids, list};
         let document = serde_json::to_value(document()).unwrap();
         let of = |at: &str| {
@@ -437,7 +436,7 @@ mod tests {
             ("Submission/properties/args/maxItems", MAX_ARGS),
             (
                 "Submission/properties/args/items/maxLength",
-                crate::submission::rules::MAX_WORD,
+                submission::MAX_WORD,
             ),
             ("Submission/properties/env/maxProperties", MAX_ENV),
             ("Submission/properties/labels/maxItems", MAX_LABELS),
@@ -451,17 +450,14 @@ mod tests {
             ),
             ("Submission/properties/tests/maxItems", MAX_TESTS),
             ("Submission/properties/outputs/maxItems", MAX_OUTPUTS),
-            (
-                "TestCase/properties/name/maxLength",
-                crate::submission::rules::MAX_NAME,
-            ),
+            ("TestCase/properties/name/maxLength", submission::MAX_NAME),
             (
                 "TestCase/properties/weight/maximum",
-                judging::MAX_WEIGHT as usize,
+                submission::MAX_WEIGHT as usize,
             ),
             (
                 "Terminal/properties/rows/maximum",
-                interactive::MAX_TERMINAL_SIZE as usize,
+                submission::MAX_TERMINAL_SIZE as usize,
             ),
             ("Batch/properties/jobs/maxItems", batch::MAX_JOBS),
             ("WaitForJobs/properties/ids/maxItems", ids::MAX_IDS),

@@ -12,8 +12,7 @@ use quorun_ledger::{
     TestCase, TestGroup, Tolerance,
 };
 
-use super::values::Encoding;
-use crate::submission::content::{ShownContent, shown_file};
+use super::values::{ContentFields, Encoding, file_fields};
 
 /// Returns a request that submits the same job again. It has no callback, whose secrets are never
 /// shown.
@@ -73,8 +72,8 @@ pub fn request(spec: &JobSpec) -> JobRequest {
 }
 
 /// Returns content as text, in base64 if it is not UTF-8, or as the hash of a stored file.
-fn text(content: &Content) -> ShownContent {
-    shown_file(content, Encoding::Text)
+fn text(content: &Content) -> ContentFields {
+    file_fields(content, Encoding::Text)
 }
 
 pub fn files(files: &[SourceFile]) -> FilesRequest {
@@ -205,7 +204,6 @@ mod tests {
 
     use super::*;
     use crate::fuzz;
-    use crate::request::body;
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(1500))]
@@ -219,7 +217,7 @@ mod tests {
             ],
         ) {
             let submit = |bytes: &[u8]| -> Option<JobSpec> {
-                fuzz::rules().check(body::json::<JobRequest>(bytes).ok()?).ok()
+                fuzz::job(&fuzz::rules(), bytes).ok()
             };
             if let Some(mut spec) = submit(&bytes) {
                 let again = submit(json!(request(&spec)).to_string().as_bytes());

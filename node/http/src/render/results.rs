@@ -9,8 +9,7 @@ use quorun_api::words;
 use quorun_ledger::job::network;
 use quorun_ledger::{self as ledger, Content, Points, Score, SourceFile, TestCase};
 
-use super::values::{Encoding, cause, us_to_ms, verdict};
-use crate::submission::content::{shown_file, shown_text};
+use super::values::{Encoding, cause, file_fields, text_fields, us_to_ms, verdict};
 
 /// Encoding and optional parts of a job's representation.
 #[derive(Clone, Debug, Default)]
@@ -59,7 +58,7 @@ pub fn add_program(job: &mut Job, show: &ViewOptions) {
         return;
     }
     let files = files.iter().map(|file| {
-        let (content, content_base64, sha256) = shown_file(&file.content, show.encoding);
+        let (content, content_base64, sha256) = file_fields(&file.content, show.encoding);
         SubmittedFile {
             content,
             content_base64,
@@ -101,10 +100,10 @@ pub fn tests(
                 ..TestResult::default()
             },
         };
-        let (stdin, stdin_base64, stdin_sha256) = shown_text(&case.stdin, show.encoding);
+        let (stdin, stdin_base64, stdin_sha256) = text_fields(&case.stdin, show.encoding);
         let (expected, expected_base64, expected_sha256) = match &case.expected {
             Some(expected) => {
-                let (text, base64, sha256) = shown_text(expected, show.encoding);
+                let (text, base64, sha256) = text_fields(expected, show.encoding);
                 (text.map(Some), base64, sha256)
             }
             None => (Some(None), None, None),

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use quorun_api::job::Cause;
 use quorun_api::words;
 use quorun_executor::Stream;
-use quorun_ledger::{DeliveryState, JobState, Outcome, Party, Priority, Reason, Verdict};
+use quorun_ledger::{Content, DeliveryState, JobState, Outcome, Party, Priority, Reason, Verdict};
 
 /// Converts microseconds to milliseconds, rounded.
 pub const fn us_to_ms(us: u64) -> u64 {
@@ -143,6 +143,32 @@ impl Encoding {
             (Self::Text, Ok(text)) => (Some(text.to_owned()), None),
             _ => (None, Some(BASE64.encode(content))),
         }
+    }
+}
+
+/// Content in a response: text, base64, and the hash of a stored file.
+pub type ContentFields = (Option<String>, Option<String>, Option<String>);
+
+/// Represents content that was printed or read by a program. See [`Encoding::output`].
+pub fn text_fields(content: &Content, encoding: Encoding) -> ContentFields {
+    fields(content, |bytes| encoding.output(bytes))
+}
+
+/// Represents the content of a file. See [`Encoding::file`].
+pub fn file_fields(content: &Content, encoding: Encoding) -> ContentFields {
+    fields(content, |bytes| encoding.file(bytes))
+}
+
+fn fields(
+    content: &Content,
+    inline: impl FnOnce(&Bytes) -> (Option<String>, Option<String>),
+) -> ContentFields {
+    match content {
+        Content::Inline(bytes) => {
+            let (text, base64) = inline(bytes);
+            (text, base64, None)
+        }
+        Content::Stored(stored) => (None, None, Some(stored.hash.to_string())),
     }
 }
 

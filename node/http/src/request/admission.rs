@@ -3,16 +3,21 @@
 use std::time::Instant;
 
 use axum::body::Body;
+use axum::extract::{ConnectInfo, FromRequestParts};
 use bytes::Bytes;
 use http::HeaderMap;
-use quorun_engine::admission::{Client, Permit, Resource};
+use http::request::Parts;
+use quorun_engine::admission::{Client, LimitExceeded, Permit, Resource};
+use quorun_engine::caller::Principal;
 use quorun_engine::jobs::SubmissionPermit;
 
 use super::body;
 use crate::access::Caller;
 use crate::app::App;
-use crate::error::ApiError;
-use crate::submission::rules::JSON_SETTINGS;
+use crate::error::{ApiError, ErrorType};
+
+/// Names of the settings that limit the size of a whole submission.
+const JSON_SETTINGS: &str = "--max-source-kb, --max-stdin-kb and --max-tests-kb";
 
 /// Resources that a submission was granted.
 pub struct Admission {
@@ -22,68 +27,154 @@ pub struct Admission {
     pub waits: Option<Permit>,
 }
 
-/// Admits a submission whose body may have `limit` bytes, or returns the reason for rejecting it.
-pub async fn admit(
-    app: &App,
-    (client, caller): (Client, &Caller),
-    headers: &HeaderMap,
-    body: Body,
-    limit: usize,
-    waits: bool,
-) -> Result<(Admission, Body), ApiError> {
-    let began = Instant::now();
-    match reserve(app, (client, caller), headers, limit, waits, began).await {
-        Ok(admission) => Ok((admission, body)),
-        Err(problem) => Err(body::reject(problem, headers, body).await),
+/// Extractor for the sender of a request. A handler reserves the node's resources through it, so
+/// that they count for this client.
+#[derive(Clone)]
+pub struct Requester {
+    /// Address of the client.
+    pub client: Client,
+    /// Token of the client.
+    pub caller: Caller,
+    app: App,
+}
+
+impl FromRequestParts<App> for Requester {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
+        let client = parts.extensions.get::<ConnectInfo<Client>>();
+        let caller = parts.extensions.get::<Caller>();
+        let (Some(ConnectInfo(client)), Some(caller)) = (client, caller) else {
+            let text = "the client of the request is not known";
+            return Err(ApiError::new(ErrorType::Internal, text));
+        };
+        Ok(Self {
+            client: *client,
+            caller: caller.clone(),
+            app: app.clone(),
+        })
     }
 }
 
-/// Admits a submission in JSON and reads its body.
-pub async fn admit_json(
-    app: &App,
-    client: (Client, &Caller),
-    headers: &HeaderMap,
-    body: Body,
-    waits: bool,
-) -> Result<(Admission, Bytes), ApiError> {
-    let limit = app.options.ceilings.largest_json();
-    let (mut admission, body) = admit(app, client, headers, body, limit, waits).await?;
-    let bytes = body::read(headers, body, limit)
-        .await
-        .map_err(|problem| problem.set_by(JSON_SETTINGS))?;
-    admission.place.set_body_size(bytes.len());
-    Ok((admission, bytes))
+impl Requester {
+    /// Returns the caller as the engine knows it.
+    #[must_use]
+    pub fn principal(&self) -> Principal {
+        self.caller.principal()
+    }
+
+    /// Returns the maximum size of a submission's body, in bytes.
+    #[must_use]
+    pub fn largest_body(&self) -> usize {
+        self.app.submissions.ceilings().largest_json()
+    }
+
+    /// Admits a submission whose body may have `limit` bytes, and returns the body unread. `waits`
+    /// says that the client will wait for the job.
+    pub async fn admit(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+        limit: usize,
+        waits: bool,
+    ) -> Result<(Admission, Body), ApiError> {
+        match self.reserve(headers, limit, waits).await {
+            Ok(admission) => Ok((admission, body)),
+            Err(error) => Err(body::reject(error, headers, body).await),
+        }
+    }
+
+    /// Admits a submission that has no body of its own.
+    pub async fn admit_without_body(&self, waits: bool) -> Result<Admission, ApiError> {
+        self.reserve(&HeaderMap::new(), 0, waits).await
+    }
+
+    /// Admits a submission in JSON and reads its body.
+    pub async fn admit_json(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+        waits: bool,
+    ) -> Result<(Admission, Bytes), ApiError> {
+        let limit = self.largest_body();
+        let (admission, body) = self.admit(headers, body, limit, waits).await?;
+        with_body(admission, body::read(headers, body, limit).await)
+    }
+
+    /// Admits a submission and reads its body, whatever content type it has.
+    pub async fn admit_bytes(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+        waits: bool,
+    ) -> Result<(Admission, Bytes), ApiError> {
+        let limit = self.largest_body();
+        let (admission, body) = self.admit(headers, body, limit, waits).await?;
+        with_body(admission, body::whole(headers, body, limit).await)
+    }
+
+    /// Reads a JSON body that may be as large as a submission, but takes no place in the queue.
+    /// Returns it with the permit for its memory.
+    pub async fn read_json(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+    ) -> Result<(Permit, Bytes), ApiError> {
+        let limit = self.largest_body();
+        let memory = match self.acquire(Resource::BodyBytes, expected_size(headers, limit)) {
+            Ok(memory) => memory,
+            Err(full) => return Err(body::reject(full.into(), headers, body).await),
+        };
+        let bytes = body::read(headers, body, limit).await;
+        Ok((memory, bytes.map_err(|error| error.set_by(JSON_SETTINGS))?))
+    }
+
+    /// Reserves a slot for a request that waits for a job or follows one.
+    pub fn waiting_slot(&self) -> Result<Permit, ApiError> {
+        waiting_slot(&self.app, self.client)
+    }
+
+    /// Reserves an amount of a resource. The metrics count a refusal.
+    pub fn acquire(&self, resource: Resource, amount: u64) -> Result<Permit, LimitExceeded> {
+        let held = self.app.admission.acquire(self.client, resource, amount);
+        held.inspect_err(|full| self.app.metrics.refused(full))
+    }
+
+    async fn reserve(
+        &self,
+        headers: &HeaderMap,
+        limit: usize,
+        waits: bool,
+    ) -> Result<Admission, ApiError> {
+        let began = Instant::now();
+        let waits = waits.then(|| self.waiting_slot()).transpose()?;
+        let bytes = expected_size(headers, limit);
+        let memory = self.acquire(Resource::BodyBytes, bytes)?;
+        let announced = body::length(headers).map_or(0, |_| bytes);
+        let key = headers.get("idempotency-key").and_then(|k| k.to_str().ok());
+        let owner = (self.caller.owner(), self.caller.max_priority());
+        let place = self.app.jobs.admit(began, owner, key, announced, memory);
+        Ok(Admission {
+            place: place.await?,
+            waits,
+        })
+    }
 }
 
-async fn reserve(
-    app: &App,
-    (client, caller): (Client, &Caller),
-    headers: &HeaderMap,
-    limit: usize,
-    waits: bool,
-    began: Instant,
-) -> Result<Admission, ApiError> {
-    let announced = body::length(headers);
-    // A body above the limit is rejected later, when it is read.
-    let bytes = announced.map_or(limit as u64, |length| length.min(limit as u64));
-    let waits = if waits {
-        Some(waiting_slot(app, client)?)
-    } else {
-        None
-    };
-    let body = app
-        .admission
-        .acquire(client, Resource::BodyBytes, bytes)
-        .inspect_err(|full| app.metrics.refused(full))?;
-    let key = headers.get("idempotency-key").and_then(|k| k.to_str().ok());
-    let owner = (caller.owner(), caller.max_priority());
-    let place = app
-        .jobs
-        .admit(began, owner, key, announced.map_or(0, |_| bytes), body);
-    Ok(Admission {
-        place: place.await?,
-        waits,
-    })
+/// Returns the memory to reserve for a body, in bytes. A body above the limit is rejected later, when
+/// it is read.
+fn expected_size(headers: &HeaderMap, limit: usize) -> u64 {
+    body::length(headers).map_or(limit as u64, |length| length.min(limit as u64))
+}
+
+/// Releases the memory that an admitted body has not needed.
+fn with_body(
+    mut admission: Admission,
+    read: Result<Bytes, ApiError>,
+) -> Result<(Admission, Bytes), ApiError> {
+    let bytes = read.map_err(|error| error.set_by(JSON_SETTINGS))?;
+    admission.place.set_body_size(bytes.len());
+    Ok((admission, bytes))
 }
 
 /// Reserves a slot for a request that waits for a job or follows one.

@@ -1,27 +1,25 @@
 //! Idempotency keys: a retry with the same key and the same request does not run a job twice.
 
 use http::HeaderMap;
+use quorun_engine::language_registry::Snapshot;
 use quorun_ledger::IdempotencyKey;
 use serde_json::Value;
 
 use crate::error::ApiError;
-use crate::submission::rules::Rules;
 
 /// Maximum length of a key, in bytes.
 pub const MAX_KEY: usize = 255;
 
-impl Rules<'_> {
-    /// Returns the body of a valid submission for [`idempotency`]. The language's name replaces an
-    /// alias, so that both make the same request.
-    pub fn asked(&self, body: &[u8]) -> Value {
-        let mut asked: Value = serde_json::from_slice(body).unwrap_or_default();
-        if let Some(called) = asked.get_mut("language")
-            && let Some(known) = called.as_str().and_then(|name| self.languages.find(name))
-        {
-            *called = known.language.name.as_str().into();
-        }
-        asked
+/// Returns the body of a valid submission for [`idempotency`]. The language's name replaces an
+/// alias, so that both make the same request.
+pub(crate) fn canonical(body: &[u8], languages: &Snapshot) -> Value {
+    let mut asked: Value = serde_json::from_slice(body).unwrap_or_default();
+    if let Some(called) = asked.get_mut("language")
+        && let Some(known) = called.as_str().and_then(|name| languages.find(name))
+    {
+        *called = known.language.name.as_str().into();
     }
+    asked
 }
 
 /// Returns the idempotency key of a request, with a fingerprint of the request.
@@ -70,7 +68,9 @@ mod tests {
         let mut headers = HeaderMap::new();
         headers.insert("idempotency-key", "k".parse().unwrap());
         let fingerprint = |body: &str| {
-            let key = idempotency(&headers, || fuzz::rules().asked(body.as_bytes()));
+            let key = idempotency(&headers, || {
+                canonical(body.as_bytes(), &fuzz::rules().languages)
+            });
             key.unwrap().unwrap().fingerprint
         };
         let first = fingerprint(r#"{"language":"python","source":"1"}"#);

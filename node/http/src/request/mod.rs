@@ -3,8 +3,11 @@
 pub mod admission;
 pub mod body;
 pub(crate) mod cursor;
+pub mod draft;
 pub mod idempotency;
 pub(crate) mod path_parameters;
 pub(crate) mod query;
 pub(crate) mod schemas;
 pub(crate) mod suggestions;
+
+pub use admission::Requester;

@@ -1,5 +1,7 @@
-//! Suggestions for unknown names of fields, parameters and languages: names that other judges use,
-//! and typing errors.
+//! Suggestions for unknown names of fields and parameters: names that other judges use, and typing
+//! errors.
+
+use quorun_engine::wording::{MAX_COMPARED, nearest, normalized};
 
 /// Synonyms, in lower case without separators, and the names that this API uses. The first of these
 /// that exists in the given place is suggested.
@@ -128,20 +130,10 @@ const SYNONYMS: &[(&[&str], &[&str])] = &[
     (&["sort"], &["order"]),
 ];
 
-/// Maximum length of a name that is compared with others, in bytes.
-const MAX_LENGTH: usize = 40;
-
-fn normalized(name: &str) -> String {
-    let letters = name
-        .chars()
-        .filter(|c| c.is_alphanumeric() || "+#".contains(*c));
-    letters.flat_map(char::to_lowercase).collect()
-}
-
 /// Returns the name in `known` that a client probably meant by an unknown field or parameter. A
 /// limit in the wrong place is suggested with its path.
 pub fn field<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
-    if name.len() > MAX_LENGTH {
+    if name.len() > MAX_COMPARED {
         return None;
     }
     let asked = normalized(name);
@@ -157,36 +149,6 @@ pub fn field<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
         .find(|here| is_there(here))
         .copied()
         .or_else(|| nearest(name, known.iter().copied()))
-}
-
-/// Returns the most similar of several names. Case and separators are ignored. The names may differ
-/// by a number at the end, or by one typing error per three letters.
-pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let asked = normalized(name);
-    if asked.is_empty() || name.len() > MAX_LENGTH {
-        return None;
-    }
-    let distance = |known: &&str| {
-        let known = normalized(known);
-        let numbered = asked
-            .strip_prefix(&known)
-            .is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
-        let slips = if numbered {
-            1
-        } else {
-            strsim::osa_distance(&asked, &known)
-        };
-        let most = if known == asked {
-            0
-        } else {
-            known.len().min(asked.len()) / 3
-        };
-        (numbered || slips <= most).then_some(slips)
-    };
-    let near = known
-        .into_iter()
-        .filter_map(|known| Some((distance(&known)?, known)));
-    near.min_by_key(|(slips, _)| *slips).map(|(_, known)| known)
 }
 
 #[cfg(test)]
@@ -222,29 +184,5 @@ mod tests {
         assert_eq!(field("code", &["name", "content"]), Some("content"));
         assert_eq!(field("cpu_time", &["cpu_ms", "wall_ms"]), Some("cpu_ms"));
         assert_eq!(field(&"source".repeat(1000), &submission), None);
-    }
-
-    #[test]
-    fn suggests_nearest_language() {
-        let languages = [
-            "python",
-            "py",
-            "javascript",
-            "java",
-            "cpp",
-            "c",
-            "go",
-            "bash",
-        ];
-        for (name, meant) in [
-            ("pyhton", Some("python")),
-            ("Python 3.11", Some("python")),
-            ("java21", Some("java")),
-            ("java script", Some("javascript")),
-            ("cobol", None),
-            ("r", None),
-        ] {
-            assert_eq!(nearest(name, languages), meant, "{name}");
-        }
     }
 }

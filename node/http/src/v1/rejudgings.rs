@@ -11,8 +11,9 @@ use quorun_api::rejudging::{
 use quorun_api::words;
 use quorun_engine::admission::Client;
 use quorun_engine::rejudgings::Error;
+use quorun_engine::submission::Rules;
 use quorun_ledger::rejudging::{self as ledger, Phase, RejudgingId, Selection};
-use quorun_ledger::{JobId, JobSpec, Limits, Manifest, Verdict};
+use quorun_ledger::{JobId, Verdict};
 use tokio::time::Instant;
 
 use super::jobs::{ids, list as lists};
@@ -26,7 +27,6 @@ use crate::render::values::{time, verdict};
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, wait_time};
 use crate::request::{admission, body, cursor};
-use crate::submission::rules::Rules;
 
 /// Default number of jobs on a page.
 const PAGE: usize = 50;
@@ -52,7 +52,7 @@ pub async fn create(
     body: Body,
 ) -> Result<(StatusCode, Json<api::Rejudging>), ApiError> {
     let bytes = body::read(&headers, body, MAX_BODY).await?;
-    let mut selection = selection(&app.rules(), body::json(&bytes)?)?;
+    let mut selection = selection(&app.submissions.rules(), body::json(&bytes)?)?;
     selection.owner = caller.only().map(ToOwned::to_owned);
     let (id, created) = app.rejudgings.create(selection).await?;
     Ok((StatusCode::CREATED, Json(show(id, created))))
@@ -260,13 +260,6 @@ fn selection(rules: &Rules<'_>, request: RejudgingRequest) -> Result<Selection, 
         selection.verdicts.insert(verdict);
     }
     Ok(selection)
-}
-
-/// Returns the limits that a job has by a version of its problem.
-#[must_use]
-pub fn limits_of(app: &App, spec: &JobSpec, manifest: &Manifest) -> Limits {
-    let limits = app.rules().limits_by_problem(&spec.language, manifest);
-    limits.unwrap_or(spec.limits)
 }
 
 fn show(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudging {

@@ -10,7 +10,6 @@ use quorun_engine::languages::{self, Catalogue};
 use quorun_engine::metrics::Exporter;
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
-use quorun_ledger::{JobSpec, Manifest};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -26,7 +25,6 @@ pub fn state(
     base: &Base,
     services: &Services,
     closing: &CancellationToken,
-    tasks: &mut Tasks,
 ) -> App {
     let mut bounds = config.bounds;
     bounds.connections = quorun_engine::process::room_for(bounds.connections);
@@ -39,9 +37,10 @@ pub fn state(
         files: services.files.clone(),
         membership: services.membership.clone(),
     };
-    let app = App::from(AppState {
+    App::from(AppState {
         languages: services.registry.clone(),
         catalogue: catalogue(config, base, services, closing),
+        submissions: services.submissions.clone(),
         jobs: services.jobs.clone(),
         files: services.files.clone(),
         problems: services.problems.clone(),
@@ -57,14 +56,7 @@ pub fn state(
         metrics: services.metrics.clone(),
         closing: closing.clone(),
         options: Arc::new(options(config)),
-    });
-    let limits = {
-        let app = app.clone();
-        move |spec: &JobSpec, manifest: &Manifest| http::limits_of(&app, spec, manifest)
-    };
-    let rejudgings = services.rejudgings.clone();
-    tasks.spawn(rejudgings.run(Arc::new(limits), config.ceilings.queue));
-    app
+    })
 }
 
 fn catalogue(
@@ -101,7 +93,6 @@ fn options(config: &Config) -> http::Options {
         cluster: config.cluster,
         access: config.access.clone(),
         ceilings: config.ceilings,
-        private_callbacks: config.settings.callback_allow_private,
         sessions_per_owner: config.settings.sessions_per_owner,
         audit_log: config.settings.audit_log.clone(),
         trace_percent: config
@@ -109,7 +100,6 @@ fn options(config: &Config) -> http::Options {
             .is_some()
             .then_some(config.settings.trace_percent),
         federation: config.federation.clone(),
-        network: Arc::clone(&config.network),
     }
 }
 

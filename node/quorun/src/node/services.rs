@@ -17,6 +17,7 @@ use quorun_engine::reconciler::MembershipReconciler;
 use quorun_engine::rejudgings::Rejudgings;
 use quorun_engine::scheduler::Scheduler;
 use quorun_engine::settings::{ClusterSettings, Effective};
+use quorun_engine::submission::{self, Submissions};
 use quorun_engine::throughput::Throughput;
 use quorun_engine::worker::{self, Worker};
 use tokio::sync::Notify;
@@ -41,6 +42,7 @@ pub struct Services {
     pub throughput: Throughput,
     pub worker: Worker,
     pub jobs: Jobs,
+    pub submissions: Submissions,
     /// Wakes the sender of callbacks.
     pub callback_due: Arc<Notify>,
 }
@@ -93,6 +95,18 @@ impl Services {
             throughput: throughput.clone(),
             registry: registry.clone(),
         });
+        let submissions = Submissions::new(submission::Parts {
+            ceilings: config.ceilings,
+            private_callbacks: config.settings.callback_allow_private,
+            hosts: Arc::clone(&config.network),
+            consensus: consensus.clone(),
+            settings: settings.clone(),
+            languages: registry.clone(),
+            jobs: jobs.clone(),
+            files: files.clone(),
+            problems: problems.clone(),
+        });
+        tasks.spawn(rejudgings.clone().run(submissions.clone()));
 
         let services = Self {
             files,
@@ -107,6 +121,7 @@ impl Services {
             throughput,
             worker,
             jobs,
+            submissions,
             callback_due: Arc::default(),
         };
         if !consensus.is_executor() {

@@ -30,7 +30,6 @@ use crate::render::{etag, values};
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
 use crate::request::{body, cursor, schemas};
-use crate::submission::inherited;
 use byte_range::ByteRange;
 
 /// Memory that an upload takes, in bytes: two pieces for the disk, and what the connection has read.
@@ -192,7 +191,7 @@ pub async fn get(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let hash = file_hash(hash)?;
-    let OwnedFile { owner, file, .. } = inherited::file(&app, &caller, hash).await?;
+    let OwnedFile { owner, file, .. } = app.files.visible_to(&caller.principal(), hash).await?;
     let users = app.files.users(owner, hash).await?;
     let tag = format!("\"{hash}\"");
     let about = [

@@ -43,6 +43,7 @@ use quorun_engine::input_connection::ConnectionLost;
 use quorun_engine::jobs::Error;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::stream_cursor::StreamCursor;
+use quorun_engine::submission::terminal_size;
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, JobState, NodeId, Verdict};
 use tokio::sync::{mpsc, watch};
@@ -56,7 +57,6 @@ use crate::render::{self, values};
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::RawQuery;
 use crate::request::{admission, body};
-use crate::submission::interactive::terminal_size;
 
 /// WebSocket version (RFC 6455).
 const VERSION: &str = "13";

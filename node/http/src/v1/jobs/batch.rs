@@ -3,16 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use axum::Extension;
 use axum::body::Body;
-use axum::extract::{ConnectInfo, State};
+use axum::extract::State;
 use futures::future::join_all;
 use http::{HeaderMap, StatusCode};
 use quorun_api::bounded::BoundedVec;
 use quorun_api::job::{Job, ListedJob};
 use quorun_api::submission::JobRequest;
-use quorun_engine::admission::Client;
 use quorun_engine::jobs::{Accepted, Error, key_of_item};
+use quorun_engine::submission::Rules;
 use quorun_ledger::{self as ledger, IdempotencyKey, JobSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -20,18 +19,15 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use super::include::{self, Include};
-use crate::access::Caller;
 use crate::app::App;
 use crate::error::{ApiError, ErrorType};
 use crate::render;
 use crate::render::json::Json;
-use crate::request::admission::{self, Admission};
-use crate::request::body;
-use crate::request::idempotency::idempotency;
+use crate::request::admission::Admission;
+use crate::request::idempotency::{canonical, idempotency};
 use crate::request::query::{Parameters, RawQuery, wait_time};
 use crate::request::schemas;
-use crate::submission::rules::Rules;
-use crate::submission::{content, problem_rules};
+use crate::request::{Requester, body, draft};
 use crate::v1::languages;
 
 /// Maximum number of jobs in a batch.
@@ -107,8 +103,7 @@ type Item = Result<(JobSpec, Option<IdempotencyKey>), ApiError>;
 )]
 pub async fn submit(
     State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    Extension(caller): Extension<Caller>,
+    requester: Requester,
     query: RawQuery,
     headers: HeaderMap,
     body: Body,
@@ -117,21 +112,22 @@ pub async fn submit(
     let patience = wait_time(parameters.one("wait")?)?;
     let include = Include::read(&parameters)?;
     let waits = patience.is_some();
-    let (admission, bytes) =
-        admission::admit_json(&app, (client, &caller), &headers, body, waits).await?;
+    let (admission, bytes) = requester.admit_json(&headers, body, waits).await?;
     let Admission {
         mut place,
         waits: _waits,
     } = admission;
-    let mut rules = app.rules();
-    rules.problems = problem_rules::find(&app, &caller, problem_names(&bytes)).await?;
+    let (submissions, caller) = (&app.submissions, requester.principal());
+    let rules = submissions
+        .rules_with_problems(&caller, problem_names(&bytes))
+        .await?;
     let (mut items, atomic) = read(&rules, &headers, &bytes)?;
     drop(bytes);
     for (n, item) in items.iter_mut().enumerate() {
         if let Ok((spec, key)) = item
-            && let Err(problem) = content::find_stored(&app, &caller, (spec, key.as_ref())).await
+            && let Err(error) = submissions.resolve(&caller, spec, key.as_ref()).await
         {
-            *item = Err(problem.of_part(&format!("jobs[{n}]")));
+            *item = Err(ApiError::from(error).of_part(&format!("jobs[{n}]")));
         }
     }
     place.set_job_count(items.len() as u64);
@@ -156,7 +152,7 @@ pub async fn submit(
         .collect();
     // Accepted jobs are always reported, without the requested parts if there is no memory for
     // them.
-    let shown = match include::show_jobs(&app, client, include, &jobs).await {
+    let shown = match include::show_jobs(&app, requester.client, include, &jobs).await {
         Ok(shown) => shown,
         Err(_) => jobs.iter().map(include::left_out).collect(),
     };
@@ -233,9 +229,11 @@ fn items(
     for (n, raw) in jobs.into_iter().enumerate() {
         let place = format!("jobs[{n}]");
         let item = body::json::<JobRequest>(raw.get().as_bytes())
-            .and_then(|request| rules.check(request))
+            .and_then(|request| Ok(rules.check(draft::job(request)?)?))
             .and_then(|spec| {
-                let key = idempotency(headers, || rules.asked(raw.get().as_bytes()))?;
+                let key = idempotency(headers, || {
+                    canonical(raw.get().as_bytes(), &rules.languages)
+                })?;
                 Ok((spec, key))
             });
         match &item {

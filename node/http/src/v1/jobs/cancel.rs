@@ -167,7 +167,7 @@ pub async fn by_filter(
     query: RawQuery,
 ) -> Result<Json<CancelledByFilter>, ApiError> {
     let parameters = Parameters::new(query)?;
-    let mut filter = filter(&app.rules(), &parameters)?;
+    let mut filter = filter(&app.submissions.rules(), &parameters)?;
     if filter == JobFilter::default() {
         return Err(ApiError::invalid(
             "query",

@@ -5,6 +5,7 @@ use axum::extract::{ConnectInfo, State};
 use quorun_api::job::JobList;
 use quorun_api::words;
 use quorun_engine::admission::Client;
+use quorun_engine::submission::Rules;
 use quorun_ledger::{JobFilter, JobState, Priority, Verdict};
 
 use super::include::{self, Include};
@@ -16,7 +17,6 @@ use crate::render::json::Json;
 use crate::request::cursor;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
 use crate::request::schemas;
-use crate::submission::rules::Rules;
 
 /// Default number of jobs on a page.
 const PAGE: usize = 50;
@@ -59,7 +59,7 @@ pub async fn list(
 ) -> Result<Json<JobList>, ApiError> {
     let parameters = Parameters::new(query)?;
     let stale = allows_stale(&parameters)?;
-    let mut filter = filter(&app.rules(), &parameters)?;
+    let mut filter = filter(&app.submissions.rules(), &parameters)?;
     filter.owner = caller.only().map(ToOwned::to_owned);
     filter.oldest_first = match parameters.word("order")?.as_deref() {
         None | Some("newest") => false,

@@ -15,7 +15,6 @@ pub(crate) mod wait;
 
 use std::time::Instant;
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{ConnectInfo, Path, State};
@@ -24,23 +23,21 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use quorun_api::job::Job;
 use quorun_api::submission::JobRequest;
 use quorun_engine::admission::Client;
-use quorun_engine::jobs::{Details, Error};
-use quorun_ledger::{JobId, JobState};
+use quorun_engine::jobs::{Accepted, Details, Error, SubmissionPermit};
+use quorun_engine::submission::{self, Draft};
+use quorun_ledger::{IdempotencyKey, JobId, JobState};
 
 use super::languages;
-use crate::access::Caller;
 use crate::app::App;
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::Json;
 use crate::render::values::Encoding;
-use crate::request::admission::{self, Admission};
-use crate::request::body;
-use crate::request::idempotency::idempotency;
+use crate::request::idempotency::{canonical, idempotency};
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::{Parameters, RawQuery, allows_stale, wait_time};
 use crate::request::schemas;
-use crate::submission::{content, problem_rules};
+use crate::request::{Requester, admission, body, draft};
 use include::Include;
 
 /// Submit a job
@@ -87,8 +84,7 @@ use include::Include;
 )]
 pub async fn submit(
     State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    Extension(caller): Extension<Caller>,
+    requester: Requester,
     query: RawQuery,
     headers: HeaderMap,
     body: Body,
@@ -96,25 +92,13 @@ pub async fn submit(
     let parameters = Parameters::new(query)?;
     let patience = wait_time(parameters.one("wait")?)?;
     let (encoding, include) = (encoding(&parameters)?, Include::read(&parameters)?);
-    let mut rules = app.rules();
     let waits = patience.is_some();
-    let (admission, bytes) =
-        admission::admit_json(&app, (client, &caller), &headers, body, waits).await?;
-    let Admission {
-        place,
-        waits: _waits,
-    } = admission;
+    let (admission, bytes) = requester.admit_json(&headers, body, waits).await?;
     let request: JobRequest = body::json(&bytes)?;
-    let key = idempotency(&headers, || rules.asked(&bytes))?;
+    let key = idempotency(&headers, || canonical(&bytes, &app.languages.current()))?;
     drop(bytes);
-    let names = request.problem.iter().chain(&request.test_set).cloned();
-    rules.problems = problem_rules::find(&app, &caller, names.collect()).await?;
-    let mut spec = rules.check(request)?;
-    content::find_stored(&app, &caller, (&mut spec, key.as_ref())).await?;
-    let mut accepted = match app.jobs.submit(place, spec, key).await {
-        Ok(accepted) => accepted,
-        Err(error) => return Err(languages::rejection(&app, error).await),
-    };
+    let draft = draft::job(request)?;
+    let mut accepted = submit_draft(&app, &requester, admission.place, draft, key).await?;
     if let Some(patience) = patience {
         let finished = app.jobs.finish(&mut accepted, Instant::now() + patience);
         if let Some(details) = unless_closing(&app, finished).await? {
@@ -125,6 +109,22 @@ pub async fn submit(
     let details = app.jobs.accepted(&mut accepted).await?;
     let job = include::show_job(&app, &details, encoding, include).await?;
     Ok(answer(StatusCode::ACCEPTED, accepted.job, job))
+}
+
+/// Submits a draft, or joins the job that has the same idempotency key.
+pub async fn submit_draft(
+    app: &App,
+    requester: &Requester,
+    permit: SubmissionPermit,
+    draft: Draft,
+    key: Option<IdempotencyKey>,
+) -> Result<Accepted, ApiError> {
+    let caller = requester.principal();
+    match app.submissions.submit(&caller, permit, draft, key).await {
+        Ok(accepted) => Ok(accepted),
+        Err(submission::Error::Jobs(error)) => Err(languages::rejection(app, error).await),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Returns the finished job, or `None` if the wait has timed out or this node is shutting down. The

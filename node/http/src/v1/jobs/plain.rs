@@ -3,39 +3,34 @@
 use std::future::ready;
 use std::time::{Duration, Instant};
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{ConnectInfo, Path, State};
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use http_body::Frame;
 use http_body_util::StreamBody;
-use quorun_api::submission::JobRequest;
 use quorun_api::words;
-use quorun_engine::admission::{Client, Permit};
+use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::jobs::{Details, Error};
 use quorun_engine::stream_cursor::StreamCursor;
+use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, empty_source};
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, Outcome, Output, Verdict};
 use quorun_text as text;
 
-use crate::access::Caller;
 use crate::app::App;
 use crate::error::{ApiError, ErrorType};
 use crate::render::values::us_to_ms;
-use crate::request::admission::{self, Admission};
-use crate::request::body;
+use crate::request::admission::Admission;
 use crate::request::idempotency::idempotency;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery};
 use crate::request::schemas;
-use crate::submission::rules::SOURCE_SETTING;
-use crate::submission::source_files::empty_source;
-use crate::v1::languages;
+use crate::request::{Requester, body};
 
 /// Maximum time to wait for the end of the job. The client can look up the job later.
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -113,8 +108,7 @@ pub fn read(query: RawQuery) -> Result<Params, ApiError> {
 )]
 pub async fn run(
     State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    Extension(caller): Extension<Caller>,
+    requester: Requester,
     language: Result<Path<String>, PathRejection>,
     query: RawQuery,
     headers: HeaderMap,
@@ -122,18 +116,16 @@ pub async fn run(
 ) -> Result<Response, ApiError> {
     let params = read(query)?;
     let language = path(language)?;
-    let rules = app.rules();
-    let name = rules.language(&language)?.name.clone();
-    let limit = app.options.ceilings.source_bytes;
-    let (admission, body) =
-        admission::admit(&app, (client, &caller), &headers, body, limit, true).await?;
+    let name = app.submissions.rules().language(&language)?.name.clone();
+    let limit = app.submissions.ceilings().source_bytes;
+    let (admission, body) = requester.admit(&headers, body, limit, true).await?;
     let Admission { mut place, waits } = admission;
     let bytes = body::raw(&headers, body, limit)
         .await
         .map_err(|problem| problem.set_by(SOURCE_SETTING))?;
     place.set_body_size(bytes.len());
     if bytes.is_empty() {
-        return Err(empty_source());
+        return Err(empty_source().into());
     }
     let source = text::decode(&bytes, body::charset(&headers)).map_err(|error| {
         let detail = format!(
@@ -155,16 +147,13 @@ pub async fn run(
         }
         asked
     })?;
-    let spec = rules.check(JobRequest {
+    let draft = Draft {
         language,
         source: Some(source),
-        stdin: params.stdin,
-        ..JobRequest::default()
-    })?;
-    let mut accepted = match app.jobs.submit(place, spec, key).await {
-        Ok(accepted) => accepted,
-        Err(error) => return Err(languages::rejection(&app, error).await),
+        stdin: params.stdin.map(Data::Text),
+        ..Draft::default()
     };
+    let mut accepted = super::submit_draft(&app, &requester, place, draft, key).await?;
     let job = accepted.job;
     if params.stream {
         return Ok(streamed(&app, job, waits, params.only_stdout));

@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorun_api::bounded::{BoundedMap, BoundedVec};
-use quorun_api::problems::ProblemRequest;
+use quorun_api::problems::{DEFAULT_INCLUDED, ProblemRequest};
 use quorun_api::submission::{JobRequest, LimitsRequest};
 use quorun_ledger::{Manifest, ProblemLimits};
 
 use crate::render::resubmission;
-
-/// Name of the included files for languages that have none of their own.
-pub const DEFAULT: &str = "default";
 
 /// Returns a request that stores the same problem.
 pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
@@ -37,7 +34,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
     let factors = factors.map(|(language, factor)| (language.clone(), f64::from(*factor) / 1000.0));
     let included = manifest.included.iter().map(|(language, files)| {
         let language = Some(&**language).filter(|name| !name.is_empty());
-        let name = language.unwrap_or(DEFAULT).to_owned();
+        let name = language.unwrap_or(DEFAULT_INCLUDED).to_owned();
         (name, resubmission::files(files))
     });
     ProblemRequest {
@@ -71,6 +68,7 @@ mod tests {
 
     use super::*;
     use crate::fuzz;
+    use crate::request::draft;
 
     #[test]
     fn request_stores_the_same_problem() {
@@ -98,7 +96,12 @@ mod tests {
             let stored = |request: &serde_json::Value| {
                 let request: ProblemRequest = serde_json::from_value(request.clone()).unwrap();
                 let title = request.title.clone();
-                (title, fuzz::rules().problem(request).unwrap())
+                (
+                    title,
+                    fuzz::rules()
+                        .problem(draft::problem(request).unwrap())
+                        .unwrap(),
+                )
             };
             let (title, manifest) = stored(&problem);
             let again = json!(request(title.clone(), &manifest));

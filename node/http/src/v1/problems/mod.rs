@@ -1,32 +1,28 @@
-//! `/v1/problems`: problems that submissions are judged by. (Errors are in [`problem`](crate::error).)
+//! `/v1/problems`: problems that submissions are judged by.
 
 pub(crate) mod content;
 
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{ConnectInfo, Path, State};
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use quorun_api::problems::{self as api, ProblemList, ProblemRequest};
-use quorun_engine::admission::{Client, Resource};
-use quorun_engine::files::Error;
+use quorun_engine::files::{Error, Problems};
+use quorun_engine::submission::Submissions;
 use quorun_ledger::{self as ledger, ListedProblem};
 use serde_json::json;
 use utoipa::ToSchema;
 
 use super::jobs::list as lists;
 use crate::access::Caller;
-use crate::app::App;
 use crate::error::{ApiError, ErrorType, quoted};
 use crate::render::json::Json;
 use crate::render::values;
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
-use crate::request::{body, cursor, schemas};
-use crate::submission::inherited;
-use crate::submission::inherited::owner;
-use crate::submission::rules::JSON_SETTINGS;
+use crate::request::{Requester, body, cursor, draft, schemas};
 
 /// Default number of problems on a page.
 const PAGE: usize = 50;
@@ -53,40 +49,25 @@ const MAX_NAME: usize = 128;
     ]))),
 )]
 pub async fn put(
-    State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    Extension(caller): Extension<Caller>,
+    State(submissions): State<Submissions>,
+    requester: Requester,
     name: Result<Path<String>, PathRejection>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let limit = app.options.ceilings.largest_json();
-    let memory = body::length(&headers).map_or(limit as u64, |length| length.min(limit as u64));
-    let memory = app.admission.acquire(client, Resource::BodyBytes, memory);
-    let _memory = match memory {
-        Ok(memory) => memory,
-        Err(full) => {
-            app.metrics.refused(&full);
-            return Err(body::reject(full.into(), &headers, body).await);
-        }
-    };
-    let bytes = body::read(&headers, body, limit).await;
-    let bytes = bytes.map_err(|problem| problem.set_by(JSON_SETTINGS))?;
+    let (_memory, bytes) = requester.read_json(&headers, body).await?;
     let name = valid_name("name", path(name)?)?;
-    let mut request: ProblemRequest = body::json(&bytes)?;
+    let draft = draft::problem(body::json(&bytes)?)?;
     drop(bytes);
-    let title = request.title.take();
-    let mut manifest = app.rules().problem(request)?;
-    crate::submission::content::find_files(&app, &caller, manifest.stored_files_mut()).await?;
-    let owner = owner(&caller);
-    let stored = app.problems.store(&owner, &name, title, &manifest);
-    let (problem, created) = stored.await?;
+    let caller = requester.principal();
+    let (problem, created) = submissions.store_problem(&caller, &name, draft).await?;
+    let owner = caller.owner_name().to_owned();
     let status = if created {
         StatusCode::CREATED
     } else {
         StatusCode::OK
     };
-    Ok((status, Json(show(owner, name, problem))).into_response())
+    Ok((status, Json(render(owner, name, problem))).into_response())
 }
 
 /// Get a problem
@@ -101,7 +82,7 @@ pub async fn put(
     extensions(("x-problems" = json!(["unknown-problem", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
 )]
 pub async fn get(
-    State(app): State<App>,
+    State(problems): State<Problems>,
     Extension(caller): Extension<Caller>,
     name: Result<Path<String>, PathRejection>,
     query: RawQuery,
@@ -111,23 +92,23 @@ pub async fn get(
         (word == "content").then_some(())
     })?;
     let name = path(name)?;
-    let (owner, problem) = find(&app, &caller, &name, &parameters).await?;
+    let (owner, problem) = find(&problems, &caller, &name, &parameters).await?;
     let mut content = None;
     if !parts.is_empty() {
-        let manifest = app.problems.manifest(problem.content.manifest).await?;
+        let manifest = problems.manifest(problem.content.manifest).await?;
         let title = problem.content.title.clone();
         content = Some(json!(content::request(title, &manifest)));
     }
     Ok(Json(api::Problem {
         content,
-        ..show(owner, name, problem)
+        ..render(owner, name, problem)
     }))
 }
 
 /// Returns the problem that a request names, with its owner. Each owner has its own names, so an admin
 /// has to name the owner of another's problem.
 async fn find(
-    app: &App,
+    problems: &Problems,
     caller: &Caller,
     name: &str,
     parameters: &Parameters,
@@ -135,10 +116,10 @@ async fn find(
     match parameters.one("owner")? {
         // The byte 0 separates the parts of the ledger's keys.
         Some(owner) if caller.reaches(owner) && !owner.contains('\0') => {
-            Ok((owner.to_owned(), app.problems.get(owner, name).await?))
+            Ok((owner.to_owned(), problems.get(owner, name).await?))
         }
         Some(_) => Err(Error::NoProblem(name.to_owned()).into()),
-        None => match inherited::problem(app, caller, name).await {
+        None => match problems.visible_to(&caller.principal(), name).await {
             Err(error @ Error::NoProblem(_)) if caller.inherits() && caller.only().is_none() => {
                 let detail = format!("{error}; for that of another owner, add ?owner=NAME");
                 Err(ApiError::new(ErrorType::UnknownProblem, detail).with("problem", name))
@@ -168,14 +149,14 @@ pub enum Part {
     extensions(("x-problems" = json!(["unknown-problem", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn remove(
-    State(app): State<App>,
+    State(problems): State<Problems>,
     Extension(caller): Extension<Caller>,
     name: Result<Path<String>, PathRejection>,
     query: RawQuery,
 ) -> Result<StatusCode, ApiError> {
     let name = path(name)?;
-    let (owner, _) = find(&app, &caller, &name, &Parameters::new(query)?).await?;
-    app.problems.remove(&owner, &name).await?;
+    let (owner, _) = find(&problems, &caller, &name, &Parameters::new(query)?).await?;
+    problems.remove(&owner, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -193,7 +174,7 @@ pub async fn remove(
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
 pub async fn list(
-    State(app): State<App>,
+    State(problems): State<Problems>,
     Extension(caller): Extension<Caller>,
     query: RawQuery,
 ) -> Result<Json<ProblemList>, ApiError> {
@@ -205,17 +186,14 @@ pub async fn list(
         None => None,
         Some(text) => Some(cursor::read_position(text, &only)?),
     };
-    let page = app
-        .problems
-        .list(only.clone(), behind, limit, stale)
-        .await?;
+    let page = problems.list(only.clone(), behind, limit, stale).await?;
     let problems = page.problems.into_iter().map(|listed| {
         let ListedProblem {
             owner,
             name,
             problem,
         } = listed;
-        show(owner, name, problem)
+        render(owner, name, problem)
     });
     Ok(Json(ProblemList {
         problems: problems.collect(),
@@ -241,7 +219,7 @@ pub fn valid_name(field: &str, name: String) -> Result<String, ApiError> {
     Err(ApiError::invalid(field, detail).with("value", name))
 }
 
-fn show(owner: String, name: String, problem: ledger::Problem) -> api::Problem {
+fn render(owner: String, name: String, problem: ledger::Problem) -> api::Problem {
     api::Problem {
         changed_at: values::time(problem.changed_ms),
         content: None,

@@ -12,7 +12,7 @@ use quorun_ledger::{IdempotencyKey, Job, JobId, JobSpec, StoreError, View};
 use uuid::Uuid;
 
 use crate::error::{ApiError, ErrorType};
-use crate::submission::guest::Guest;
+use crate::v1::sessions::Guest;
 
 /// Prefixes of the keys that number runs, and of the clients' keys for them. Clients cannot send keys
 /// with this character.

@@ -18,7 +18,7 @@ use super::archive::{Archive, Entry, PIECE};
 use super::files;
 use crate::error::ApiError;
 use crate::request::path_parameters::path;
-use crate::submission::guest::Guest;
+use crate::v1::sessions::Guest;
 
 /// Size of a block, in bytes. The parts of an archive are multiples of it.
 const BLOCK: u64 = 512;

@@ -16,7 +16,7 @@ use crate::error::{ApiError, ErrorType, quoted};
 use crate::render::json::Json;
 use crate::render::values;
 use crate::request::path_parameters::path;
-use crate::submission::guest::Guest;
+use crate::v1::sessions::Guest;
 
 /// Returns the files, folders and links of a session, with the archive that has them.
 pub async fn all(guest: &Guest, id: &str) -> Result<(Archive, Vec<Entry>), ApiError> {
@@ -119,7 +119,7 @@ pub async fn put_file(
 ) -> Result<StatusCode, ApiError> {
     let (id, path) = parts(of)?;
     chain::find(&guest, &id).await?;
-    let (_admission, content) = guest.read(&headers, body, false).await?;
+    let (_admission, content) = guest.admit_bytes(&headers, body, false).await?;
     write_file(&guest, &id, &path, content).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -131,7 +131,11 @@ pub async fn write_file(
     path: &str,
     content: bytes::Bytes,
 ) -> Result<(), ApiError> {
-    let stored = guest.store(content, None).await?;
+    let stored = guest
+        .app
+        .submissions
+        .store(&guest.principal(), content)
+        .await?;
     let file = || FileRequest {
         name: path.to_owned(),
         content: None,

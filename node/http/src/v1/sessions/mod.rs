@@ -4,6 +4,7 @@ pub mod archive;
 pub mod chain;
 pub mod download;
 pub mod files;
+mod guest;
 mod quota;
 pub mod run;
 pub mod state;
@@ -31,11 +32,11 @@ use crate::render::{self, values};
 use crate::request::path_parameters::path;
 use crate::request::query::{MAX_WAIT_S, Parameters, RawQuery, wait_time};
 use crate::request::{admission, body, idempotency};
-use crate::submission::guest::Guest;
-use crate::submission::rules::JSON_SETTINGS;
 use chain::{Head, NO_SESSION};
 use run::{Settings, Step};
 use state::Report;
+
+pub use guest::Guest;
 
 /// Maximum number of sessions in a list.
 const MAX_LISTED: usize = 100;
@@ -72,16 +73,7 @@ pub async fn read<T: serde::de::DeserializeOwned>(
     headers: &HeaderMap,
     body: Body,
 ) -> Result<T, ApiError> {
-    let Guest { app, client, .. } = guest;
-    let limit = app.options.ceilings.largest_json();
-    let size = body::length(headers).map_or(limit, |size| usize::try_from(size).unwrap_or(limit));
-    let resource = quorun_engine::admission::Resource::BodyBytes;
-    let memory = app
-        .admission
-        .acquire(*client, resource, size.min(limit) as u64);
-    let _memory = memory.inspect_err(|full| app.metrics.refused(full))?;
-    let bytes = body::read(headers, body, limit).await;
-    let bytes = bytes.map_err(|problem| problem.set_by(JSON_SETTINGS))?;
+    let (_memory, bytes) = guest.read_json(headers, body).await?;
     body::json(if bytes.is_empty() { b"{}" } else { &bytes })
 }
 
@@ -149,7 +141,7 @@ pub async fn create(guest: Guest, headers: HeaderMap, body: Body) -> Result<Resp
             MAX_IDLE_S.into(),
         ));
     }
-    let longest = guest.app.rules().longest_retention_s();
+    let longest = guest.app.submissions.longest_retention_s();
     if let Some(ttl_s) = request.ttl_s.filter(|ttl_s| *ttl_s > longest) {
         return Err(ApiError::over_limit("ttl_s", ttl_s, longest));
     }

@@ -7,11 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use axum::body::Body;
-use http::HeaderMap;
 use quorun_api::session::SessionRun;
 use quorun_api::submission::{FilesRequest, LimitsRequest};
 use quorun_engine::jobs::{Details, Error};
+use quorun_engine::submission::{self, Draft, DraftFile};
 use quorun_executor::kernel::{self, PARTS, REQUEST, RESULT, STATE, STDIN};
 use quorun_ledger::session::{InSession, Interpreter};
 use quorun_ledger::{Commands, IdempotencyKey, JobId, JobSpec, Owner, SourceFile};
@@ -24,10 +23,9 @@ use super::quota;
 use super::state::{self, Report};
 use crate::error::{ApiError, ErrorType};
 use crate::render;
-use crate::request::admission::{self, Admission};
-use crate::submission;
-use crate::submission::guest::{Guest, Program, read_content};
+use crate::request::draft;
 use crate::v1::languages;
+use crate::v1::sessions::Guest;
 
 /// Label of all jobs of sessions.
 const LABEL: &str = "session";
@@ -114,7 +112,11 @@ pub async fn request(guest: &Guest, spec: &JobSpec) -> Result<Request, ApiError>
     let damaged = || ApiError::new(ErrorType::Internal, "the request of a run is damaged");
     let request = spec.files.iter().find(|file| file.name == REQUEST);
     // Long code makes it a stored file.
-    let request = read_content(&guest.app, &request.ok_or_else(damaged)?.content).await?;
+    let request = guest
+        .app
+        .files
+        .read(&request.ok_or_else(damaged)?.content)
+        .await?;
     let mut request: Request = serde_json::from_slice(&request).map_err(|_| damaged())?;
     let own = |label: &&String| **label != LABEL && !label.starts_with("session:");
     request.settings.retention_s = Some(spec.retention_ms / 1000);
@@ -255,28 +257,28 @@ async fn submit(
     });
     let mut labels = vec![LABEL.to_owned(), format!("session:{session}")];
     labels.extend(settings.labels);
-    let mut files = vec![(REQUEST.to_owned(), request.to_string().into_bytes())];
-    files.extend(
-        step.stdin
-            .map(|stdin| (STDIN.to_owned(), stdin.into_bytes())),
-    );
+    // The client's files come first, so that errors have their numbers.
+    let mut files = draft::files(step.files.unwrap_or_default())?;
+    files.push(DraftFile::spill(REQUEST, request.to_string()));
+    files.extend(step.stdin.map(|stdin| DraftFile::spill(STDIN, stdin)));
     let (language, commands) = kernel_in(guest, settings.image.as_deref())?;
-    let program = Program {
+    let draft = Draft {
         language,
         commands,
         files,
-        added: step.files,
+        entrypoint: Some(REQUEST.to_owned()),
         limits: combined(&settings.limits, &step.limits),
         outputs: vec![RESULT.to_owned(), STATE.to_owned(), format!("{PARTS}*")],
         interactive: step.interactive,
         retention_s: settings.retention_s,
         labels,
         network: settings.network,
-        ..Program::default()
+        ..Draft::default()
     };
     let name = owner.as_ref().map_or("", |owner| &owner.name);
     let max_bytes = quota::check(&guest.app, name, after).await?;
-    let mut spec = guest.job(program).await?;
+    let caller = guest.principal();
+    let mut spec = guest.app.submissions.prepare(&caller, draft).await?;
     let scope = if run == 0 { NO_SESSION } else { session };
     let key = step.key.map(|key| chain::request_key(scope, &key));
     spec.session = Some(Box::new(InSession {
@@ -289,17 +291,14 @@ async fn submit(
     let is_fork = run == 0 && !state.is_empty();
     spec.files.extend(state);
     // The client's files, or the state of the original, may be those of another owner.
-    if is_fork || name != guest.owner() {
+    if is_fork || name != caller.owner_name() {
         let files = spec.stored_files().map(|stored| stored.hash).collect();
         guest.app.files.share_with(name, files).await?;
     }
     if step.once {
         spec.max_attempts = 1;
     }
-    let client = (guest.client, &guest.caller);
-    let headers = HeaderMap::new();
-    let admitted = admission::admit(&guest.app, client, &headers, Body::empty(), 0, false).await?;
-    let (Admission { mut place, .. }, _) = admitted;
+    let mut place = guest.admit_without_body(false).await?.place;
     place.act_for(owner);
     let key = IdempotencyKey {
         key: chain::run_key(session, run),

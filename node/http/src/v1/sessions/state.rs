@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::chain;
 use crate::error::ApiError;
-use crate::submission::guest::{Guest, read_content};
+use crate::v1::sessions::Guest;
 
 /// Maximum size of a report, in bytes.
 const MAX_REPORT: u64 = 10 << 20;
@@ -52,7 +52,7 @@ impl Report {
         let Some(content) = find(files, RESULT).filter(fits) else {
             return Ok(None);
         };
-        Ok(serde_json::from_slice(&read_content(&guest.app, &content).await?).ok())
+        Ok(serde_json::from_slice(&guest.app.files.read(&content).await?).ok())
     }
 
     /// Takes the uncaught error of the code.

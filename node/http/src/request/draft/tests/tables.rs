@@ -1,19 +1,15 @@
 //! Tables of invalid submissions, with the field that each error names.
 
-use std::time::Duration;
-
-use quorun_api::submission::JobRequest;
 use quorun_engine::limits::Ceilings;
+use quorun_engine::submission::Rules;
 use quorun_ledger::{JobSpec, Limits};
 use serde_json::{Value, json};
 
-use super::rules::Rules;
 use crate::error::ApiError;
 use crate::error::types::ErrorType::{
     self, EmptySource, InvalidRequest, TooLarge, UnknownLanguage,
 };
 use crate::fuzz;
-use crate::request::body;
 
 const CEILINGS: Ceilings = Ceilings {
     source_bytes: 64 << 10,
@@ -29,25 +25,23 @@ const CEILINGS: Ceilings = Ceilings {
 fn read(job: &Value) -> Result<JobSpec, ApiError> {
     let rules = Rules {
         ceilings: &CEILINGS,
-        retention: Duration::from_secs(60),
         ..fuzz::rules()
     };
-    let request: JobRequest = body::json(job.to_string().as_bytes())?;
-    rules.check(request)
+    fuzz::job(&rules, job.to_string().as_bytes())
 }
 
 /// Asserts that a job is rejected because of this field. Returns the error.
 #[track_caller]
 fn assert_rejected(job: &Value, kind: ErrorType, field: &str) -> Value {
-    let shown: String = job.to_string().chars().take(200).collect();
-    let Err(problem) = read(job) else {
-        panic!("accepted: {shown}");
+    let excerpt: String = job.to_string().chars().take(200).collect();
+    let Err(error) = read(job) else {
+        panic!("accepted: {excerpt}");
     };
-    fuzz::assert_actionable(&problem);
-    let problem = problem.to_json();
-    assert_eq!(problem["type"], kind.uri(), "{shown}: {problem}");
-    assert_eq!(problem["field"], field, "{shown}: {problem}");
-    problem
+    fuzz::assert_actionable(&error);
+    let error = error.to_json();
+    assert_eq!(error["type"], kind.uri(), "{excerpt}: {error}");
+    assert_eq!(error["field"], field, "{excerpt}: {error}");
+    error
 }
 
 /// Returns a valid job with these fields in addition. A field that is null is removed.
@@ -185,9 +179,9 @@ fn long_lists_are_counted() {
         ),
         (json!({ "callback": headers }), "callback.headers", 17, 16),
     ] {
-        let problem = assert_rejected(&with(job), InvalidRequest, field);
-        let said = (&problem["value"], &problem["limit"]);
-        assert_eq!(said, (&json!(value), &json!(limit)), "{problem}");
+        let error = assert_rejected(&with(job), InvalidRequest, field);
+        let actual = (&error["value"], &error["limit"]);
+        assert_eq!(actual, (&json!(value), &json!(limit)), "{error}");
     }
 }
 
@@ -205,10 +199,10 @@ fn excessive_limits_report_the_maximum() {
     ] {
         let field = format!("limits.{name}");
         let job = |value: u64| with(json!({ "limits": { name: value } }));
-        let problem = assert_rejected(&job(most + 1), InvalidRequest, &field);
-        let said = (&problem["value"], &problem["limit"]);
-        assert_eq!(said, (&json!(most + 1), &json!(most)));
-        let detail = problem["detail"].as_str().unwrap_or_default();
+        let error = assert_rejected(&job(most + 1), InvalidRequest, &field);
+        let actual = (&error["value"], &error["limit"]);
+        assert_eq!(actual, (&json!(most + 1), &json!(most)));
+        let detail = error["detail"].as_str().unwrap_or_default();
         assert!(detail.contains(&most.to_string()), "{detail}");
         assert_eq!(assert_rejected(&job(0), InvalidRequest, &field)["value"], 0);
     }
@@ -219,8 +213,8 @@ fn excessive_limits_report_the_maximum() {
         ("stack_kb", 8, 128),
     ] {
         let job = with(json!({ "limits": { name: value } }));
-        let problem = assert_rejected(&job, InvalidRequest, &format!("limits.{name}"));
-        assert_eq!(problem["limit"], least, "{problem}");
+        let error = assert_rejected(&job, InvalidRequest, &format!("limits.{name}"));
+        assert_eq!(error["limit"], least, "{error}");
     }
 }
 
@@ -546,16 +540,16 @@ fn invalid_callbacks_are_named() {
             "callback.headers.x-a",
         ),
     ] {
-        let problem = assert_rejected(&job, InvalidRequest, field);
-        assert!(!problem.to_string().contains("pass@"), "{problem}");
+        let error = assert_rejected(&job, InvalidRequest, field);
+        assert!(!error.to_string().contains("pass@"), "{error}");
     }
     for url in [
         "http://127.0.0.1:9123/hook",
         "http://0/",
         "http://web:3000/",
     ] {
-        let problem = assert_rejected(&with(json!({ "url": url })), InvalidRequest, "callback.url");
-        let detail = problem["detail"].as_str().unwrap_or_default();
+        let error = assert_rejected(&with(json!({ "url": url })), InvalidRequest, "callback.url");
+        let detail = error["detail"].as_str().unwrap_or_default();
         assert!(detail.contains("--callback-allow-private"), "{detail}");
     }
 }

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use quorun_api::submission::RequirementsRequest;
 use quorun_ledger::{Checker, Language, Requirement};
 
+use super::error::Invalid;
 use super::rules::Rules;
-use crate::error::{ApiError, quoted};
+use crate::wording::quoted;
 
 /// Parses requirements. Returns each once, in its usual form.
-pub fn parse(requirements: &RequirementsRequest) -> Result<BTreeSet<String>, ApiError> {
-    let own = requirements.0.iter().enumerate().map(|(n, text)| {
+pub fn parse(requirements: &[String]) -> Result<BTreeSet<String>, Invalid> {
+    let own = requirements.iter().enumerate().map(|(n, text)| {
         let requirement: Result<Requirement, _> = text.parse();
         requirement.map(|r| r.to_string()).map_err(|error| {
             let detail = format!("{} is no requirement: {error}", quoted(text));
-            ApiError::invalid(&format!("requires[{n}]"), detail).with("value", text.as_str())
+            Invalid::new(&format!("requires[{n}]"), detail).with_value(text.as_str())
         })
     });
     own.collect()
@@ -22,12 +22,12 @@ pub fn parse(requirements: &RequirementsRequest) -> Result<BTreeSet<String>, Api
 
 impl Rules<'_> {
     /// Returns the requirements of a job: its own, and those of its language and of its checker's.
-    pub fn requirements(
+    pub(super) fn requirements(
         &self,
-        own: &RequirementsRequest,
+        own: &[String],
         language: &Language,
         checker: &Checker,
-    ) -> Result<Vec<String>, ApiError> {
+    ) -> Result<Vec<String>, Invalid> {
         let mut all = parse(own)?;
         all.extend(language.requires.iter().cloned());
         if let Some(program) = checker.program() {

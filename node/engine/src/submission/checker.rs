@@ -1,28 +1,17 @@
 //! Checker or interactor of a submission.
 
-use quorun_api::judging::{ArgsRequest, InteractorRequest};
-use quorun_api::submission::{CheckerObject, CheckerRequest, FilesRequest, LimitsRequest};
-use quorun_engine::limits::LEAST;
+use crate::limits::LEAST;
 use quorun_executor::checker_files;
 use quorun_ledger::{Checker, CheckerProgram, Protocol, Tolerance, Words};
 
-use super::groups;
-use super::rules::Rules;
+use super::draft::{DraftChecker, DraftJudge};
+use super::error::Invalid;
+use super::rules::{Rules, words};
 use super::source_files::is_below;
-use crate::error::{ApiError, quoted};
+use crate::wording::quoted;
 
 /// Default tolerance of a `floats` checker, absolute and relative.
 const DEFAULT_TOLERANCE: f64 = 1e-9;
-
-/// The program of a checker or an interactor, as it was sent.
-struct ProgramRequest {
-    language: Option<String>,
-    source: Option<String>,
-    files: Option<FilesRequest>,
-    entrypoint: Option<String>,
-    limits: Option<LimitsRequest>,
-    args: ArgsRequest,
-}
 
 /// The runs that a checker or an interactor judges.
 #[derive(Clone, Copy)]
@@ -35,28 +24,16 @@ pub struct Runs {
 
 impl Rules<'_> {
     /// Validates the checker of a job with these runs.
-    pub fn checker(&self, checker: CheckerRequest, runs: Runs) -> Result<Checker, ApiError> {
-        let object = match checker {
-            CheckerRequest::Name(kind) => CheckerObject {
-                kind,
-                ..CheckerObject::default()
-            },
-            CheckerRequest::Object(object) => *object,
-        };
-        let CheckerObject {
+    pub(super) fn checker(&self, checker: DraftChecker, runs: Runs) -> Result<Checker, Invalid> {
+        let DraftChecker {
             kind,
             absolute,
             relative,
             case_sensitive,
             space_change_sensitive,
             protocol,
-            args,
-            language,
-            source,
-            files,
-            entrypoint,
-            limits,
-        } = object;
+            program,
+        } = checker;
         let kind = kind.to_ascii_lowercase();
         let is_floats = kind == "floats";
         let has_words = is_floats || kind == "tokens";
@@ -71,15 +48,15 @@ impl Rules<'_> {
                 has_words,
             ),
             ("protocol", protocol.is_some(), is_program),
-            ("args", !args.is_empty(), is_program),
-            ("language", language.is_some(), is_program),
-            ("source", source.is_some(), is_program),
-            ("files", files.is_some(), is_program),
-            ("entrypoint", entrypoint.is_some(), is_program),
-            ("limits", limits.is_some(), is_program),
+            ("args", !program.args.is_empty(), is_program),
+            ("language", program.language.is_some(), is_program),
+            ("source", program.source.is_some(), is_program),
+            ("files", program.files.is_some(), is_program),
+            ("entrypoint", program.entrypoint.is_some(), is_program),
+            ("limits", program.limits.is_some(), is_program),
         ] {
             if there && !fits {
-                return Err(ApiError::invalid(
+                return Err(Invalid::new(
                     &format!("checker.{name}"),
                     format!("a checker of the type {} has no {name}", quoted(&kind)),
                 ));
@@ -120,21 +97,13 @@ impl Rules<'_> {
                     Some("kattis") => Protocol::Kattis,
                     Some(other) => {
                         let should = "testlib or kattis";
-                        return Err(ApiError::no_such("checker.protocol", other, should));
+                        return Err(Invalid::no_such("checker.protocol", other, should));
                     }
-                };
-                let program = ProgramRequest {
-                    language,
-                    source,
-                    files,
-                    entrypoint,
-                    limits,
-                    args,
                 };
                 let program = self.judging_program("checker", program, protocol, runs)?;
                 Ok(Checker::Program(Box::new(program)))
             }
-            other => Err(ApiError::invalid(
+            other => Err(Invalid::new(
                 if matches!(other, "") {
                     "checker.type"
                 } else {
@@ -145,28 +114,12 @@ impl Rules<'_> {
                     quoted(other)
                 ),
             )
-            .with("value", other)),
+            .with_value(other)),
         }
     }
 
     /// Validates the interactor of a job with these runs.
-    pub fn interactor(&self, asked: InteractorRequest, runs: Runs) -> Result<Checker, ApiError> {
-        let InteractorRequest {
-            language,
-            source,
-            files,
-            entrypoint,
-            args,
-            limits,
-        } = asked;
-        let program = ProgramRequest {
-            language: Some(language),
-            source,
-            files,
-            entrypoint,
-            limits,
-            args,
-        };
+    pub(super) fn interactor(&self, program: DraftJudge, runs: Runs) -> Result<Checker, Invalid> {
         let program = self.judging_program("interactor", program, Protocol::Kattis, runs)?;
         Ok(Checker::Interactor(Box::new(program)))
     }
@@ -175,17 +128,17 @@ impl Rules<'_> {
     fn judging_program(
         &self,
         field: &str,
-        asked: ProgramRequest,
+        asked: DraftJudge,
         protocol: Protocol,
         runs: Runs,
-    ) -> Result<CheckerProgram, ApiError> {
+    ) -> Result<CheckerProgram, Invalid> {
         let Some(name) = asked.language else {
-            return Err(ApiError::invalid(
+            return Err(Invalid::new(
                 &format!("{field}.language"),
                 format!("a {field} that is a program needs its language"),
             ));
         };
-        let within = |problem: ApiError| problem.within(&format!("{field}."));
+        let within = |error: Invalid| error.within(&format!("{field}."));
         let language = self.language(&name).map_err(within)?;
         let (files, entrypoint) = self
             .program(asked.source, asked.files, asked.entrypoint, language)
@@ -196,14 +149,14 @@ impl Rules<'_> {
             given.any(|taken| name == *taken || is_below(name, taken))
         };
         if let Some(n) = files.iter().position(|file| own(&file.name)) {
-            return Err(ApiError::invalid(
+            return Err(Invalid::new(
                 &format!("{field}.files[{n}].name"),
                 format!(
                     "{} are the names of the files that the {field} is given",
                     given.join(", ")
                 ),
             )
-            .with("value", files[n].name.as_str()));
+            .with_value(files[n].name.as_str()));
         }
         let asked_limits = asked.limits.unwrap_or_default();
         let limits = self.limits(&asked_limits, &language.limits, runs.cases);
@@ -211,24 +164,25 @@ impl Rules<'_> {
         if asked_limits.wall_ms.is_none() {
             limits.wall_ms = limits.wall_ms.min(runs.checker_wall_ms.max(LEAST.wall_ms));
         }
+        words(&format!("{field}.args"), &asked.args)?;
         Ok(CheckerProgram {
             limits,
             language: language.name.clone(),
             files,
             entrypoint,
             protocol,
-            args: groups::args(&format!("{field}.args"), asked.args)?,
+            args: asked.args,
         })
     }
 }
 
-fn tolerance(field: &str, value: f64) -> Result<Tolerance, ApiError> {
+fn tolerance(field: &str, value: f64) -> Result<Tolerance, Invalid> {
     Tolerance::new(value).ok_or_else(|| {
-        ApiError::invalid(
+        Invalid::new(
             field,
             format!("{field} is {value}; it should be a number that is not negative"),
         )
-        .with("value", value)
-        .with("limit", 0)
+        .with_value(value)
+        .with_limit(0)
     })
 }

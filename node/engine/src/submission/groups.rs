@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use quorun_api::bounded::BoundedVec;
-use quorun_api::judging::{ArgsRequest, GroupRequest, GroupsRequest, MAX_GROUPS, MAX_POINTS};
+use quorun_api::judging::{GroupRequest, MAX_GROUPS, MAX_POINTS};
 use quorun_ledger::{Aggregation, Points, TestCase, TestGroup};
 
-use super::rules::{MAX_NAME, not_printable, word};
-use crate::error::{ApiError, quoted};
+use super::error::Invalid;
+use super::rules::{MAX_NAME, not_printable, words};
+use crate::wording::quoted;
 
 /// Groups by name, while a submission is validated.
 #[derive(Default)]
@@ -18,7 +19,7 @@ struct Groups {
 
 impl Groups {
     /// Returns the index of a group. Adds it if it is missing, with the groups that contain it.
-    fn index(&mut self, field: &str, name: &str) -> Result<usize, ApiError> {
+    fn index(&mut self, field: &str, name: &str) -> Result<usize, Invalid> {
         if let Some(index) = self.by_name.get(name) {
             return Ok(*index);
         }
@@ -34,11 +35,11 @@ impl Groups {
         )
     }
 
-    fn add(&mut self, field: &str, group: TestGroup) -> Result<usize, ApiError> {
+    fn add(&mut self, field: &str, group: TestGroup) -> Result<usize, Invalid> {
         let index = self.groups.len();
         if index == MAX_GROUPS {
             let detail = format!("the tests have more than {MAX_GROUPS} groups");
-            return Err(ApiError::invalid(field, detail).with("limit", MAX_GROUPS));
+            return Err(Invalid::new(field, detail).with_limit(MAX_GROUPS));
         }
         self.by_name.insert(group.name.clone(), index);
         self.groups.push(group);
@@ -49,20 +50,20 @@ impl Groups {
 /// Validates the groups of a submission, whose test cases name their groups in `named`. Sets the
 /// group of each test case and returns all groups.
 pub fn groups(
-    asked: Option<GroupsRequest>,
+    asked: Option<Vec<GroupRequest>>,
     named: &[Option<String>],
     tests: &mut [TestCase],
-) -> Result<Vec<TestGroup>, ApiError> {
+) -> Result<Vec<TestGroup>, Invalid> {
     let mut all = Groups::default();
-    let BoundedVec(asked) = asked.unwrap_or_default();
+    let asked = asked.unwrap_or_default();
     let mut required = Vec::with_capacity(asked.len());
     for (n, asked) in asked.into_iter().enumerate() {
         let field = format!("groups[{n}]");
         let (group, requires) = group(&field, asked)?;
         if all.by_name.contains_key(&group.name) {
             let detail = format!("the group {} is in groups twice", quoted(&group.name));
-            let problem = ApiError::invalid(&format!("{field}.name"), detail);
-            return Err(problem.with("value", group.name));
+            let error = Invalid::new(&format!("{field}.name"), detail);
+            return Err(error.with_value(group.name));
         }
         all.add("groups", group)?;
         required.push(requires);
@@ -84,7 +85,7 @@ pub fn groups(
     if let Some(n) = ranges[..asked].iter().position(Option::is_none) {
         let name = all.groups[n].name.as_str();
         let detail = format!("no test case belongs to the group {}", quoted(name));
-        return Err(ApiError::invalid(&format!("groups[{n}].name"), detail).with("value", name));
+        return Err(Invalid::new(&format!("groups[{n}].name"), detail).with_value(name));
     }
     for (n, names) in required.into_iter().enumerate() {
         for (i, name) in names.into_iter().enumerate() {
@@ -99,7 +100,7 @@ pub fn groups(
                     quoted(&name),
                     quoted(&all.groups[n].name)
                 );
-                return Err(ApiError::invalid(&field, detail).with("value", name));
+                return Err(Invalid::new(&field, detail).with_value(name));
             };
             all.groups[n].require_pass.extend(u32::try_from(earlier));
         }
@@ -127,7 +128,7 @@ fn ranges(all: &Groups, tests: &[TestCase]) -> Vec<Option<(usize, usize)>> {
 }
 
 /// Validates a group on its own. Returns it with the names of the groups that it requires.
-fn group(field: &str, asked: GroupRequest) -> Result<(TestGroup, Vec<String>), ApiError> {
+fn group(field: &str, asked: GroupRequest) -> Result<(TestGroup, Vec<String>), Invalid> {
     group_name(&format!("{field}.name"), &asked.name)?;
     let points = match asked.points {
         None => None,
@@ -135,9 +136,9 @@ fn group(field: &str, asked: GroupRequest) -> Result<(TestGroup, Vec<String>), A
             let field = format!("{field}.points");
             let detail = format!("{field} is {points}; it should be 0 to {MAX_POINTS}");
             let limit = if points < 0.0 { 0.0 } else { MAX_POINTS };
-            ApiError::invalid(&field, detail)
-                .with("value", points)
-                .with("limit", limit)
+            Invalid::new(&field, detail)
+                .with_value(points)
+                .with_limit(limit)
         })?),
     };
     let aggregation = match &asked.aggregation {
@@ -150,39 +151,29 @@ fn group(field: &str, asked: GroupRequest) -> Result<(TestGroup, Vec<String>), A
             let field = format!("{field}.aggregation");
             known
                 .map(|(_, aggregation)| aggregation)
-                .ok_or_else(|| ApiError::no_such(&field, name, "sum, min or pass_fail"))?
+                .ok_or_else(|| Invalid::no_such(&field, name, "sum, min or pass_fail"))?
         }
     };
     let BoundedVec(require_pass) = asked.require_pass;
+    let checker_args = asked.checker_args.map(|BoundedVec(args)| args);
+    check_checker_args(field, checker_args.as_deref())?;
     let group = TestGroup {
         name: asked.name,
         points,
         aggregation,
         require_pass: Vec::new(),
         stop_on_failure: asked.stop_on_failure,
-        checker_args: checker_args(field, asked.checker_args)?,
+        checker_args,
     };
     Ok((group, require_pass))
 }
 
 /// Validates the arguments that a test case or group has for the checker.
-pub fn checker_args(
-    field: &str,
-    asked: Option<ArgsRequest>,
-) -> Result<Option<Vec<String>>, ApiError> {
-    let args = asked.map(|asked| args(&format!("{field}.checker_args"), asked));
-    args.transpose()
+pub fn check_checker_args(field: &str, args: Option<&[String]>) -> Result<(), Invalid> {
+    args.map_or(Ok(()), |args| words(&format!("{field}.checker_args"), args))
 }
 
-/// Validates the arguments of a program.
-pub fn args(field: &str, BoundedVec(args): ArgsRequest) -> Result<Vec<String>, ApiError> {
-    for (n, arg) in args.iter().enumerate() {
-        word(&format!("{field}[{n}]"), arg)?;
-    }
-    Ok(args)
-}
-
-fn group_name(field: &str, name: &str) -> Result<(), ApiError> {
+fn group_name(field: &str, name: &str) -> Result<(), Invalid> {
     let sound = name.split('/').all(|part| !part.is_empty());
     if sound && name.len() <= MAX_NAME && !name.contains(char::is_control) {
         return Ok(());

@@ -3,12 +3,12 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use quorun_engine::language_registry::LanguageRegistry;
-use quorun_engine::limits::Ceilings;
-use quorun_engine::network;
+use crate::language_registry::LanguageRegistry;
+use crate::limits::Ceilings;
+use crate::network;
 use quorun_ledger::{Limits, QueueBound};
 
-use super::rules::Rules;
+use super::rules::{NamedProblems, Rules};
 
 /// Low limits, which generated requests can reach.
 pub const CEILINGS: Ceilings = Ceilings {
@@ -35,11 +35,10 @@ pub static HOSTS: LazyLock<network::Rules> = LazyLock::new(|| network::Rules {
 });
 
 /// Returns validation rules with low limits.
+#[must_use]
 pub fn rules() -> Rules<'static> {
     static CATALOGUE: LazyLock<LanguageRegistry> = LazyLock::new(|| {
-        LanguageRegistry::new(
-            quorun_engine::languages::load(None, &CEILINGS.limits).expect("languages"),
-        )
+        LanguageRegistry::new(crate::languages::load(None, &CEILINGS.limits).expect("languages"))
     });
     Rules {
         languages: CATALOGUE.current(),
@@ -47,6 +46,6 @@ pub fn rules() -> Rules<'static> {
         retention: Duration::from_secs(60),
         private_callbacks: false,
         hosts: &HOSTS,
-        problems: Default::default(),
+        problems: NamedProblems::new(),
     }
 }

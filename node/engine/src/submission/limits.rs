@@ -1,11 +1,11 @@
 //! Validation of the limits that a submission requests.
 
+use crate::limits::LEAST;
 use quorun_api::submission::LimitsRequest;
-use quorun_engine::limits::LEAST;
 use quorun_ledger::Limits;
 
+use super::error::Invalid;
 use super::rules::Rules;
-use crate::error::ApiError;
 
 /// Wall-clock time that all runs of a job may take together, as a multiple of the maximum for one
 /// run.
@@ -14,12 +14,12 @@ const MAX_RUNS_WALL: u64 = 60;
 impl Rules<'_> {
     /// Returns the limits of a job with this number of runs: the requested ones, otherwise the
     /// language's.
-    pub fn limits(
+    pub(super) fn limits(
         &self,
         asked: &LimitsRequest,
         own: &Limits,
         runs: usize,
-    ) -> Result<Limits, ApiError> {
+    ) -> Result<Limits, Invalid> {
         let own_wall_ms = match asked.cpu_ms {
             Some(cpu_ms) => self.wall_for(cpu_ms, own, runs),
             None => own.wall_ms,
@@ -93,7 +93,7 @@ impl Rules<'_> {
     }
 
     /// Returns the wall-clock time that all runs of a job may take together, in milliseconds.
-    pub const fn total_wall_ms(&self) -> u64 {
+    pub(super) const fn total_wall_ms(&self) -> u64 {
         self.ceilings.limits.wall_ms.saturating_mul(MAX_RUNS_WALL)
     }
 
@@ -102,7 +102,7 @@ impl Rules<'_> {
     /// It keeps the ratio between the two limits in `usual`, so that the wall-clock limit does not
     /// end the run first. Its maximum is the limit for a single run and an equal share of the time
     /// that all runs may take together, but it is never below the usual limit.
-    pub fn wall_for(&self, cpu_ms: u64, usual: &Limits, runs: usize) -> u64 {
+    pub(super) fn wall_for(&self, cpu_ms: u64, usual: &Limits, runs: usize) -> u64 {
         let most = self.ceilings.limits.wall_ms;
         let share = self.total_wall_ms() / (runs as u64).max(1);
         let wall_ms = cpu_ms.saturating_mul(usual.wall_ms) / usual.cpu_ms.max(1);
@@ -118,17 +118,17 @@ pub fn limit(
     own: u64,
     least: u64,
     most: u64,
-) -> Result<u64, ApiError> {
+) -> Result<u64, Invalid> {
     let field = format!("limits.{name}");
     match asked {
         None => Ok(own),
-        Some(value) if value < least => Err(ApiError::invalid(
+        Some(value) if value < least => Err(Invalid::new(
             &field,
             format!("{field} is {value}; at least {least} is needed"),
         )
-        .with("value", value)
-        .with("limit", least)),
-        Some(value) if value > most => Err(ApiError::over_limit(&field, value, most)),
+        .with_value(value)
+        .with_limit(least)),
+        Some(value) if value > most => Err(Invalid::over_limit(&field, value, most)),
         Some(value) => Ok(value),
     }
 }

@@ -3,25 +3,28 @@
 use quorun_api::attach;
 use quorun_ledger::{Terminal, TestCase};
 
-use crate::error::ApiError;
+use super::error::Invalid;
 
 /// Maximum number of rows and of columns.
 pub const MAX_TERMINAL_SIZE: u64 = 1000;
 
 /// Validates the size of a terminal. `field` is its name in errors.
-pub fn terminal_size(field: &str, asked: &attach::Terminal) -> Result<Terminal, ApiError> {
+///
+/// # Errors
+/// Returns an error if the number of rows or columns is out of range.
+pub fn terminal_size(field: &str, asked: &attach::Terminal) -> Result<Terminal, Invalid> {
     let one = |name: &str, value: u64| {
         let field = format!("{field}.{name}");
         u16::try_from(value)
             .ok()
             .filter(|_| (1..=MAX_TERMINAL_SIZE).contains(&value))
             .ok_or_else(|| {
-                ApiError::invalid(
+                Invalid::new(
                     &field,
                     format!("{field} is {value}; it should be 1 to {MAX_TERMINAL_SIZE}"),
                 )
-                .with("value", value)
-                .with("limit", if value == 0 { 1 } else { MAX_TERMINAL_SIZE })
+                .with_value(value)
+                .with_limit(if value == 0 { 1 } else { MAX_TERMINAL_SIZE })
             })
     };
     Ok(Terminal {
@@ -31,13 +34,13 @@ pub fn terminal_size(field: &str, asked: &attach::Terminal) -> Result<Terminal, 
 }
 
 /// Returns an error if an interactive job has test cases.
-pub fn check(interactive: bool, tests: &[TestCase]) -> Result<(), ApiError> {
+pub fn check(interactive: bool, tests: &[TestCase]) -> Result<(), Invalid> {
     if interactive && !tests.is_empty() {
-        return Err(ApiError::invalid(
+        return Err(Invalid::new(
             "interactive",
             "nobody talks to test cases: send interactive or tests, not both",
         )
-        .with("value", true));
+        .with_value(true));
     }
     Ok(())
 }
@@ -47,10 +50,10 @@ pub fn check(interactive: bool, tests: &[TestCase]) -> Result<(), ApiError> {
 pub fn terminal(
     interactive: bool,
     asked: Option<&attach::Terminal>,
-) -> Result<Option<Terminal>, ApiError> {
+) -> Result<Option<Terminal>, Invalid> {
     match asked {
         None => Ok(None),
-        Some(_) if !interactive => Err(ApiError::invalid(
+        Some(_) if !interactive => Err(Invalid::new(
             "terminal",
             "a terminal is for somebody who talks to the program: send \"interactive\": true with it",
         )),

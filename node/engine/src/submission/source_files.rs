@@ -2,38 +2,37 @@
 
 use std::path::Path;
 
-use quorun_api::bounded::BoundedVec;
-use quorun_api::submission::FilesRequest;
 use quorun_ledger::{Language, SourceFile};
 use quorun_text as text;
 
-use super::content::content;
+use super::draft::DraftFile;
+use super::error::{Invalid, InvalidKind};
 use super::rules::{Rules, SOURCE_SETTING};
-use crate::error::{ApiError, ErrorType, quoted};
+use crate::wording::quoted;
 
 /// Maximum length of a file name, in bytes.
 const MAX_FILE_NAME: usize = 255;
 
 impl Rules<'_> {
     /// Returns the files of a program, and the name of the file that is run or compiled.
-    pub fn program(
+    pub(super) fn program(
         &self,
         source: Option<String>,
-        files: Option<FilesRequest>,
+        files: Option<Vec<DraftFile>>,
         entrypoint: Option<String>,
         language: &Language,
-    ) -> Result<(Vec<SourceFile>, String), ApiError> {
+    ) -> Result<(Vec<SourceFile>, String), Invalid> {
         let files = self.files(source, files, entrypoint.as_deref(), language)?;
         let entrypoint = entrypoint.unwrap_or_else(|| files[0].name.clone());
         if !files.iter().any(|file| file.name == entrypoint) {
-            return Err(ApiError::invalid(
+            return Err(Invalid::new(
                 "entrypoint",
                 format!(
                     "entrypoint {} is not the name of one of the files",
                     quoted(&entrypoint)
                 ),
             )
-            .with("value", entrypoint));
+            .with_value(entrypoint));
         }
         Ok((files, entrypoint))
     }
@@ -41,17 +40,17 @@ impl Rules<'_> {
     fn files(
         &self,
         source: Option<String>,
-        files: Option<FilesRequest>,
+        files: Option<Vec<DraftFile>>,
         entrypoint: Option<&str>,
         language: &Language,
-    ) -> Result<Vec<SourceFile>, ApiError> {
+    ) -> Result<Vec<SourceFile>, Invalid> {
         let field = if files.is_some() { "files" } else { "source" };
         let files = match (source, files) {
             (Some(source), None) => vec![SourceFile {
                 name: language.source.clone(),
                 content: text::unix(source).into(),
             }],
-            (None, Some(BoundedVec(files))) => {
+            (None, Some(files)) => {
                 let mut named = Vec::with_capacity(files.len());
                 for (n, file) in files.into_iter().enumerate() {
                     let field = format!("files[{n}]");
@@ -62,20 +61,12 @@ impl Rules<'_> {
                         Some(entrypoint) => file.name == entrypoint,
                         None => n == 0,
                     } || has_extension(&file.name, language);
-                    let text = match file.content {
-                        Some(text) if is_program => Some(text::unix(text)),
-                        text => text,
+                    let data = if is_program {
+                        file.data.with_unix_lines()
+                    } else {
+                        file.data
                     };
-                    let content = content(
-                        &format!("{field}.content"),
-                        text,
-                        file.content_base64,
-                        (&format!("{field}.sha256"), file.sha256),
-                    )?;
-                    let content = content.ok_or_else(|| {
-                        let detail = format!("{field} needs content, content_base64 or sha256");
-                        ApiError::invalid(&field, detail)
-                    })?;
+                    let content = data.into_content();
                     check_distinct(&format!("{field}.name"), &named, &file.name)?;
                     named.push(SourceFile {
                         name: file.name,
@@ -85,56 +76,36 @@ impl Rules<'_> {
                 named
             }
             (Some(_), Some(_)) => {
-                return Err(ApiError::invalid(
-                    "source",
-                    "send source or files, not both",
-                ));
+                return Err(Invalid::new("source", "send source or files, not both"));
             }
             (None, None) => {
-                return Err(ApiError::invalid("source", "source (or files) is missing"));
+                return Err(Invalid::new("source", "source (or files) is missing"));
             }
         };
         if files.is_empty() {
-            let problem = ApiError::invalid("files", "files is empty; at least one is needed");
-            return Err(problem.with("value", 0).with("limit", 1));
+            let error = Invalid::new("files", "files is empty; at least one is needed");
+            return Err(error.with_value(0).with_limit(1));
         }
         let size: usize = files.iter().map(|file| file.content.inline().len()).sum();
         if size == 0 && files.iter().all(|file| file.content.stored().is_none()) {
             return Err(empty_source());
         }
         if size > self.ceilings.source_bytes {
-            return Err(
-                ApiError::too_large(field, self.ceilings.source_bytes as u64)
-                    .with("value", size)
-                    .set_by(SOURCE_SETTING),
-            );
+            return Err(Invalid::too_large(field, self.ceilings.source_bytes as u64)
+                .with_value(size)
+                .set_by(SOURCE_SETTING));
         }
         Ok(files)
     }
 }
 
 /// Validates files that are data, or that are added to programs. Their content stays as it is.
-pub fn data_files(
-    field: &str,
-    BoundedVec(files): FilesRequest,
-) -> Result<Vec<SourceFile>, ApiError> {
+pub fn data_files(field: &str, files: Vec<DraftFile>) -> Result<Vec<SourceFile>, Invalid> {
     let mut named: Vec<SourceFile> = Vec::with_capacity(files.len());
     for (n, file) in files.into_iter().enumerate() {
         let field = format!("{field}[{n}]");
         file_name(&format!("{field}.name"), &file.name)?;
-        let hash_field = format!("{field}.sha256");
-        let own = (hash_field.as_str(), file.sha256);
-        let content = content(
-            &format!("{field}.content"),
-            file.content,
-            file.content_base64,
-            own,
-        )?;
-        let content = content.ok_or_else(|| {
-            let detail = format!("{field} needs content, content_base64 or sha256");
-            ApiError::invalid(&field, detail)
-        })?;
-        let name = file.name;
+        let (name, content) = (file.name, file.data.into_content());
         check_distinct(&format!("{field}.name"), &named, &name)?;
         named.push(SourceFile { name, content });
     }
@@ -142,7 +113,7 @@ pub fn data_files(
 }
 
 /// Returns an error if a file cannot exist beside the others.
-fn check_distinct(field: &str, others: &[SourceFile], name: &str) -> Result<(), ApiError> {
+fn check_distinct(field: &str, others: &[SourceFile], name: &str) -> Result<(), Invalid> {
     let taken = |other: &&SourceFile| {
         other.name == name || is_below(&other.name, name) || is_below(name, &other.name)
     };
@@ -151,7 +122,7 @@ fn check_distinct(field: &str, others: &[SourceFile], name: &str) -> Result<(), 
     };
     let (other, own) = (quoted(&other.name), quoted(name));
     let detail = format!("{other} and {own} cannot both be there");
-    Err(ApiError::invalid(field, detail).with("value", name))
+    Err(Invalid::new(field, detail).with_value(name))
 }
 
 /// Returns whether a file has one of the language's file extensions.
@@ -166,16 +137,14 @@ fn has_extension(name: &str, language: &Language) -> bool {
 }
 
 /// Error for a request without a program.
-pub fn empty_source() -> ApiError {
-    ApiError::new(
-        ErrorType::EmptySource,
-        "the source is empty; send the program's text as the body",
-    )
-    .with("field", "source")
+#[must_use]
+pub fn empty_source() -> Invalid {
+    let detail = "the source is empty; send the program's text as the body";
+    Invalid::of_kind(InvalidKind::EmptySource, "source", detail)
 }
 
 /// Validates a file name: it must be a relative path that stays inside the job's folder.
-pub fn file_name(field: &str, name: &str) -> Result<(), ApiError> {
+pub fn file_name(field: &str, name: &str) -> Result<(), Invalid> {
     let sound = !name.is_empty()
         && !name.starts_with('-') // an interpreter would take it for an option
         && name.len() <= MAX_FILE_NAME
@@ -184,14 +153,14 @@ pub fn file_name(field: &str, name: &str) -> Result<(), ApiError> {
     if sound {
         return Ok(());
     }
-    Err(ApiError::invalid(
+    Err(Invalid::new(
         field,
         format!(
             "{field} should be a relative path of at most {MAX_FILE_NAME} bytes without empty, . or .. parts, and not begin with -"
         ),
     )
-    .with("value", name)
-    .with("limit", MAX_FILE_NAME))
+    .with_value(name)
+    .with_limit(MAX_FILE_NAME))
 }
 
 /// Returns whether `path` is inside `folder`, so that the two cannot both be files.

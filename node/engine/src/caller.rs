@@ -1,0 +1,118 @@
+//! The caller of a request, as far as the engine knows it: whose things it makes and whose it sees.
+
+use quorun_ledger::{Job, Owner, Priority};
+
+/// The caller of a request, without the details of its token.
+#[derive(Clone, Debug)]
+pub struct Principal {
+    owner: Option<Owner>,
+    reach: Reach,
+    max_priority: Priority,
+}
+
+/// The jobs, files, problems and sessions to which a caller has access.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reach {
+    /// Those of its owner.
+    Own,
+    /// Those of its owner, and those from the time before the cluster had tokens.
+    OwnAndInherited,
+    /// Those of all owners.
+    All,
+}
+
+impl Principal {
+    /// Any client of a cluster without tokens. It has access to everything and owns nothing.
+    pub const ANYBODY: Self = Self {
+        owner: None,
+        reach: Reach::All,
+        max_priority: Priority::High,
+    };
+
+    /// Creates a caller that acts for an owner.
+    #[must_use]
+    pub const fn new(owner: Owner, reach: Reach, max_priority: Priority) -> Self {
+        Self {
+            owner: Some(owner),
+            reach,
+            max_priority,
+        }
+    }
+
+    /// Returns the owner of what the caller submits, with the limits that the ledger enforces.
+    #[must_use]
+    pub fn owner(&self) -> Option<Owner> {
+        self.owner.clone()
+    }
+
+    /// Returns the name of the owner of what the caller stores. It is empty without tokens.
+    #[must_use]
+    pub fn owner_name(&self) -> &str {
+        self.owner.as_ref().map_or("", |owner| &owner.name)
+    }
+
+    /// Returns the owner whose jobs are the only ones that the caller lists, or `None` if it sees
+    /// all jobs.
+    #[must_use]
+    pub fn only(&self) -> Option<&str> {
+        (self.reach != Reach::All).then(|| self.owner_name())
+    }
+
+    /// Returns whether the caller has an owner, and can also use what was stored before the cluster
+    /// had tokens.
+    #[must_use]
+    pub fn inherits(&self) -> bool {
+        self.owner.is_some() && self.reach != Reach::Own
+    }
+
+    /// Returns whether the caller has access to what belongs to an owner. The name is empty for what
+    /// has no owner.
+    #[must_use]
+    pub fn reaches(&self, owner: &str) -> bool {
+        self.only().is_none_or(|own| own == owner) || owner.is_empty() && self.inherits()
+    }
+
+    /// Returns whether the caller may see and change a job. For other callers, the job does not
+    /// exist.
+    #[must_use]
+    pub fn sees(&self, job: &Job) -> bool {
+        self.reaches(job.owner.as_deref().unwrap_or_default())
+    }
+
+    /// Returns the highest priority that the caller's jobs can have.
+    #[must_use]
+    pub const fn max_priority(&self) -> Priority {
+        self.max_priority
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reach_decides_about_access() {
+        let ann = |reach| {
+            let owner = Owner {
+                name: "ann".to_owned(),
+                ..Owner::default()
+            };
+            Principal::new(owner, reach, Priority::High)
+        };
+        for (caller, only, inherits, reaches) in [
+            (Principal::ANYBODY, None, false, [true, true, true]),
+            (ann(Reach::Own), Some("ann"), false, [true, false, false]),
+            (
+                ann(Reach::OwnAndInherited),
+                Some("ann"),
+                true,
+                [true, true, false],
+            ),
+            (ann(Reach::All), None, true, [true, true, true]),
+        ] {
+            assert_eq!((caller.only(), caller.inherits()), (only, inherits));
+            let reached = ["ann", "", "bob"].map(|owner| caller.reaches(owner));
+            assert_eq!(reached, reaches, "{caller:?}");
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! Validation of a job as a whole: fills in the defaults and turns a draft into a [`JobSpec`].
+
+use std::collections::BTreeMap;
+
+use quorun_ledger::{Commands, Content, JobSpec, Language, Priority};
+
+use super::draft::{Data, Draft};
+use super::error::Invalid;
+use super::judging::Judging;
+use super::rules::{Rules, not_printable, word, words};
+use super::{callback, interactive};
+use crate::limits::MIN_RETENTION;
+use crate::{callbacks, language_registry};
+
+/// Number of attempts before a job ends with `internal_error`.
+const MAX_ATTEMPTS: u32 = 3;
+/// Maximum length of a label, in bytes.
+pub const MAX_LABEL: usize = 128;
+/// Maximum length of an isolation key, in bytes.
+pub const MAX_ISOLATION_KEY: usize = 128;
+/// Maximum retention time that a submission may request for its finished job, in seconds: 30 days.
+const MAX_RETENTION_S: u64 = 30 * 24 * 60 * 60;
+
+impl Rules<'_> {
+    /// Validates a draft and turns it into a job. The sizes of stored files are not known yet.
+    ///
+    /// # Errors
+    /// Returns the first mistake in the draft.
+    pub fn check(&self, mut draft: Draft) -> Result<JobSpec, Invalid> {
+        let named = self.apply_problem(&mut draft)?;
+        let known = self.known(&draft.language)?;
+        let language = &known.language;
+        let files = draft.take_files();
+        let (files, entrypoint) = self.program(draft.source, files, draft.entrypoint, language)?;
+        let has_tests = draft.judging.tests.is_some();
+        let stdin = self.stdin(draft.stdin, has_tests, draft.interactive)?;
+        words("args", &draft.args)?;
+        let is_problem = named.as_ref().is_some_and(|(named, _)| !named.tests_only);
+        let commands = commands(draft.commands, is_problem)?;
+        compile_args(&draft.compile_args, commands.as_deref(), language)?;
+        variables(&draft.env)?;
+        labels(&draft.labels)?;
+        if let Some(key) = &draft.isolation_key {
+            isolation_key(key)?;
+        }
+        let retention_ms = self.retention_ms(draft.retention_s, draft.callback.is_some())?;
+        let runs = draft.judging.tests.as_ref().map_or(1, Vec::len);
+        let mut limits = self.limits(&draft.limits, &language.limits, runs)?;
+        let Judging {
+            tests,
+            checker,
+            groups,
+            passes,
+            parallel,
+            stop_on_failure,
+        } = self.judging(draft.judging, &draft.outputs, &limits)?;
+        let callback = draft
+            .callback
+            .map(|callback| callback::check(callback, self.private_callbacks))
+            .transpose()?;
+        let terminal = interactive::terminal(draft.interactive, draft.terminal.as_ref())?;
+        interactive::check(draft.interactive, &tests)?;
+        let (cases, judged_by, repeats) =
+            match named.as_ref().map(|(_, manifest)| &manifest.judging) {
+                Some(judging) => (&judging.tests, &judging.checker, judging.passes),
+                None => (&tests, &checker, passes),
+            };
+        if draft.limits.wall_ms.is_none() {
+            self.fit_wall(cases, judged_by, &mut limits, repeats);
+        }
+        self.check_wall(cases, judged_by, &limits, repeats)?;
+        let requires = self.requirements(&draft.requires, language, judged_by)?;
+        let network = self.network(&draft.network, language, is_problem)?;
+        Ok(JobSpec {
+            language: language.name.clone(),
+            definition: language_registry::pinned(known),
+            files,
+            entrypoint,
+            stdin,
+            tests,
+            stop_on_failure,
+            checker,
+            groups,
+            passes,
+            parallel,
+            outputs: draft.outputs,
+            args: draft.args,
+            compile_args: draft.compile_args,
+            env: draft.env,
+            limits,
+            labels: draft.labels,
+            isolation_key: draft.isolation_key,
+            owner: None, // the `SubmissionPermit` has it
+            retention_ms,
+            max_attempts: if draft.interactive {
+                1 // the input of a lost attempt cannot be repeated
+            } else {
+                MAX_ATTEMPTS
+            },
+            priority: priority(draft.priority.as_deref())?,
+            callback,
+            interactive: draft.interactive,
+            terminal,
+            problem: named.map(|(problem, _)| Box::new(problem)),
+            fresh_interpreter: draft.fresh_interpreter,
+            requires,
+            commands,
+            rejudge: None,
+            session: None,
+            output_order: draft.output_order,
+            trace: None,
+            network,
+        })
+    }
+
+    /// Returns the maximum retention time of a finished job, in seconds.
+    pub(super) fn longest_retention_s(&self) -> u64 {
+        MAX_RETENTION_S.max(self.retention.as_secs())
+    }
+
+    /// Returns the time for which the finished job is kept, in milliseconds.
+    fn retention_ms(&self, asked_s: Option<u64>, has_callback: bool) -> Result<u64, Invalid> {
+        let retention_s = asked_s.unwrap_or(self.retention.as_secs());
+        let longest = self.longest_retention_s();
+        if retention_s > longest {
+            return Err(Invalid::over_limit("retention_s", retention_s, longest));
+        }
+        let mut retention_s = retention_s.max(MIN_RETENTION.as_secs());
+        if has_callback {
+            // The receiver of the callback may fetch the job, and the callback itself needs the job
+            // until it is delivered.
+            retention_s = retention_s.max(callbacks::KEPT.as_secs());
+        }
+        Ok(retention_s * 1000)
+    }
+
+    /// Validates the standard input of a job.
+    fn stdin(
+        &self,
+        stdin: Option<Data>,
+        has_tests: bool,
+        interactive: bool,
+    ) -> Result<Content, Invalid> {
+        if has_tests && stdin.is_some() {
+            return Err(Invalid::new(
+                "stdin",
+                "stdin: a job with tests has none of its own; each of the tests has one",
+            ));
+        }
+        let stdin = stdin.map(Data::into_content).unwrap_or_default();
+        if interactive && stdin.stored().is_some() {
+            return Err(Invalid::new(
+                "stdin_sha256",
+                "stdin_sha256: an interactive job begins with stdin; a stored file is only for others",
+            ));
+        }
+        self.check_stdin_size("stdin", &stdin)?;
+        Ok(stdin)
+    }
+}
+
+/// Validates the commands of a submission. A problem may permit only some languages, which other
+/// commands could get around.
+fn commands(asked: Option<Commands>, has_problem: bool) -> Result<Option<Box<Commands>>, Invalid> {
+    let Some(asked) = asked else { return Ok(None) };
+    if has_problem {
+        let detail = "commands: programs for a problem run with the commands of their language";
+        return Err(Invalid::new("commands", detail));
+    }
+    let command = |field: &str, command: &[String]| {
+        if command.first().is_none_or(String::is_empty) {
+            let detail = format!("{field} should begin with the name of a program");
+            return Err(Invalid::new(field, detail));
+        }
+        words(field, command)
+    };
+    if let Some(compile) = &asked.compile {
+        command("commands.compile", compile)?;
+    }
+    command("commands.run", &asked.run)?;
+    Ok(Some(Box::new(asked)))
+}
+
+/// Validates the arguments of the compiler, which only a job with a compile step can have.
+fn compile_args(
+    args: &[String],
+    commands: Option<&Commands>,
+    language: &Language,
+) -> Result<(), Invalid> {
+    let compile = commands.map_or(&language.compile, |own| &own.compile);
+    if !args.is_empty() && compile.is_none() {
+        let name = &language.name;
+        let detail = format!("compile_args: {name} is not compiled; its programs take args");
+        let error = Invalid::new("compile_args", detail);
+        return Err(error.with_value(args.len()).with_limit(0));
+    }
+    words("compile_args", args)
+}
+
+fn labels(labels: &[String]) -> Result<(), Invalid> {
+    for (n, label) in labels.iter().enumerate() {
+        if label.is_empty() || label.len() > MAX_LABEL || label.contains(char::is_control) {
+            let field = format!("labels[{n}]");
+            let detail = format!("a label has 1 to {MAX_LABEL} bytes and no control characters");
+            return Err(not_printable(&field, detail, label, MAX_LABEL));
+        }
+    }
+    Ok(())
+}
+
+/// Validates an isolation key. Keys are compared byte by byte, so only ASCII is allowed: keys that
+/// look the same are then the same.
+fn isolation_key(key: &str) -> Result<(), Invalid> {
+    let printable = key.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    if printable && (1..=MAX_ISOLATION_KEY).contains(&key.len()) {
+        return Ok(());
+    }
+    Err(Invalid::new(
+        "isolation_key",
+        format!(
+            "isolation_key should be 1 to {MAX_ISOLATION_KEY} printable ASCII characters; leave it out for a job that may share its sandbox with other jobs without a key"
+        ),
+    )
+    .with_value(key)
+    .with_limit(MAX_ISOLATION_KEY))
+}
+
+/// Parses a priority, which is `normal` by default.
+fn priority(word: Option<&str>) -> Result<Priority, Invalid> {
+    let Some(word) = word else {
+        return Ok(Priority::Normal);
+    };
+    Priority::named(&word.to_ascii_lowercase())
+        .ok_or_else(|| Invalid::no_such("priority", word, "high, normal or low"))
+}
+
+/// Validates environment variables.
+///
+/// # Errors
+/// Returns an error if no process can have one of them.
+pub fn variables(env: &BTreeMap<String, String>) -> Result<(), Invalid> {
+    for (name, value) in env {
+        let field = format!("env.{name}");
+        if name.is_empty() || name.contains('=') {
+            let text = "the name of an environment variable is not empty and has no =";
+            return Err(Invalid::new(&field, text).with_value(name.as_str()));
+        }
+        word(&field, name)?;
+        word(&field, value)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,406 @@
+//! Validation of problems, and of submissions that name one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorun_api::problems::DEFAULT_INCLUDED;
+use quorun_api::submission::LimitsRequest;
+use quorun_ledger::{JobProblem, JobSpec, Limits, Manifest, ProblemLimits};
+
+use super::draft::{Data, Draft, DraftFile, ProblemDraft};
+use super::error::{Invalid, InvalidKind};
+use super::judging::Judging;
+use super::requirements;
+use super::rules::{Rules, not_printable};
+use super::source_files::data_files;
+use crate::limits::LEAST;
+use crate::wording::quoted;
+
+/// Language of submissions that are answers.
+const ANSWERS: &str = "text";
+/// Maximum factor of the time for a language.
+const MAX_FACTOR: f64 = 100.0;
+/// Maximum length of a title, in bytes.
+const MAX_TITLE: usize = 256;
+
+impl Rules<'_> {
+    /// Validates a problem. The sizes of stored files are not known yet.
+    ///
+    /// # Errors
+    /// Returns the first mistake in the draft.
+    pub fn problem(&self, draft: ProblemDraft) -> Result<Manifest, Invalid> {
+        if let Some(title) = &draft.title
+            && (title.is_empty() || title.len() > MAX_TITLE || title.contains(char::is_control))
+        {
+            let detail =
+                format!("title should have 1 to {MAX_TITLE} bytes and no control characters");
+            return Err(not_printable("title", detail, title, MAX_TITLE));
+        }
+        let ceilings = &self.ceilings.limits;
+        let runs = draft.judging.tests.as_ref().map_or(0, Vec::len);
+        // The limits follow from the language of each submission. These only bound those of tests.
+        let limits = self.limits(&draft.limits, ceilings, runs)?;
+        let Judging {
+            tests,
+            checker,
+            groups,
+            passes,
+            parallel,
+            stop_on_failure,
+        } = self.judging(draft.judging, &[], &limits)?;
+        // Each submission is checked with its own limits. This rejects what none of them could meet.
+        let least = draft.limits.wall_ms.or(draft.limits.cpu_ms);
+        let least = Limits {
+            wall_ms: least.unwrap_or(LEAST.wall_ms),
+            ..limits
+        };
+        self.check_wall(&tests, &checker, &least, passes)?;
+        let name = |name: &str| match self.languages.find(name) {
+            Some(known) => known.language.name.clone(),
+            // The cluster may get it later.
+            None => name.to_owned(),
+        };
+        let mut time_factors = BTreeMap::new();
+        for (language, factor) in draft.time_factors {
+            let field = format!("time_factors.{language}");
+            time_factors.insert(name(&language), thousandths(&field, factor)?);
+        }
+        let mut added = BTreeMap::new();
+        for (language, files) in draft.included {
+            let files = data_files(&format!("included.{language}"), files)?;
+            let key = if language == DEFAULT_INCLUDED {
+                String::new()
+            } else {
+                name(&language)
+            };
+            added.insert(key, files);
+        }
+        let asked = draft.limits;
+        Ok(Manifest {
+            judging: JobSpec {
+                tests,
+                checker,
+                groups,
+                passes,
+                parallel,
+                stop_on_failure,
+                requires: requirements::parse(&draft.requires)?.into_iter().collect(),
+                ..JobSpec::default()
+            },
+            limits: ProblemLimits {
+                cpu_ms: asked.cpu_ms,
+                wall_ms: asked.wall_ms,
+                memory_kb: asked.memory_kb,
+                output_kb: asked.output_kb,
+                source_kb: draft.source_kb,
+                time_factors,
+            },
+            included: added,
+            languages: draft
+                .languages
+                .iter()
+                .map(|language| name(language))
+                .collect(),
+            answers: draft.answers,
+        })
+    }
+
+    /// Applies the problem that a submission names, if it names one. Returns the reference of the job.
+    pub(super) fn apply_problem(
+        &self,
+        draft: &mut Draft,
+    ) -> Result<Option<(JobProblem, Arc<Manifest>)>, Invalid> {
+        let (field, name) = match (draft.problem.take(), draft.test_set.take()) {
+            (None, None) => return Ok(None),
+            (Some(name), None) => ("problem", name),
+            (None, Some(name)) => ("test_set", name),
+            (Some(_), Some(_)) => {
+                let detail = "a problem has test cases: send problem or test_set, not both";
+                return Err(Invalid::new("test_set", detail));
+            }
+        };
+        let stdin_field = match draft.stdin {
+            Some(Data::Bytes(_)) => "stdin_base64",
+            Some(Data::Stored(_)) => "stdin_sha256",
+            Some(Data::Text(_) | Data::Spill(_)) | None => "stdin",
+        };
+        for (other, there) in [
+            ("tests", draft.judging.tests.is_some()),
+            ("checker", draft.judging.checker.is_some()),
+            ("interactor", draft.judging.interactor.is_some()),
+            ("groups", draft.judging.groups.is_some()),
+            ("passes", draft.judging.passes.is_some()),
+            ("parallel", draft.judging.parallel.is_some()),
+            (stdin_field, draft.stdin.is_some()),
+            ("outputs", !draft.outputs.is_empty()),
+            ("interactive", draft.interactive),
+        ] {
+            if there {
+                let detail =
+                    format!("{other} cannot be combined with {field}, which has the tests");
+                return Err(Invalid::new(other, detail));
+            }
+        }
+        let Some((problem, manifest)) = self.problems.get(&name) else {
+            let detail = format!("there is no problem {}", quoted(&name));
+            let kind = InvalidKind::UnknownProblem { name };
+            return Err(Invalid::of_kind(kind, field, detail));
+        };
+        let own_limits = draft.limits != LimitsRequest::default();
+        if field == "problem" {
+            self.apply(draft, manifest)?;
+        }
+        let problem = JobProblem {
+            name,
+            manifest: problem.content.manifest,
+            tests_only: field == "test_set",
+            own_limits,
+        };
+        Ok(Some((problem, Arc::clone(manifest))))
+    }
+
+    /// Returns the limits of a submission in this language that sets none, by a version of its problem.
+    /// Returns `None` if the cluster has no such language, or does not permit the limits.
+    pub(crate) fn limits_by_problem(&self, language: &str, manifest: &Manifest) -> Option<Limits> {
+        let language = self.language(language).ok()?;
+        let mut limits = LimitsRequest::default();
+        self.add_limits(&mut limits, &manifest.limits, &language.name);
+        let mut own = self.limits(&limits, &language.limits, 1).ok()?;
+        if limits.wall_ms.is_none() {
+            let judging = &manifest.judging;
+            self.fit_wall(&judging.tests, &judging.checker, &mut own, judging.passes);
+        }
+        Some(own)
+    }
+
+    /// Adds the limits of a problem to those that a submission sets.
+    fn add_limits(&self, limits: &mut LimitsRequest, own: &ProblemLimits, language: &str) {
+        let factor = own.time_factors.get(language).copied().unwrap_or(1000);
+        let most = &self.ceilings.limits;
+        let time = |limit: Option<u64>, most: u64| {
+            limit.map(|limit| (limit.saturating_mul(factor.into()) / 1000).clamp(1, most))
+        };
+        limits.cpu_ms = limits.cpu_ms.or(time(own.cpu_ms, most.cpu_ms));
+        limits.wall_ms = limits.wall_ms.or(time(own.wall_ms, most.wall_ms));
+        limits.memory_kb = limits.memory_kb.or(own.memory_kb);
+        limits.output_kb = limits.output_kb.or(own.output_kb);
+    }
+
+    /// Applies the limits of a problem to a submission, unless it has its own.
+    fn apply(&self, draft: &mut Draft, manifest: &Manifest) -> Result<(), Invalid> {
+        if manifest.answers && draft.language == ANSWERS {
+            print_answers(draft)?;
+        }
+        let language = &self.language(&draft.language)?.name;
+        if !manifest.languages.is_empty() && !manifest.languages.contains(language) {
+            let known = manifest.languages.join(", ");
+            let detail = format!(
+                "the problem may be solved in {known}, not in {}",
+                quoted(language)
+            );
+            return Err(Invalid::new("language", detail).with_value(language.as_str()));
+        }
+        let requires = manifest.judging.requires.iter().cloned();
+        draft.requires.extend(requires);
+        let own = &manifest.limits;
+        self.add_limits(&mut draft.limits, own, language);
+        if let Some(source_kb) = own.source_kb {
+            let files = draft.files.iter().map(|file| sent_size(&file.data));
+            let size = files.sum::<usize>() + draft.source.as_ref().map_or(0, String::len);
+            let limit = source_kb.saturating_mul(1024);
+            if size as u64 > limit {
+                let field = if draft.has_files() { "files" } else { "source" };
+                return Err(Invalid::too_large(field, limit).with_value(size));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the size with which a file counts for the `source_kb` of a problem: that in a JSON request.
+fn sent_size(data: &Data) -> usize {
+    match data {
+        Data::Text(text) => text.len(),
+        Data::Spill(bytes) => bytes.len(),
+        Data::Bytes(bytes) => bytes.len().div_ceil(3) * 4,
+        Data::Stored(_) => 0,
+    }
+}
+
+/// Turns answers into a program that prints the one for the test case, whose name is its last
+/// argument.
+fn print_answers(draft: &mut Draft) -> Result<(), Invalid> {
+    const PROGRAM: &str = "print-answer.sh";
+    let mut files = match (draft.source.take(), draft.take_files()) {
+        (Some(answer), None) => vec![DraftFile::new("answer", Data::Text(answer))],
+        (None, Some(files)) => files,
+        (None, None) => return Err(Invalid::new("source", "source (or files) is missing")),
+        (Some(_), Some(_)) => {
+            return Err(Invalid::new("source", "send source or files, not both"));
+        }
+    };
+    let script = match files.as_mut_slice() {
+        [one] => {
+            // Any name will do for a single answer.
+            "answer".clone_into(&mut one.name);
+            "cat answer\n"
+        }
+        _ => "cat -- \"${!#}\".*\n",
+    };
+    files.push(DraftFile::new(PROGRAM, Data::Text(script.to_owned())));
+    draft.language = "bash".to_owned();
+    draft.files = files;
+    draft.entrypoint = Some(PROGRAM.to_owned());
+    Ok(())
+}
+
+/// Converts a factor to thousandths.
+fn thousandths(field: &str, factor: f64) -> Result<u32, Invalid> {
+    if !(0.001..=MAX_FACTOR).contains(&factor) {
+        let detail = format!("{field} is {factor}; it should be from 0.001 to {MAX_FACTOR}");
+        let limit = if factor > MAX_FACTOR {
+            MAX_FACTOR
+        } else {
+            0.001
+        };
+        return Err(Invalid::new(field, detail)
+            .with_value(factor)
+            .with_limit(limit));
+    }
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "checked above"
+    )]
+    Ok((factor * 1000.0).round() as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use quorun_ledger::{FileHash, Problem, ProblemContent, StoredContent};
+
+    use super::*;
+    use crate::submission::{DraftJudge, DraftTest, sample};
+
+    /// Returns rules that know the problem as `p`.
+    fn store(cases: usize, mut problem: ProblemDraft) -> Result<Rules<'static>, Invalid> {
+        let mut rules = sample::rules();
+        problem.judging.tests = Some(vec![DraftTest::default(); cases]);
+        let manifest = rules.problem(problem)?;
+        let hash: FileHash = "0".repeat(64).parse().unwrap();
+        let content = ProblemContent {
+            title: None,
+            tests: 1,
+            manifest: StoredContent { hash, size: 1 },
+            files: Vec::new(),
+        };
+        let stored = Problem {
+            version: 1,
+            created_ms: 0,
+            changed_ms: 0,
+            content,
+        };
+        rules
+            .problems
+            .insert("p".to_owned(), (stored, Arc::new(manifest)));
+        Ok(rules)
+    }
+
+    fn solution(data: Data) -> Draft {
+        Draft {
+            problem: Some("p".to_owned()),
+            language: "python".to_owned(),
+            files: vec![DraftFile::new("a.py", data)],
+            ..Draft::default()
+        }
+    }
+
+    /// Stores a problem and submits to it. Returns the wall-clock limits of program and checker.
+    fn walls(cases: usize, problem: ProblemDraft) -> Result<(u64, u64), Invalid> {
+        let rules = store(cases, problem)?;
+        let (_, manifest) = &rules.problems["p"];
+        let checker = manifest.judging.checker.program();
+        let checker_ms = checker.map_or(0, |program| program.limits.wall_ms);
+        let job = rules.check(solution(Data::Text("1".to_owned()))).unwrap();
+        assert_eq!(
+            rules.limits_by_problem("python", manifest),
+            Some(job.limits)
+        );
+        Ok((job.limits.wall_ms, checker_ms))
+    }
+
+    fn limited(cpu_ms: Option<u64>, wall_ms: Option<u64>) -> ProblemDraft {
+        ProblemDraft {
+            limits: LimitsRequest {
+                cpu_ms,
+                wall_ms,
+                ..LimitsRequest::default()
+            },
+            ..ProblemDraft::default()
+        }
+    }
+
+    #[test]
+    fn many_cases_share_wall_clock_time() {
+        let plain = limited(Some(1000), None);
+        assert_eq!(walls(61, plain.clone()).unwrap(), (5000, 0));
+        assert_eq!(walls(1000, plain.clone()).unwrap(), (3600, 0));
+        assert_eq!(walls(1000, ProblemDraft::default()).unwrap(), (3600, 0));
+        let mut interactive = plain;
+        interactive.judging.interactor = Some(Box::new(DraftJudge {
+            language: Some("python".to_owned()),
+            source: Some("1".to_owned()),
+            limits: Some(limited(Some(20_000), None).limits),
+            ..DraftJudge::default()
+        }));
+        assert_eq!(walls(10, interactive.clone()).unwrap(), (5000, 50_000));
+        assert_eq!(walls(100, interactive.clone()).unwrap(), (5000, 18_000));
+        assert_eq!(walls(1000, interactive).unwrap(), (1800, 1800));
+    }
+
+    #[test]
+    fn problem_that_takes_too_long_is_rejected() {
+        for problem in [limited(Some(4000), None), limited(None, Some(4000))] {
+            let error = walls(1000, problem).unwrap_err();
+            assert!(error.detail.contains("may take 4000000 ms"), "{error:?}");
+        }
+    }
+
+    #[test]
+    fn binary_files_count_in_base64() {
+        let problem = ProblemDraft {
+            source_kb: Some(1),
+            ..ProblemDraft::default()
+        };
+        let rules = store(1, problem).unwrap();
+        let binary = |size| solution(Data::Bytes(vec![b'#'; size].into()));
+        rules.check(solution(Data::Text("#".repeat(1000)))).unwrap();
+        rules.check(binary(768)).unwrap();
+        let error = rules.check(binary(769)).unwrap_err();
+        assert_eq!(
+            (error.kind, &*error.field),
+            (InvalidKind::TooLarge, "files")
+        );
+        assert_eq!(error.value.as_deref(), Some(&1028.into()));
+    }
+
+    #[test]
+    fn stdin_beside_problem_is_named_as_sent() {
+        let rules = store(1, ProblemDraft::default()).unwrap();
+        for (stdin, field) in [
+            (Data::Text(String::new()), "stdin"),
+            (Data::Bytes(Bytes::new()), "stdin_base64"),
+            (
+                Data::Stored("0".repeat(64).parse().unwrap()),
+                "stdin_sha256",
+            ),
+        ] {
+            let draft = Draft {
+                stdin: Some(stdin),
+                ..solution(Data::Text("1".to_owned()))
+            };
+            assert_eq!(rules.check(draft).unwrap_err().field, field);
+        }
+    }
+}

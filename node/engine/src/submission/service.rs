@@ -1,0 +1,274 @@
+//! The steps of a submission that need the cluster: its problem, its stored files, and the queue.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use quorun_consensus::Handle;
+use quorun_ledger::{FileHash, IdempotencyKey, JobSpec, Problem, RULES_FILES, StoredContent, View};
+
+use super::draft::{Data, Draft, ProblemDraft};
+use super::error::{Error, Invalid, InvalidKind};
+use super::rules::{NamedProblems, Rules};
+use super::spill;
+use crate::caller::Principal;
+use crate::files::{self, Files, Problems};
+use crate::jobs::{self, Accepted, Jobs, SubmissionPermit};
+use crate::language_registry::LanguageRegistry;
+use crate::limits::Ceilings;
+use crate::settings::ClusterSettings;
+use crate::{ledger, network};
+
+/// Maximum size of an expected output, in bytes. It is compared in memory.
+const MAX_EXPECTED: u64 = 64 << 20;
+
+/// Configuration and services that submissions need.
+pub struct Parts {
+    /// Upper bounds of what a submission may request.
+    pub ceilings: Ceilings,
+    /// Permits callbacks to addresses outside the public internet.
+    pub private_callbacks: bool,
+    /// Hosts that jobs may reach.
+    pub hosts: Arc<network::Rules>,
+    /// Raft group, for the version of its rules.
+    pub consensus: Handle,
+    /// Settings of the cluster, for the default retention time.
+    pub settings: ClusterSettings,
+    /// Languages of the cluster.
+    pub languages: LanguageRegistry,
+    /// Queue of jobs.
+    pub jobs: Jobs,
+    /// Stored files.
+    pub files: Files,
+    /// Stored problems.
+    pub problems: Problems,
+}
+
+/// Turns drafts into jobs and problems. Cheap to clone.
+#[derive(Clone)]
+pub struct Submissions {
+    inner: Arc<Parts>,
+}
+
+impl Submissions {
+    /// Creates the service of a node.
+    #[must_use]
+    pub fn new(parts: Parts) -> Self {
+        let inner = Arc::new(parts);
+        Self { inner }
+    }
+
+    /// Returns the upper bounds of what a submission may request.
+    #[must_use]
+    pub fn ceilings(&self) -> &Ceilings {
+        &self.inner.ceilings
+    }
+
+    /// Returns the maximum retention time of a finished job, in seconds.
+    #[must_use]
+    pub fn longest_retention_s(&self) -> u64 {
+        self.rules().longest_retention_s()
+    }
+
+    /// Returns the rules that apply now. They know no problems.
+    #[must_use]
+    pub fn rules(&self) -> Rules<'_> {
+        Rules {
+            languages: self.inner.languages.current(),
+            ceilings: &self.inner.ceilings,
+            retention: self.inner.settings.current().retention,
+            private_callbacks: self.inner.private_callbacks,
+            hosts: &self.inner.hosts,
+            problems: NamedProblems::new(),
+        }
+    }
+
+    /// Returns the rules that apply now, with those of the named problems that the caller has.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster cannot be reached, or a manifest cannot be read.
+    pub fn rules_with_problems<'a>(
+        &'a self,
+        caller: &'a Principal,
+        names: BTreeSet<String>,
+    ) -> BoxFuture<'a, Result<Rules<'a>, Error>> {
+        Box::pin(async move {
+            let problems = &self.inner.problems;
+            let mut rules = self.rules();
+            for name in names {
+                match problems.usable_by(caller, &name).await {
+                    Ok(problem) => {
+                        let manifest = problems.manifest(problem.content.manifest).await?;
+                        rules.problems.insert(name, (problem, manifest));
+                    }
+                    Err(files::Error::NoProblem(_)) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            Ok(rules)
+        })
+    }
+
+    /// Submits a draft, or joins the job that has the same idempotency key.
+    ///
+    /// # Errors
+    /// Returns the errors of [`prepare`](Self::prepare) and of [`Jobs::submit`].
+    pub fn submit<'a>(
+        &'a self,
+        caller: &'a Principal,
+        permit: SubmissionPermit,
+        draft: Draft,
+        key: Option<IdempotencyKey>,
+    ) -> BoxFuture<'a, Result<Accepted, Error>> {
+        Box::pin(async move {
+            let spec = self.prepare_with_key(caller, draft, key.as_ref()).await?;
+            Ok(self.inner.jobs.submit(permit, spec, key).await?)
+        })
+    }
+
+    /// Turns a draft into a job that [`Jobs::submit`] takes.
+    ///
+    /// # Errors
+    /// Returns an error if the draft is invalid, or its files or its problem cannot be stored or
+    /// read.
+    pub fn prepare<'a>(
+        &'a self,
+        caller: &'a Principal,
+        draft: Draft,
+    ) -> BoxFuture<'a, Result<JobSpec, Error>> {
+        Box::pin(self.prepare_with_key(caller, draft, None))
+    }
+
+    async fn prepare_with_key(
+        &self,
+        caller: &Principal,
+        mut draft: Draft,
+        key: Option<&IdempotencyKey>,
+    ) -> Result<JobSpec, Error> {
+        self.store_oversized(caller, &mut draft).await?;
+        let names = draft
+            .problem
+            .iter()
+            .chain(&draft.test_set)
+            .cloned()
+            .collect();
+        let mut spec = self
+            .rules_with_problems(caller, names)
+            .await?
+            .check(draft)?;
+        self.resolve(caller, &mut spec, key).await?;
+        Ok(spec)
+    }
+
+    /// Stores the content of a draft that is too large for the Raft log and may become a file.
+    async fn store_oversized(&self, caller: &Principal, draft: &mut Draft) -> Result<(), Error> {
+        // Repeated runs have the same input.
+        let mut stored: Vec<(Bytes, FileHash)> = Vec::new();
+        for data in spill::oversized(draft, self.ceilings()) {
+            let Data::Spill(bytes) = data else { continue };
+            let known = stored.iter().find(|(earlier, _)| earlier == bytes);
+            let hash = match known.map(|(_, hash)| *hash) {
+                Some(hash) => hash,
+                None => {
+                    let hash = self.store(caller, bytes.clone()).await?;
+                    stored.push((bytes.clone(), hash));
+                    hash
+                }
+            };
+            *data = Data::Stored(hash);
+        }
+        Ok(())
+    }
+
+    /// Completes a job that has passed [`Rules::check`] with what only the ledger knows: the sizes
+    /// of its stored files, and whether all nodes can record the order of its output.
+    ///
+    /// # Errors
+    /// Returns an error if the caller does not have one of the files, unless a job with this key
+    /// was accepted before, or if the cluster cannot be reached.
+    pub fn resolve<'a>(
+        &'a self,
+        caller: &'a Principal,
+        spec: &'a mut JobSpec,
+        key: Option<&'a IdempotencyKey>,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            if spec.output_order {
+                // A result without the order is better than none during an upgrade.
+                let counters = ledger::look(&self.inner.consensus, View::counters).await;
+                spec.output_order = counters.map_err(jobs::Error::from)?.rules >= RULES_FILES;
+            }
+            let found = self.find_files(caller, spec.stored_files_mut()).await;
+            if let Err(Error::Invalid(invalid)) = &found
+                && matches!(invalid.kind, InvalidKind::UnknownFile { .. })
+            {
+                let owner = caller.owner().map(|owner| owner.name);
+                if self.inner.jobs.has_key(owner.as_deref(), key).await? {
+                    // The request is repeated, and its job was accepted when the file was there.
+                    return Ok(());
+                }
+            }
+            found
+        })
+    }
+
+    /// Sets the sizes of stored files, which must belong to the caller. Each comes with the field
+    /// that refers to it. Every use extends their retention.
+    async fn find_files(
+        &self,
+        caller: &Principal,
+        stored: Vec<(String, &mut StoredContent)>,
+    ) -> Result<(), Error> {
+        for (field, stored) in stored {
+            stored.size = match self.inner.files.usable_by(caller, stored.hash).await {
+                Ok(found) => found.file.size,
+                Err(error @ files::Error::NotFound(hash)) => {
+                    let kind = InvalidKind::UnknownFile { hash };
+                    return Err(Invalid::of_kind(kind, &field, error.to_string()).into());
+                }
+                Err(error) => return Err(error.into()),
+            };
+            if field.ends_with("expected_sha256") && stored.size > MAX_EXPECTED {
+                let error = Invalid::too_large(&field, MAX_EXPECTED);
+                return Err(error.with_value(stored.size).into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a file of the caller.
+    ///
+    /// # Errors
+    /// Returns the errors of [`Files::write`].
+    pub fn store<'a>(
+        &'a self,
+        caller: &'a Principal,
+        content: Bytes,
+    ) -> BoxFuture<'a, Result<FileHash, Error>> {
+        let written = self.inner.files.write(caller.owner_name(), content, None);
+        Box::pin(async move { Ok(written.await?) })
+    }
+
+    /// Validates a problem and stores it, or replaces the caller's problem with this name. Returns
+    /// its record, and whether it is new.
+    ///
+    /// # Errors
+    /// Returns an error if the draft is invalid, and the errors of [`Problems::store`].
+    pub fn store_problem<'a>(
+        &'a self,
+        caller: &'a Principal,
+        name: &'a str,
+        mut draft: ProblemDraft,
+    ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
+        Box::pin(async move {
+            let title = draft.title.take();
+            let mut manifest = self.rules().problem(draft)?;
+            self.find_files(caller, manifest.stored_files_mut()).await?;
+            let problems = &self.inner.problems;
+            Ok(problems
+                .store(caller.owner_name(), name, title, &manifest)
+                .await?)
+        })
+    }
+}

@@ -1,0 +1,247 @@
+//! Conversion of submissions and problems in JSON into the engine's drafts.
+//!
+//! JSON has three fields for each content: text, base64, and the hash of a stored file. This module
+//! decodes the one that was sent. Everything else is validated by [`quorun_engine::submission`].
+
+#[cfg(test)]
+mod tests;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use quorun_api::bounded::BoundedVec;
+use quorun_api::judging::InteractorRequest;
+use quorun_api::problems::ProblemRequest;
+use quorun_api::submission::{
+    CallbackRequest, CheckerObject, CheckerRequest, FilesRequest, JobRequest, TestRequest,
+    TestsRequest,
+};
+use quorun_engine::submission::{
+    Data, Draft, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest, Invalid,
+    ProblemDraft,
+};
+use quorun_ledger::{Callback, CallbackFormat, Commands, Secret};
+
+/// Converts a submission.
+pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
+    let stdin = Encoded {
+        text: request.stdin,
+        base64: request.stdin_base64,
+        sha256: request.stdin_sha256,
+    };
+    Ok(Draft {
+        language: request.language,
+        source: request.source,
+        lists_files: request.files.is_some(),
+        files: files(request.files.unwrap_or_default())?,
+        entrypoint: request.entrypoint,
+        stdin: stdin.decode("", "stdin", "stdin_sha256")?,
+        problem: request.problem,
+        test_set: request.test_set,
+        judging: DraftJudging {
+            checker: request.checker.map(checker).transpose()?,
+            interactor: request.interactor.map(|own| interactor(*own)).transpose()?,
+            tests: request.tests.map(tests).transpose()?,
+            groups: request.groups.map(|groups| groups.0),
+            passes: request.passes,
+            parallel: request.parallel,
+            stop_on_failure: request.stop_on_failure,
+        },
+        outputs: request.outputs.0,
+        args: request.args.0,
+        compile_args: request.compile_args.0,
+        commands: request.commands.map(|commands| Commands {
+            compile: commands.compile.map(|words| words.0),
+            run: commands.run.0,
+        }),
+        env: request.env.0,
+        limits: request.limits,
+        labels: request.labels.0,
+        isolation_key: request.isolation_key,
+        retention_s: request.retention_s,
+        priority: request.priority,
+        callback: request.callback.map(callback),
+        interactive: request.interactive,
+        terminal: request.terminal,
+        fresh_interpreter: request.fresh_interpreter,
+        requires: request.requires.0,
+        network: request.network.0,
+        output_order: false,
+    })
+}
+
+/// Converts a problem.
+pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
+    let included = request.included.0.into_iter().map(|(language, files)| {
+        let files = files_in(&format!("included.{language}"), files)?;
+        Ok((language, files))
+    });
+    Ok(ProblemDraft {
+        title: request.title,
+        judging: DraftJudging {
+            checker: request.checker.map(checker).transpose()?,
+            interactor: request.interactor.map(|own| interactor(*own)).transpose()?,
+            tests: Some(tests(request.tests)?),
+            groups: request.groups.map(|groups| groups.0),
+            passes: request.passes,
+            parallel: request.parallel,
+            stop_on_failure: request.stop_on_failure,
+        },
+        limits: request.limits,
+        time_factors: request.time_factors.0,
+        source_kb: request.source_kb,
+        languages: request.languages.0,
+        requires: request.requires.0,
+        included: included.collect::<Result<_, Invalid>>()?,
+        answers: request.answers,
+    })
+}
+
+/// Converts the field `files` of a request.
+pub fn files(files: FilesRequest) -> Result<Vec<DraftFile>, Invalid> {
+    files_in("files", files)
+}
+
+fn files_in(field: &str, BoundedVec(files): FilesRequest) -> Result<Vec<DraftFile>, Invalid> {
+    let files = files.into_iter().enumerate().map(|(n, file)| {
+        let content = Encoded {
+            text: file.content,
+            base64: file.content_base64,
+            sha256: file.sha256,
+        };
+        let Some(data) = content.decode(&format!("{field}[{n}]."), "content", "sha256")? else {
+            let field = format!("{field}[{n}]");
+            let detail = format!("{field} needs content, content_base64 or sha256");
+            return Err(Invalid::new(&field, detail));
+        };
+        Ok(DraftFile::new(file.name, data))
+    });
+    files.collect()
+}
+
+fn tests(BoundedVec(tests): TestsRequest) -> Result<Vec<DraftTest>, Invalid> {
+    let tests = tests.into_iter().enumerate();
+    tests
+        .map(|(n, case)| test(&format!("tests[{n}]."), case))
+        .collect()
+}
+
+fn test(prefix: &str, test: TestRequest) -> Result<DraftTest, Invalid> {
+    let stdin = Encoded {
+        text: test.stdin,
+        base64: test.stdin_base64,
+        sha256: test.stdin_sha256,
+    };
+    let expected = Encoded {
+        text: test.expected,
+        base64: test.expected_base64,
+        sha256: test.expected_sha256,
+    };
+    Ok(DraftTest {
+        name: test.name,
+        stdin: stdin.decode(prefix, "stdin", "stdin_sha256")?,
+        expected: expected.decode(prefix, "expected", "expected_sha256")?,
+        weight: test.weight,
+        hidden: test.hidden,
+        cpu_ms: test.limits.cpu_ms,
+        wall_ms: test.limits.wall_ms,
+        group: test.group,
+        args: test.args.0,
+        files: files_in(&format!("{prefix}files"), test.files.unwrap_or_default())?,
+        checker_args: test.checker_args.map(|args| args.0),
+    })
+}
+
+fn checker(request: CheckerRequest) -> Result<Box<DraftChecker>, Invalid> {
+    let object = match request {
+        CheckerRequest::Name(kind) => CheckerObject {
+            kind,
+            ..CheckerObject::default()
+        },
+        CheckerRequest::Object(object) => *object,
+    };
+    let files = object.files.map(files).transpose();
+    Ok(Box::new(DraftChecker {
+        kind: object.kind,
+        absolute: object.absolute,
+        relative: object.relative,
+        case_sensitive: object.case_sensitive,
+        space_change_sensitive: object.space_change_sensitive,
+        protocol: object.protocol,
+        program: DraftJudge {
+            language: object.language,
+            source: object.source,
+            files: files.map_err(|error| error.within("checker."))?,
+            entrypoint: object.entrypoint,
+            limits: object.limits,
+            args: object.args.0,
+        },
+    }))
+}
+
+fn interactor(request: InteractorRequest) -> Result<Box<DraftJudge>, Invalid> {
+    let files = request.files.map(files).transpose();
+    Ok(Box::new(DraftJudge {
+        language: Some(request.language),
+        source: request.source,
+        files: files.map_err(|error| error.within("interactor."))?,
+        entrypoint: request.entrypoint,
+        limits: request.limits,
+        args: request.args.0,
+    }))
+}
+
+fn callback(request: CallbackRequest) -> Callback {
+    let headers = request.headers.0.into_iter();
+    Callback {
+        url: request.url,
+        headers: headers
+            .map(|(name, value)| (name, Secret::new(value)))
+            .collect(),
+        secret: request.secret.map(Secret::new),
+        format: CallbackFormat::Quorun,
+    }
+}
+
+/// The fields in which one content can be sent.
+struct Encoded {
+    text: Option<String>,
+    base64: Option<String>,
+    sha256: Option<String>,
+}
+
+impl Encoded {
+    /// Decodes the field that was sent, if there is one. The names of the three fields are `name`,
+    /// `{name}_base64` and `hash_name`, each behind `prefix`.
+    fn decode(self, prefix: &str, name: &str, hash_name: &str) -> Result<Option<Data>, Invalid> {
+        let field = || format!("{prefix}{name}");
+        let hash_field = || format!("{prefix}{hash_name}");
+        match (self.text, self.base64, self.sha256) {
+            (None, None, None) => Ok(None),
+            (Some(text), None, None) => Ok(Some(Data::Text(text))),
+            (None, Some(text), None) => match BASE64.decode(&text) {
+                Ok(bytes) => Ok(Some(Data::Bytes(bytes.into()))),
+                Err(error) => {
+                    let field = field() + "_base64";
+                    let detail = format!("{field} is not base64: {error}");
+                    Err(Invalid::new(&field, detail).with_value(text))
+                }
+            },
+            (None, None, Some(text)) => match text.parse() {
+                Ok(hash) => Ok(Some(Data::Stored(hash))),
+                Err(error) => {
+                    let field = hash_field();
+                    Err(Invalid::new(&field, format!("{field}: {error}")).with_value(text))
+                }
+            },
+            (Some(_), Some(_), None) => {
+                let field = field();
+                let detail = format!("send {field} or {field}_base64, not both");
+                Err(Invalid::new(&field, detail))
+            }
+            (_, _, Some(_)) => {
+                let detail = format!("send {} or {}, not both", field(), hash_field());
+                Err(Invalid::new(&hash_field(), detail))
+            }
+        }
+    }
+}
