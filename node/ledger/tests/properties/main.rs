@@ -280,7 +280,8 @@ proptest! {
         prop_assert_eq!(&store, &one_by_one.store);
     }
 
-    /// Lost nodes can be replaced: with enough nodes, every accepted job finishes.
+    /// Lost nodes can be replaced: with enough nodes and a file storage that answers, every
+    /// accepted job finishes.
     #[test]
     fn all_jobs_finish(log in log(), released: bool) {
         let mut ledger = if released { Ledger::released() } else { Ledger::default() };
@@ -298,6 +299,8 @@ proptest! {
             labels: Labels::new(),
         }).collect();
         ledger.batch(all);
+        // The leader does this as soon as the file storage answers.
+        ledger.batch(vec![Command::Resume { limit: u32::MAX }]);
         for _ in 0..100 {
             let mut done = Vec::new();
             for node in 1..=NODES {
