@@ -60,7 +60,8 @@ async fn jobe_answers_as_in_reference() {
 }
 
 /// Sends messages to `/api/v2/connect`. Returns the events of the server, and the code with which it
-/// closes the connection.
+/// closes the connection. Consecutive data of one stream is joined, because the server forwards
+/// output in the pieces in which it arrives.
 async fn connect(client: &Client, messages: &[&str]) -> (Vec<Value>, u16) {
     let url = format!("ws://{}/api/v2/connect", client.address());
     let mut request = url.into_client_request().unwrap();
@@ -75,10 +76,21 @@ async fn connect(client: &Client, messages: &[&str]) -> (Vec<Value>, u16) {
     let mut events = Vec::new();
     loop {
         match socket.next().await.expect("a close frame").unwrap() {
-            Message::Text(text) => events.push(serde_json::from_str(&text).unwrap()),
+            Message::Text(text) => push_event(&mut events, serde_json::from_str(&text).unwrap()),
             Message::Close(frame) => return (events, frame.unwrap().code.into()),
             _ => {}
         }
+    }
+}
+
+fn push_event(events: &mut Vec<Value>, event: Value) {
+    if let Some(last) = events.last_mut()
+        && (&last["type"], &last["stream"]) == (&event["type"], &event["stream"])
+        && let Some(Value::String(text)) = last.get_mut("data")
+    {
+        text.push_str(event["data"].as_str().unwrap());
+    } else {
+        events.push(event);
     }
 }
 
