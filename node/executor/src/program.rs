@@ -15,7 +15,7 @@ use crate::input::Input;
 use crate::output_log::OutputLog;
 use crate::pool::DiscardReason;
 use crate::task::{self, Task};
-use crate::warden_client::{Interrupted, Link, SandboxError, Transcript};
+use crate::warden_client::{Interrupted, Link, NotReusable, SandboxError, Transcript};
 use crate::{files, runtime_errors, sessions, text, verdict};
 
 /// Time that a sandbox has in addition to the limits of a job's steps before it is considered hung.
@@ -42,6 +42,8 @@ pub(crate) struct Program<'a> {
     out_of_memory: bool,
     /// The current sandbox could not be cleaned.
     unclean: bool,
+    /// Whether the warden has reported the current sandbox as worn.
+    worn: bool,
     /// Number of runs that began in an interpreter started in advance. `None` disables this
     /// feature.
     zygotes: Option<&'a AtomicU64>,
@@ -109,6 +111,7 @@ impl<'a> Program<'a> {
             cached,
             out_of_memory: false,
             unclean: false,
+            worn: false,
             zygotes: None,
             forks: None,
             compile,
@@ -161,6 +164,7 @@ impl<'a> Program<'a> {
         self.held = false;
         self.out_of_memory = false;
         self.unclean = false;
+        self.worn = false;
     }
 
     /// Performs one run in the current sandbox.
@@ -497,6 +501,7 @@ impl<'a> Program<'a> {
             return Ok(false);
         }
         let clean = link.clean().await?;
+        self.worn = matches!(clean, Err(NotReusable::Worn));
         if clean.is_ok() && !self.out_of_memory {
             return Ok(true);
         }
@@ -512,6 +517,8 @@ impl<'a> Program<'a> {
     pub(crate) fn discard(&self) -> DiscardReason {
         if self.out_of_memory {
             DiscardReason::OutOfMemory
+        } else if self.worn {
+            DiscardReason::Worn
         } else {
             DiscardReason::Unclean
         }

@@ -18,7 +18,7 @@ use crate::pool::{DiscardReason, Lease, Owner, Pool};
 use crate::program::{ArchiveAction, GRACE, Program};
 use crate::task::{self, Task};
 use crate::verdict;
-use crate::warden_client::{Interrupted, SandboxError};
+use crate::warden_client::{Interrupted, NotReusable, SandboxError};
 
 /// Maximum number of tries for a job whose sandbox breaks.
 pub(crate) const TRIES: u32 = 2;
@@ -131,14 +131,13 @@ impl Sandboxes {
         }
         let taken = async {
             let clean = link.clean().await?;
-            Ok((clean.is_ok(), program.fetch_program(link).await?))
+            Ok::<_, SandboxError>((clean, program.fetch_program(link).await?))
         };
         match taken.await {
             Ok((clean, taken)) => {
-                if clean {
-                    lease.return_to_pool();
-                } else {
-                    lease.discard(DiscardReason::Unclean);
+                match clean {
+                    Ok(()) => lease.return_to_pool(),
+                    Err(reason) => lease.discard(DiscardReason::from(&reason)),
                 }
                 match taken {
                     Ok(artefact) => {
@@ -319,9 +318,11 @@ async fn clean(mut lease: Lease, archive_action: ArchiveAction, artefacts: Artef
     let Some(link) = lease.link() else { return };
     match link.clean().await {
         Ok(Ok(())) => {}
-        Ok(Err(left)) => {
-            tracing::warn!(sandbox = lease.id(), ?left, "a job left something behind");
-            return lease.discard(DiscardReason::Unclean);
+        Ok(Err(reason)) => {
+            if let NotReusable::Left(left) = &reason {
+                tracing::warn!(sandbox = lease.id(), ?left, "a job left something behind");
+            }
+            return lease.discard(DiscardReason::from(&reason));
         }
         Err(error) => {
             tracing::debug!(sandbox = lease.id(), "not clean after a job: {error}");

@@ -308,15 +308,27 @@ impl Link {
         }
     }
 
-    /// Waits until the sandbox is clean after a run. The inner result lists what could not be
-    /// removed. The sandbox must not be reused after an error of either kind.
-    pub(crate) async fn clean(&mut self) -> Result<Result<(), Vec<String>>, SandboxError> {
+    /// Waits until the sandbox is clean after a run. The sandbox must not be reused after an
+    /// error of either kind.
+    pub(crate) async fn clean(&mut self) -> Result<Result<(), NotReusable>, SandboxError> {
         match self.event_within(END_TIMEOUT).await? {
-            Event::Clean { ok: true, .. } => Ok(Ok(())),
-            Event::Clean { ok: false, left } => Ok(Err(left)),
+            Event::Clean {
+                ok: false, left, ..
+            } => Ok(Err(NotReusable::Left(left))),
+            Event::Clean { worn: true, .. } => Ok(Err(NotReusable::Worn)),
+            Event::Clean { .. } => Ok(Ok(())),
             other => Err(unexpected(&other)),
         }
     }
+}
+
+/// Reason why a sandbox that works cannot take another run.
+#[derive(Debug)]
+pub(crate) enum NotReusable {
+    /// Descriptions of what the warden could not remove.
+    Left(Vec<String>),
+    /// The kernel's caches take too much of the sandbox's memory.
+    Worn,
 }
 
 /// Returns the next event. This function is cancel safe, because the decoder keeps what was read.

@@ -11,6 +11,10 @@ const ROOT: &str = "/sys/fs/cgroup";
 /// Divisor of the memory limit that gives the tolerance for memory figures.
 const SHARE: u64 = 16;
 
+/// Growth of the kernel's memory that is tolerated whatever the limit, in bytes. The files that an
+/// interpreter or a compiler opens take less.
+const LEAST_KERNEL_BYTES: u64 = 8 << 20;
+
 /// Counters of the container, opened once and read repeatedly.
 #[derive(Debug, Default)]
 pub(crate) struct Cgroup {
@@ -18,6 +22,7 @@ pub(crate) struct Cgroup {
     oom: Option<Counter>,
     tasks: Option<Counter>,
     memory: Option<Memory>,
+    kernel: Option<Counter>,
 }
 
 /// Memory statistics and memory limit of the container.
@@ -85,6 +90,12 @@ impl Cgroup {
                     ["rss", "shmem"],
                 )
             }),
+            kernel: Counter::first(&unified("memory.stat"), Format::Keyed("slab")).or_else(|| {
+                Counter::first(
+                    &legacy(&["memory"], "memory.kmem.usage_in_bytes"),
+                    Format::Number,
+                )
+            }),
         }
     }
 
@@ -102,6 +113,20 @@ impl Cgroup {
         let memory = self.memory.as_ref()?;
         let used = memory.used()?;
         (used > expected + memory.limit / SHARE).then_some(used)
+    }
+
+    /// Returns the memory of the kernel's objects that count towards the container's limit, in
+    /// bytes.
+    pub(crate) fn kernel_bytes(&self) -> Option<u64> {
+        self.kernel.as_ref()?.read()
+    }
+
+    /// Returns `true` if the kernel's objects take clearly more memory than `before`.
+    pub(crate) fn kernel_has_grown(&self, before: u64) -> bool {
+        let (Some(memory), Some(now)) = (&self.memory, self.kernel_bytes()) else {
+            return false;
+        };
+        now.saturating_sub(before) > (memory.limit / SHARE).max(LEAST_KERNEL_BYTES)
     }
 
     /// Returns the CPU time of everything that ever ran in the container, in microseconds.
@@ -174,7 +199,7 @@ impl Counter {
     }
 
     fn read(&self) -> Option<u64> {
-        let mut buffer = [0; 1024];
+        let mut buffer = [0; 4096];
         let length = self.file.read_at(&mut buffer, 0).ok()?;
         let text = std::str::from_utf8(&buffer[..length]).ok()?;
         parse(text, self.format)

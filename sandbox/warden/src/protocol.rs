@@ -55,7 +55,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 10;
+pub const VERSION: u32 = 11;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -411,6 +411,8 @@ pub enum Event {
         ok: bool,
         /// Descriptions of what is left, for people.
         left: Vec<String>,
+        /// `true` if the kernel's caches take too much of the sandbox's memory for another job.
+        worn: bool,
     },
     /// A connection of the program to the network.
     Network(Traffic),

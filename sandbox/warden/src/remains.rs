@@ -6,6 +6,12 @@
 //! it does so asynchronously, in a kernel thread, and reports its end to no one. The warden
 //! therefore checks the resources that the next job would miss: free space in the file systems in
 //! memory, and memory of the container.
+//!
+//! The kernel also caches an entry for each path that a job has looked up, at the container's
+//! expense: 100 MiB after a walk over the image. It drops them when memory is short, but their memory
+//! returns only after an RCU grace period. On a busy machine the kernel gives up before that, and
+//! kills a job that is far below its limit. The warden cannot empty this cache, so it reports the
+//! sandbox as *worn*.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -18,6 +24,9 @@ use crate::processes;
 /// Maximum time to wait for the kernel. Its figures for a container's memory can be two seconds
 /// old.
 const PATIENCE: Duration = Duration::from_secs(4);
+
+/// Maximum time to wait until the kernel has freed its objects for the files that were just wiped.
+const KERNEL_GRACE: Duration = Duration::from_secs(1);
 
 /// Pauses between two checks: the first and the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(1);
@@ -34,6 +43,7 @@ const TMPFS: u32 = 0x0102_1994;
 pub(crate) struct InitialResources {
     sockets: usize,
     rooms: Vec<(PathBuf, Room)>,
+    kernel_bytes: u64,
 }
 
 /// Resources that belong to the warden between two jobs.
@@ -52,7 +62,7 @@ struct Room {
 
 impl InitialResources {
     /// Records the current state of a container that no job has used.
-    pub(crate) fn now(folders: &[PathBuf]) -> io::Result<Self> {
+    pub(crate) fn now(folders: &[PathBuf], cgroup: &Cgroup) -> io::Result<Self> {
         let mut rooms = Vec::new();
         for folder in folders {
             if let Some(room) = Room::of(folder)? {
@@ -62,7 +72,21 @@ impl InitialResources {
         Ok(Self {
             sockets: sockets(),
             rooms,
+            kernel_bytes: cgroup.kernel_bytes().unwrap_or(0),
         })
+    }
+
+    /// Returns `true` if the kernel's caches take so much of the container's memory that the next
+    /// job cannot rely on its limit.
+    pub(crate) fn is_worn(&self, cgroup: &Cgroup) -> bool {
+        let deadline = Instant::now() + KERNEL_GRACE;
+        while cgroup.kernel_has_grown(self.kernel_bytes) {
+            if Instant::now() >= deadline {
+                return true;
+            }
+            std::thread::sleep(LONGEST_PAUSE);
+        }
+        false
     }
 
     /// Waits until the next job has the same resources as the first one had, and returns an empty
@@ -146,9 +170,10 @@ mod tests {
 
     #[test]
     fn only_memory_file_systems_are_checked() {
-        let initial = InitialResources::now(&["/proc".into(), "/dev/shm".into()]).unwrap();
+        let cgroup = Cgroup::default();
+        let initial = InitialResources::now(&["/proc".into(), "/dev/shm".into()], &cgroup).unwrap();
         let folders: Vec<_> = initial.rooms.iter().map(|(folder, _)| folder).collect();
         assert_eq!(folders, [&PathBuf::from("/dev/shm")]);
-        assert!(InitialResources::now(&["/no/such/folder".into()]).is_err());
+        assert!(InitialResources::now(&["/no/such/folder".into()], &cgroup).is_err());
     }
 }

@@ -181,7 +181,7 @@ impl Warden {
                     folders.push(mount);
                 }
             }
-            initial = InitialResources::now(&folders)?;
+            initial = InitialResources::now(&folders, &cgroup)?;
         }
         let network = options.network.then(Network::open).transpose()?;
         if let Some(network) = &network {

@@ -193,8 +193,18 @@ for folder, _, names in os.walk("/usr/lib"):
 print(left <= 0, len(bytearray(b"x" * (32 << 20))))
 "#;
         let job = Job::python(bomb).arg(2 * sandbox.memory_kb());
-        let printed = sandbox.attack_prints(After::Kept, &job);
+        let printed = sandbox.attack_prints(After::Either, &job);
         assert_eq!(printed, "True 33554432\n");
+    });
+}
+
+#[test]
+fn cached_paths_take_no_memory_from_the_next_job() {
+    small(|sandbox| {
+        // The kernel also remembers that a path does not exist.
+        let lookups = Job::perl("stat \"/usr/$_\" for 1..100_000; print 'done'");
+        assert_eq!(sandbox.attack_prints(After::Discarded, &lookups), "done");
+        assert_eq!(sandbox.count("discarded.worn"), 1);
     });
 }
 

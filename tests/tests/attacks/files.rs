@@ -174,7 +174,7 @@ for top in os.listdir("/"):
                 pass
 print(found, looked > 1000)
 "#;
-        let printed = sandbox.attack_prints(After::Kept, &Job::python(search));
+        let printed = sandbox.attack_prints(After::Either, &Job::python(search));
         assert_eq!(printed, "[] True\n");
     });
 }

@@ -316,7 +316,7 @@ pub(crate) enum After {
     /// The sandbox is reused.
     Kept,
     /// The sandbox is discarded. This happens after every out-of-memory kill, since the kernel may
-    /// have killed any process.
+    /// have killed any process, and after a job that has looked up many paths.
     Discarded,
     /// Both outcomes are possible.
     Either,

@@ -51,7 +51,7 @@ for folder, folders, names in os.walk("/"):
             pass
 print(sorted(set(written) - {"/box", "/tmp", "/dev/shm", "/dev/mqueue"}))
 "#;
-        let printed = sandbox.attack_prints(After::Kept, &Job::python(attack));
+        let printed = sandbox.attack_prints(After::Either, &Job::python(attack));
         assert_eq!(printed, "[]\n", "no other folder is writable");
     });
 }

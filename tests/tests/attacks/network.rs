@@ -195,7 +195,7 @@ for path in "/var/run/docker.sock", "/run/docker.sock", "/run/containerd/contain
     with socket.socket(socket.AF_UNIX) as way:
         attempt(path, lambda: way.connect(path))
 "#;
-        let printed = sandbox.attack_prints(After::Kept, &python(attack));
+        let printed = sandbox.attack_prints(After::Either, &python(attack));
         // Expects only the heading. Sockets without a name cannot be reached.
         assert_eq!(
             printed,

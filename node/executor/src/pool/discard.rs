@@ -1,12 +1,13 @@
 //! Reasons for discarding sandboxes.
 
-use crate::warden_client::SandboxError;
+use crate::warden_client::{NotReusable, SandboxError};
 
 /// Reason for discarding a sandbox. Each one has a fixed name, under which the metrics count it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum DiscardReason {
-    /// The sandbox has served its maximum number of jobs.
-    JobLimitReached,
+    /// The sandbox has served its maximum number of jobs, or they have filled its memory with
+    /// the kernel's caches.
+    Worn,
     /// A job left something behind that the warden could not remove.
     Unclean,
     /// The sandbox ran out of memory, and it is unknown which other processes in it the kernel
@@ -31,7 +32,7 @@ pub(crate) enum DiscardReason {
 impl DiscardReason {
     /// All reasons.
     pub(crate) const ALL: [Self; 10] = [
-        Self::JobLimitReached,
+        Self::Worn,
         Self::Unclean,
         Self::OutOfMemory,
         Self::Hung,
@@ -46,7 +47,7 @@ impl DiscardReason {
     /// Returns the name of the reason.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
-            Self::JobLimitReached => "worn",
+            Self::Worn => "worn",
             Self::Unclean => "unclean",
             Self::OutOfMemory => "out_of_memory",
             Self::Hung => "hung",
@@ -56,6 +57,15 @@ impl DiscardReason {
             Self::Evicted => "evicted",
             Self::Outdated => "outdated",
             Self::GivenUp => "given_up",
+        }
+    }
+}
+
+impl From<&NotReusable> for DiscardReason {
+    fn from(reason: &NotReusable) -> Self {
+        match reason {
+            NotReusable::Left(_) => Self::Unclean,
+            NotReusable::Worn => Self::Worn,
         }
     }
 }

@@ -79,7 +79,7 @@ impl Lease {
         let retired = self.pool.state().give_back(sandbox, Instant::now());
         if retired.is_some() {
             self.sandbox = retired;
-            return self.discard(DiscardReason::JobLimitReached);
+            return self.discard(DiscardReason::Worn);
         }
         self.pool.shared.changed.notify_waiters();
     }

@@ -423,7 +423,7 @@ impl PoolState {
                 Some(DiscardReason::Outdated)
             } else if sandbox.retiring {
                 let replaced = self.is_replaced(&sandbox.key, config, now);
-                replaced.then_some(DiscardReason::JobLimitReached)
+                replaced.then_some(DiscardReason::Worn)
             } else if sandbox.is_keyed() {
                 (idle >= IDLE_KEYED).then_some(DiscardReason::Idle)
             } else {

@@ -434,6 +434,7 @@ fn events() -> Vec<Event> {
         Event::Clean {
             ok: false,
             left: vec!["a".to_owned()],
+            worn: false,
         },
     ]
 }

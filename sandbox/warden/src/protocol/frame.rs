@@ -329,6 +329,7 @@ mod tests {
             Event::Clean {
                 ok: false,
                 left: vec![name],
+                worn: false,
             },
         ];
         let inputs = quorun_fuzz::Inputs {

@@ -1,5 +1,9 @@
 //! Removal of everything that a job left.
 
+use std::io;
+
+use quorun_warden::protocol::Event;
+
 use super::Warden;
 use crate::archive::Archive;
 use crate::files::{self, ActingAs};
@@ -22,6 +26,14 @@ impl Warden {
             }
         }
         Ok(())
+    }
+
+    /// Removes everything that a job left, and tells the node whether the sandbox can be reused.
+    pub(super) fn clean_and_report(&mut self, user: Option<User>) -> io::Result<()> {
+        let left = self.clean(user);
+        let ok = left.is_empty();
+        let worn = ok && self.initial.is_worn(&self.meters.cgroup);
+        self.send(&Event::Clean { ok, left, worn })
     }
 
     /// Removes everything that a job left, and returns descriptions of what could not be removed.

@@ -6,7 +6,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use quorun_warden::protocol::{End, Event, File};
+use quorun_warden::protocol::{End, File};
 use rustix::process::Signal;
 
 use super::Warden;
@@ -103,11 +103,7 @@ impl Warden {
             return Err(io::Error::other("told to end a program, but none is kept"));
         };
         self.end_all()?;
-        let left = self.clean(kept.user);
-        self.send(&Event::Clean {
-            ok: left.is_empty(),
-            left,
-        })
+        self.clean_and_report(kept.user)
     }
 
     /// Writes files into the box of a program that continues.

@@ -407,11 +407,7 @@ impl Warden {
         let user = job.user;
         drop(job);
         self.close_network()?;
-        let left = self.clean(user);
-        self.send(&Event::Clean {
-            ok: left.is_empty(),
-            left,
-        })
+        self.clean_and_report(user)
     }
 
     pub(super) fn take_user(&mut self) -> Option<User> {

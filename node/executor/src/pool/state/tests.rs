@@ -144,8 +144,7 @@ impl Simulation {
 
     fn end(&mut self, sandbox: Sandbox) {
         if let Some(retired) = self.state.give_back(sandbox, self.now) {
-            self.state
-                .discard(retired, DiscardReason::JobLimitReached, self.now);
+            self.state.discard(retired, DiscardReason::Worn, self.now);
             self.removed += 1;
         }
     }
