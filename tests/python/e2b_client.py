@@ -28,7 +28,7 @@ def run_cells() -> None:
     """Runs code, which keeps its variables."""
     at().run_code("import os\nx = int(os.environ['A'])")
     cell = at().run_code("print('hello')\nx + 1", envs={"A": "5"})
-    assert cell.text == "2" and cell.logs.stdout == ["hello\n"] and cell.error is None, cell
+    assert cell.text == "2" and "".join(cell.logs.stdout) == "hello\n" and cell.error is None, cell
     failed = at().run_code("1 / 0").error
     assert failed and failed.name == "ZeroDivisionError" and "1 / 0" in failed.traceback, failed
     plot = at().run_code("import matplotlib.pyplot as plt\n_ = plt.plot([1, 2])")

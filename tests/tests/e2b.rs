@@ -151,7 +151,7 @@ async fn cells_answer_with_lines() {
             vec![result("'1'")],
         ),
         (
-            json!({ "code": "print('é')\ndisplay(2)\nx", "env_vars": { "A": "2" } }),
+            json!({ "code": "print('é\\n', end='')\ndisplay(2)\nx", "env_vars": { "A": "2" } }),
             vec![
                 printed("stdout", "é\n"),
                 json!({ "text": "2", "is_main_result": false }),
