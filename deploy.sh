@@ -21,12 +21,13 @@ Options:
   --install-engine   with up, rebuild, test: if no Docker engine answers, install and start one
                      (Debian and Ubuntu; as root, or where sudo asks for no password)
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
+  --long             with test: run the long suites too, and the others at their full size
   --volumes          with down: remove the nodes' data as well
   --help             this text
 
 Needed: a Docker engine with compose (or --install-engine), and cargo with a C compiler and make (or a registry of images, to build
-in a container); for test also python3 with venv, node with npm, and micromamba (or helm and Node.js 22). The base image is
-taken from the registry; where none is reached, it is made from Debian's packages.
+in a container); for test also cargo-nextest, python3 with venv, node with npm, and micromamba (or helm and Node.js 22).
+The base image is taken from the registry; where none is reached, it is made from Debian's packages.
 
 From the environment, or from a file .env in this folder, all optional:
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
@@ -199,6 +200,7 @@ clean_up() {
         (separate_deployment && stop_cluster --volumes) > /dev/null 2>&1
     fi
     [[ -z $TEST_IMAGE ]] || docker rmi -f "$TEST_IMAGE" > /dev/null 2>&1
+    [[ -z $TEST_TMPDIR ]] || rm -rf --one-file-system "$TEST_TMPDIR"
     if [[ $WORK ]]; then
         # an interrupted bootstrap leaves mounts
         awk -v under="$WORK/" 'index($2, under) == 1 { print $2 }' /proc/mounts 2> /dev/null | sort -r \
@@ -223,6 +225,7 @@ main() {
                 node=node${argument#node}
                 ;;
             --install-engine) INSTALL=1 ;;
+            --long) TEST_PROFILE=long ;;
             --volumes) VOLUMES=1 ;;
             --extra) EXTRA=$(extra_images) ;;
             --extra=?*) EXTRA=${argument#*=} ;;
@@ -235,6 +238,7 @@ main() {
     done
     command=${command:-up}
     [[ $command == down ]] || ((! VOLUMES)) || misuse "--volumes goes with down only"
+    [[ $command == test || $TEST_PROFILE == default ]] || misuse "--long goes with test only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
     [[ $command != @(upgrade|down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
     [[ $command != replace || $node ]] || misuse "replace which node: 1, 2 or 3?"

@@ -2,7 +2,11 @@
 
 TEST_PROJECT=
 TEST_IMAGE=
-TIMED_TESTS=tests/timed.txt
+TEST_TMPDIR=
+# profile of .config/nextest.toml
+TEST_PROFILE=default
+# also the oldest version that .config/nextest.toml accepts
+readonly NEXTEST_VERSION=0.9.132
 
 first_jobs() {
     local node
@@ -155,94 +159,77 @@ prepare_images() {
     prepare_sandbox
 }
 
-# Builds all test programs and lints everything on the way: clippy is the compiler with more warnings. Writes the folder and
-# the path of each test program to a file.
+has_nextest() {
+    local version
+    version=$(cargo nextest --version 2> /dev/null | sed -nE '1s/^cargo-nextest ([0-9.]+).*/\1/p') || return
+    [[ $version ]] && at_most "$NEXTEST_VERSION" "$version"
+}
+
+# The test runner. One that is installed here goes below target/.
+prepare_nextest() {
+    local folder=$PWD/target/nextest-$NEXTEST_VERSION
+    PATH=$folder/bin:$PATH
+    ! has_nextest || return 0
+    ((INSTALL)) \
+        || die "cargo-nextest $NEXTEST_VERSION or later is missing, and the tests need it; run again with --install-engine, or install it (https://nexte.st)"
+    say "installing cargo-nextest $NEXTEST_VERSION"
+    if have micromamba && logged "$WORK/nextest.log" micromamba create -y -p "$folder" -c conda-forge "cargo-nextest=$NEXTEST_VERSION"; then
+        return
+    fi
+    logged "$WORK/nextest.log" cargo install --locked --root "$folder" "cargo-nextest@$NEXTEST_VERSION" \
+        || die "cargo-nextest could not be installed; the reason is above"
+}
+
+# Runs cargo with the settings of the build that is tested: clippy is the compiler with more warnings. Debug information and
+# incremental compilation would only lengthen a build from nothing.
+linting_cargo() { # ARGUMENT...
+    RUSTC_WORKSPACE_WRAPPER=clippy-driver CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo "$@"
+}
+
+# Builds all test programs and lints everything on the way. Writes nextest's list of these programs, with which it builds nothing
+# again.
 build_tests() {
-    local messages=$WORK/messages code=0
-    RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo test --workspace --all-targets --locked --no-run --message-format json \
-        > "$messages" || code=$?
-    # shellcheck disable=SC2016
-    jq -r --arg top "$(pwd -P)/" 'select(.executable and .profile.test and (.target.kind[0] | IN("bench", "proc-macro") | not))
-        | [(.manifest_path | ltrimstr($top) | rtrimstr("/Cargo.toml")), .executable] | @tsv' \
-        "$messages" > "$WORK/test-programs"
-    jq -r 'select(.reason == "compiler-message").message.rendered' "$messages" > "$WORK/warnings"
+    local code=0
+    linting_cargo test --workspace --all-targets --locked --no-run --message-format json > "$WORK/messages" || code=$?
+    jq -r 'select(.reason == "compiler-message").message.rendered' "$WORK/messages" > "$WORK/warnings"
     cat "$WORK/warnings"
     ((code == 0)) || die "the tests could not be built"
+    linting_cargo nextest list --workspace --tests --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
     [[ ! -s $WORK/warnings ]] || die "there are warnings, which are above"
 }
 
-# Runs a test program as `cargo test` would.
-run_program() ( # FOLDER COMMAND...
-    cd "$1"
-    shift
+run_nextest() { # [OPTION]...
+    local interpreter junit=target/nextest/$TEST_PROFILE/junit.xml code=0
     # where python3 is a script that looks for an interpreter, each of many thousand jobs would pay for looking
-    interpreter=$(python3 -c 'import os, sys; print(os.path.dirname(os.path.realpath(sys.executable)))' 2> /dev/null || true)
-    export PATH=${interpreter:+$interpreter:}$PATH CARGO_MANIFEST_DIR=$PWD
-    # with these, a test that needs the engine, or packages of Python or npm, fails where it would otherwise be ignored
-    export QUORUN_REQUIRE_ENGINE=1 QUORUN_REQUIRE_PYTHON=1 QUORUN_REQUIRE_NPM=1
+    interpreter=$(python3 -c 'import os, sys; print(os.path.dirname(os.path.realpath(sys.executable)))')
+    export PATH=$interpreter:$PATH TMPDIR=$TEST_TMPDIR QUORUN_IGNORED_TESTS=$WORK/ignored-tests
     # nodes are the program that is shipped
-    [[ ! -s $WORK/program ]] || QUORUN_BIN=$(cat "$WORK/program")
-    export QUORUN_BIN
-    "$@"
-)
-
-# Prints the folder and the name of each test that measures time.
-timed_tests() {
-    sed -E '/^(#|$)/d' "$TIMED_TESTS"
+    if [[ -s $WORK/program ]]; then
+        QUORUN_BIN=$(cat "$WORK/program")
+        export QUORUN_BIN
+    fi
+    # the result of the short run depends on the tree alone; the long one searches with new cases
+    if [[ $TEST_PROFILE == long ]]; then
+        export SEEDS=${SEEDS:-30}
+    else
+        export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+    fi
+    rm -f "$junit"
+    cargo nextest run --profile "$TEST_PROFILE" --binaries-metadata "$WORK/test-programs" "$@" || code=$?
+    [[ ! -e $junit ]] || tests/scripts/test_report.py "$junit" > "$WORK/test-report"
+    return "$code"
 }
 
-# Fails if the list of tests that measure time names a test that does not exist, or gives no reason for one.
-check_timed_tests() {
-    local folder program unknown
-    awk '/^[^#]/ && last !~ /^#/ { print "no reason above: " $0; bad = 1 } { last = $0 } END { exit bad }' "$TIMED_TESTS" \
-        || die "each test in $TIMED_TESTS needs its reason"
-    while IFS=$'\t' read -r folder program <&3; do
-        run_program "$folder" "$program" --list | sed -nE "s|^(.*): test\$|$folder \1|p"
-    done 3< "$WORK/test-programs" > "$WORK/all-tests"
-    unknown=$(timed_tests | grep -vxFf "$WORK/all-tests" || true)
-    [[ -z $unknown ]] || die "$TIMED_TESTS names tests that do not exist: $unknown"
-}
-
-# Runs the test programs of some folders. Fails if a test fails, unless it measures time: those are left to run_timed_alone.
-run_programs() { # PATTERN: of the folders  NICENESS
-    local folder program name names count log failures
-    log=$(mktemp -p "$WORK")
-    failures=$(mktemp -p "$WORK")
-    while IFS=$'\t' read -r folder program <&3; do
-        printf '\n    Running %s\n' "${program##*/}"
-        run_program "$folder" nice -n "$2" "$program" 2> >(tee "$log.errors" >&2) | tee "$log" && continue
-        # the names stand between the last line "failures:" and the result
-        mapfile -t names < <(tac "$log" | sed -nE '/^failures:$/q; s/^    ([^ ]+)$/\1/p')
-        count=$(sed -nE 's/^test result: FAILED.* ([0-9]+) failed;.*/\1/p' "$log" | tail -n 1)
-        if [[ $count != "${#names[@]}" ]]; then
-            echo "FAILED: ${program##*/} ended before its tests" >> "$failures"
-            continue
-        fi
-        for name in "${names[@]}"; do
-            if grep -qxF "$folder $name" <(timed_tests); then
-                printf '%s\t%s\t%s\n' "$folder" "$program" "$name" >> "$WORK/failed-timed-tests"
-            else
-                echo "FAILED: $name in ${program##*/}" >> "$failures"
-                grep -h -m 1 -A 5 "^thread '$name'.* panicked" "$log" "$log.errors" | cut -c 1-500 >> "$failures" || true
-            fi
-        done
-    done 3< <(grep -E "$1" "$WORK/test-programs")
-    # at the end, because CI may keep only the end of the output
-    cat "$failures"
-    [[ ! -s $failures ]] || die "failures: $(grep -c '^FAILED: ' "$failures")"
-}
-
-# Runs the tests that measure time and have failed beside the others once more, one after the other.
-run_timed_alone() {
-    local folder program name failed=0
-    while IFS=$'\t' read -r folder program name <&3; do
-        if run_program "$folder" "$program" --exact "$name" | tee "$WORK/again" && grep -q '^test result: ok. 1 passed' "$WORK/again"; then
-            echo "$name" >> "$WORK/passed-alone"
-        else
-            failed=$((failed + 1))
-        fi
-    done 3< "$WORK/failed-timed-tests"
-    ((failed == 0)) || die "$failed tests failed alone as well"
+# Prints what matters most last, because CI may keep only the end of the output.
+report() {
+    if [[ -s $WORK/ignored-tests ]]; then
+        printf '\n==> ignored tests, which nextest counts as passed\n'
+        sort "$WORK/ignored-tests"
+    fi
+    summarize
+    printf '\n%d s in all\n' "$SECONDS"
+    [[ ! -s $WORK/test-report ]] || cat "$WORK/test-report"
+    RESULT="$PASSED passed, $FAILED failed"
 }
 
 run_tests() {
@@ -260,6 +247,7 @@ run_tests() {
     require_engine
     prepare_python
     prepare_npm
+    prepare_nextest
 
     # What keeps both processors busy is done alone: the compilation. The rest runs beside it, or side by side.
     beside "images" prepare_images
@@ -279,26 +267,24 @@ run_tests() {
         skipped "console"
         skipped "package, chart, monitoring and proxies"
     fi
-    step "tests and lints are built" build_tests
-    step "list of tests that measure time" check_timed_tests
+    beside "tests and lints are built" build_tests
     finish "scripts and links"
     if [[ $TEST_PROJECT ]]; then
         finish "console"
         finish "deployment"
         ((! STEP_OK)) || TEST_PROJECT=
-        # alone, because it uses apt
+        # after the console, because both use apt
         step "package, chart, monitoring and proxies" deploy/check.sh "$(cat "$WORK/program")"
     fi
-    beside "settings of deploy.sh" tests/scripts/deploy_settings.sh
-    # the first ones mostly compute, and the others mostly wait, but not for long without some test running out of time
-    beside "tests of the crates" run_programs '^(node|proto|sandbox)/' 10
-    step "tests with whole nodes" run_programs ^tests 0
-    finish "tests of the crates"
-    finish "settings of deploy.sh"
-    [[ ! -s $WORK/failed-timed-tests ]] || step "tests that measure time, alone" run_timed_alone
-
-    summarize
-    [[ ! -s $WORK/passed-alone ]] || sed 's/^/passed alone     /' "$WORK/passed-alone"
-    printf '\n%d s in all\n' "$SECONDS"
-    RESULT="$PASSED passed, $FAILED failed"
+    step "settings of deploy.sh" tests/scripts/deploy_settings.sh
+    finish "tests and lints are built"
+    if [[ -s $WORK/test-programs ]]; then
+        # A test that is killed leaves its folders here. The path is short because those of sockets are limited.
+        TEST_TMPDIR=$(mktemp -d /tmp/qt.XXXX)
+        chmod 1777 "$TEST_TMPDIR"
+        step "tests" run_nextest
+    else
+        skipped "tests"
+    fi
+    report
 }

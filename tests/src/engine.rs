@@ -21,15 +21,14 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Connects to the engine. Without one the test is ignored, or fails if
-    /// `QUORUN_REQUIRE_ENGINE` is 1.
+    /// Connects to the engine. It is [`required`] for the test.
     pub async fn find() -> Self {
         let found = match bollard::Docker::connect_with_defaults() {
             Ok(docker) => docker.ping().await.map(|_| Self { docker }),
             Err(error) => Err(error),
         };
         let found = found.map_err(|error| format!("there is no container engine: {error}"));
-        required("QUORUN_REQUIRE_ENGINE", found)
+        required(found)
     }
 
     /// Returns the containers of a cluster, running or not.

@@ -6,8 +6,6 @@
 //!
 //! - `QUORUN_BIN`: program under test. By default cargo builds it in the profile of the tests.
 //! - `QUORUN_OLD_BIN`: older version for the test of the rolling upgrade.
-//! - `QUORUN_REQUIRE_ENGINE=1`, `QUORUN_REQUIRE_PYTHON=1`, `QUORUN_REQUIRE_NPM=1`: tests fail if the
-//!   container engine, Python or Node.js with packages is missing. By default they are ignored.
 //! - `QUORUN_KEEP=1`: keeps the data folders and logs of the nodes.
 
 pub mod ca;

@@ -13,8 +13,7 @@ const LOCK: &str = include_str!("../mcp/package-lock.json");
 /// Oldest version of Node.js on which the suite runs. Debian has an older one.
 const NODE: u32 = 22;
 
-/// Returns the command of the suite, and installs it if necessary. If it cannot be installed, the
-/// test is ignored, or fails if `QUORUN_REQUIRE_NPM` is 1.
+/// Returns the command of the suite, and installs it if necessary. It is [`required`] for the test.
 #[must_use]
 pub fn command() -> Command {
     let made = node().and_then(|node| {
@@ -23,7 +22,7 @@ pub fn command() -> Command {
         Ok(command)
     });
     let made = made.map_err(|reason| format!("MCP's conformance suite cannot be set up: {reason}"));
-    required("QUORUN_REQUIRE_NPM", made)
+    required(made)
 }
 
 /// Returns the machine's Node.js if it is new enough, and otherwise that of conda-forge.

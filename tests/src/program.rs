@@ -1,5 +1,7 @@
 //! The program under test.
 
+use std::fs::File;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -21,7 +23,7 @@ pub fn quorun() -> &'static Path {
             );
             path
         }
-        None => build(),
+        None => build_once(),
     })
 }
 
@@ -57,8 +59,31 @@ pub fn profile_dir() -> PathBuf {
     }
 }
 
-fn build() -> PathBuf {
+/// Builds the program, unless another process of the same run of nextest has done so.
+fn build_once() -> PathBuf {
     let folder = profile_dir();
+    let mut built_for = File::options()
+        .read(true)
+        .append(true)
+        .create(true)
+        .open(folder.join("quorun.run"))
+        .expect("open the lock of the build");
+    built_for.lock().expect("lock the build");
+    let last = io::read_to_string(&built_for).expect("read the lock of the build");
+    let run = std::env::var("NEXTEST_RUN_ID").unwrap_or_default();
+    if run.is_empty() || run != last {
+        build(&folder);
+        let noted = built_for
+            .set_len(0)
+            .and_then(|()| write!(built_for, "{run}"));
+        noted.expect("write the lock of the build");
+    }
+    let program = folder.join("quorun");
+    assert!(program.is_file(), "cargo made no {}", program.display());
+    program
+}
+
+fn build(folder: &Path) {
     let name = folder
         .file_name()
         .map(|name| name.to_string_lossy().into_owned())
@@ -83,7 +108,4 @@ fn build() -> PathBuf {
     }
     let status = command.status().expect("start cargo");
     assert!(status.success(), "building quorun: {status}");
-    let program = folder.join("quorun");
-    assert!(program.is_file(), "cargo made no {}", program.display());
-    program
 }

@@ -17,13 +17,12 @@ pub struct Python {
 }
 
 impl Python {
-    /// Returns the environment, and creates it if necessary. If it cannot be created, the test is
-    /// ignored, or fails if `QUORUN_REQUIRE_PYTHON` is 1.
+    /// Returns the environment, and creates it if necessary. It is [`required`] for the test.
     #[must_use]
     pub fn find() -> Self {
         let made = Self::make()
             .map_err(|reason| format!("Python with its packages cannot be set up: {reason}"));
-        required("QUORUN_REQUIRE_PYTHON", made)
+        required(made)
     }
 
     fn make() -> Result<Self, String> {

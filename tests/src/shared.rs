@@ -1,8 +1,9 @@
 //! Clusters for all tests that only submit and read jobs: one with the process executor, and one
 //! with containers.
 //!
-//! A cluster starts with the first of its tests, and stops when none of them is running any more.
-//! Each test has its own owner, so no test sees the jobs of another.
+//! The tests of one process share a cluster: it starts with the first of them, and stops when none is
+//! running any more. Each test has its own owner, so no test sees the jobs of another. nextest runs
+//! each test in its own process, and so with a cluster that ends with the test.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};

@@ -20,14 +20,13 @@ pub struct TypeScript {
 }
 
 impl TypeScript {
-    /// Returns the packages, and installs them if necessary. If they cannot be installed, the test
-    /// is ignored, or fails if `QUORUN_REQUIRE_NPM` is 1.
+    /// Returns the packages, and installs them if necessary. They are [`required`] for the test.
     #[must_use]
     pub fn find() -> Self {
         let made = npm("typescript", PACKAGE, LOCK)
             .map(|folder| Self { folder })
             .map_err(|reason| format!("Node.js with its packages cannot be set up: {reason}"));
-        required("QUORUN_REQUIRE_NPM", made)
+        required(made)
     }
 
     /// Sets up a folder for a program that uses these packages.

@@ -8,9 +8,6 @@
 //!
 //! - Memory is compared with that of the program run bare, in an idle container of the same image.
 //! - CPU time depends on what else the machine does, so both figures are taken from the same run.
-//!
-//! Without an engine the test of the containers is ignored, or fails if
-//! QUORUN_REQUIRE_ENGINE is 1.
 
 #![allow(clippy::unwrap_used)]
 

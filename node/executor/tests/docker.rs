@@ -1,5 +1,4 @@
-//! Runs jobs in containers of a real engine. Without an engine these tests are ignored, or fail if
-//! QUORUN_REQUIRE_ENGINE is 1.
+//! Runs jobs in containers of a real engine.
 
 #![allow(clippy::unwrap_used)]
 

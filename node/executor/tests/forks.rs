@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 use common::engine::{containers, with_labels, with_options};
 use common::seen;
 use quorun_executor::{Executor, Labels, Task};
+use quorun_harness::by_profile;
 use quorun_ledger::job::{JobResult, SourceFile};
 
 fn forks(executor: &Executor) -> u64 {
@@ -103,7 +104,7 @@ fn forked_programs_are_indistinguishable() {
                 let mut task = task(&path);
                 let name = path.file_name().unwrap().to_str().unwrap().to_owned();
                 // In the second round the template has imported its modules, too.
-                for _ in 0..2 {
+                for _ in 0..by_profile(1, 2) {
                     task.spec.fresh_interpreter = true;
                     let plain = seen(&run(&executor, &task, false).await);
                     task.spec.fresh_interpreter = false;

@@ -1,8 +1,7 @@
 //! Restarts the container engine while an executor uses it.
 //!
 //! The test starts an engine of its own, so that it cannot harm other containers. This requires
-//! root privileges and `dockerd`. Without them the test is ignored, or fails if
-//! QUORUN_REQUIRE_ENGINE is 1.
+//! root privileges and `dockerd`.
 
 #![allow(clippy::unwrap_used)]
 
@@ -200,7 +199,7 @@ fn stop(engine: &mut Child, signal: &str) {
 #[test]
 fn executor_recovers_from_engine_restart() {
     let missing = missing().map(|missing| format!("an engine of its own takes {missing}"));
-    required("QUORUN_REQUIRE_ENGINE", missing.map_or(Ok(()), Err));
+    required(missing.map_or(Ok(()), Err));
     let own = Own {
         folder: tempfile::Builder::new()
             .prefix("engine-")

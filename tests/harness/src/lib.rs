@@ -4,6 +4,9 @@
 //! only when it runs whether this machine has a container engine. Here it then counts as ignored,
 //! and not as passed. The command line and the output are those of the usual harness.
 //!
+//! nextest sees only exit codes, and shows such a test as passed. So a test that lacks a
+//! [`required`] tool fails there, and `./deploy.sh test` lists the others that were ignored.
+//!
 //! A test program sets `harness = false`, and begins and ends with:
 //!
 //! ```ignore
@@ -15,19 +18,16 @@
 //! }
 //! ```
 
+use std::fs::File;
+use std::io::Write as _;
 use std::panic::resume_unwind;
 use std::process::ExitCode;
-use std::sync::mpsc;
 use std::thread;
-use std::time::Instant;
 
 #[doc(hidden)]
 pub use inventory;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 pub use quorun_test_attribute::test;
-
-/// Number of tests whose duration is printed at the end.
-const SLOWEST: usize = 10;
 
 /// A registered test.
 #[doc(hidden)]
@@ -77,19 +77,33 @@ pub fn ignore(reason: &str) -> ! {
     resume_unwind(Box::new(Ignored(reason.to_owned())))
 }
 
-/// Returns a tool that the current test needs. If it is missing, the test is ignored, or fails if
-/// the environment variable `variable` is 1.
+/// Returns a tool that the current test needs. If it is missing, `cargo test` ignores the test.
+/// Under nextest the test fails, because nextest would count it as passed.
 ///
 /// # Panics
-/// Panics if the tool is missing and required.
-pub fn required<T>(variable: &str, tool: Result<T, String>) -> T {
+/// Panics if the tool is missing under nextest.
+pub fn required<T>(tool: Result<T, String>) -> T {
     match tool {
         Ok(tool) => tool,
-        Err(reason) if std::env::var_os(variable).is_some_and(|value| value == "1") => {
-            panic!("{variable} is 1, but {reason}")
-        }
+        Err(reason) if std::env::var_os("NEXTEST").is_some() => panic!("{reason}"),
         Err(reason) => ignore(&reason),
     }
+}
+
+/// Returns `short`, or `long` in the profile `long` of nextest.
+pub fn by_profile<T>(short: T, long: T) -> T {
+    let is_long = std::env::var_os("NEXTEST_PROFILE").is_some_and(|name| name == "long");
+    if is_long { long } else { short }
+}
+
+/// Appends a line about an ignored test to the file that `QUORUN_IGNORED_TESTS` names, if any.
+fn record_ignored(path: &str, reason: &str) -> std::io::Result<()> {
+    let Some(list) = std::env::var_os("QUORUN_IGNORED_TESTS") else {
+        return Ok(());
+    };
+    let mut list = File::options().create(true).append(true).open(list)?;
+    // One write, because other test processes append as well.
+    list.write_all(format!("{path}: {reason}\n").as_bytes())
 }
 
 impl Test {
@@ -107,7 +121,10 @@ impl Test {
             return Ok(Completion::Completed);
         };
         match payload.downcast::<Ignored>() {
-            Ok(ignored) => Ok(Completion::ignored_with(ignored.0)),
+            Ok(ignored) => {
+                record_ignored(&self.path(), &ignored.0)?;
+                Ok(Completion::ignored_with(ignored.0))
+            }
             Err(panic) => resume_unwind(panic),
         }
     }
@@ -121,21 +138,8 @@ pub fn run(threads: usize) -> ExitCode {
     arguments.test_threads.get_or_insert(threads);
     let mut tests: Vec<_> = inventory::iter::<Test>.into_iter().collect();
     tests.sort_by_key(|test| test.path());
-    let (sender, durations) = mpsc::channel();
-    let trials = tests.into_iter().map(|test| {
-        let sender = sender.clone();
-        Trial::ignorable_test(test.path(), move || {
-            let began = Instant::now();
-            let completion = test.complete();
-            let _ = sender.send((began.elapsed(), test.path()));
-            completion
-        })
-    });
-    let conclusion = libtest_mimic::run(&arguments, trials.collect());
-    let mut durations: Vec<_> = durations.try_iter().collect();
-    durations.sort_by(|a, b| b.cmp(a));
-    for (duration, path) in durations.iter().take(SLOWEST) {
-        eprintln!("{:6.1} s  {path}", duration.as_secs_f64());
-    }
-    conclusion.exit_code()
+    let trials = tests
+        .into_iter()
+        .map(|test| Trial::ignorable_test(test.path(), || test.complete()));
+    libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }

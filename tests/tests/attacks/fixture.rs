@@ -1,12 +1,9 @@
 //! Sandboxes to attack, and the ordinary job that runs after each attack.
 //!
-//! Starting an executor and its container takes half a second, so the tests reuse them. A test
-//! takes an idle sandbox or starts one. The last test to end stops them all. Thus each test has its
-//! own sandbox, there are as many as concurrent tests, and none is left at the end.
+//! Each test starts its own executor with one sandbox, so no test depends on what another has left.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -322,7 +319,7 @@ pub(crate) enum After {
     Either,
 }
 
-/// An executor with one slot and one sandbox, used by one test at a time.
+/// An executor with one slot and one sandbox.
 pub(crate) struct Sandbox {
     runtime: Runtime,
     executor: Executor,
@@ -514,12 +511,6 @@ impl Sandbox {
 
     /// Stops the executor and checks that it left nothing.
     fn stop(self) {
-        if ZYGOTES {
-            println!(
-                "{} runs began in an interpreter that waited",
-                self.count("zygotes")
-            );
-        }
         self.runtime.block_on(async {
             tokio::time::timeout(LONG, self.executor.shutdown())
                 .await
@@ -527,10 +518,8 @@ impl Sandbox {
         });
         let upkeep = self.runtime.block_on(self.upkeep);
         let left = self.runtime.block_on(self.engine.containers(&self.cluster));
-        if !std::thread::panicking() {
-            upkeep.expect("the upkeep ends by itself");
-            assert!(left.is_empty(), "left on the engine: {left:?}");
-        }
+        upkeep.expect("the upkeep ends by itself");
+        assert!(left.is_empty(), "left on the engine: {left:?}");
     }
 }
 
@@ -601,67 +590,9 @@ pub(crate) fn large(test: impl FnOnce(&Sandbox)) {
 }
 
 fn with(memory_kb: u64, test: impl FnOnce(&Sandbox)) {
-    let lease = SandboxLease::take(memory_kb);
-    test(lease.sandbox.as_ref().expect("a sandbox"));
-}
-
-/// The sandbox of a running test.
-struct SandboxLease {
-    sandbox: Option<Sandbox>,
-}
-
-static STATE: Mutex<State> = Mutex::new(State {
-    leases: 0,
-    idle: Vec::new(),
-});
-
-struct State {
-    leases: usize,
-    idle: Vec<Sandbox>,
-}
-
-fn state() -> MutexGuard<'static, State> {
-    STATE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl SandboxLease {
-    fn take(memory_kb: u64) -> Self {
-        let idle = {
-            let mut state = state();
-            state.leases += 1;
-            let fits = state
-                .idle
-                .iter()
-                .position(|sandbox| sandbox.memory_kb == memory_kb);
-            fits.map(|index| state.idle.swap_remove(index))
-        };
-        // From here on, the drop is counted, even if starting the sandbox fails.
-        let mut lease = Self { sandbox: None };
-        lease.sandbox = Some(idle.unwrap_or_else(|| Sandbox::start(memory_kb)));
-        lease
-    }
-}
-
-impl Drop for SandboxLease {
-    fn drop(&mut self) {
-        let mut ended = Vec::new();
-        {
-            let mut state = state();
-            state.leases -= 1;
-            match self.sandbox.take() {
-                // A sandbox in which a test failed is not reused.
-                Some(sandbox) if std::thread::panicking() => ended.push(sandbox),
-                Some(sandbox) => state.idle.push(sandbox),
-                None => {}
-            }
-            if state.leases == 0 {
-                ended.append(&mut state.idle);
-            }
-        }
-        for sandbox in ended {
-            sandbox.stop();
-        }
-    }
+    let sandbox = Sandbox::start(memory_kb);
+    test(&sandbox);
+    sandbox.stop();
 }
 
 /// Returns the output of the program.

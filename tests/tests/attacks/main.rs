@@ -4,8 +4,6 @@
 //! They run in containers of a real engine, with the executor only: no node and no ledger. Every
 //! attack must end with a verdict. After every attack, an ordinary job runs in the same sandbox and
 //! must find it as good as new (see [`fixture::Sandbox::attack`]).
-//!
-//! Without an engine the tests are ignored, unless `QUORUN_REQUIRE_ENGINE` is 1.
 
 #![cfg(target_os = "linux")]
 

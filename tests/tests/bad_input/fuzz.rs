@@ -3,6 +3,7 @@
 //! complete path through a real node.
 
 use fastrand::Rng;
+use quorun_harness::by_profile;
 use quorun_tests::Client;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -231,7 +232,8 @@ async fn malformed_requests_get_valid_answers() {
     let cluster = one_node().await;
     let client = cluster.any();
     let seed = std::env::var("QUORUN_FUZZ_SEED").ok();
-    let seed = seed.map_or_else(|| fastrand::u64(..), |seed| seed.parse().expect("a seed"));
+    let usual = by_profile(1, fastrand::u64(..));
+    let seed = seed.map_or(usual, |seed| seed.parse().expect("a seed"));
     let mut rng = Rng::with_seed(seed);
     let mut refused = 0;
     for n in 0..REQUESTS {

@@ -4,6 +4,7 @@
 use std::process::{Command, Output};
 use std::time::Duration;
 
+use quorun_harness::by_profile;
 use quorun_tests::{Client, Cluster, Executor, Plan, Python, Tokens, TypeScript};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -100,10 +101,11 @@ async fn schemathesis_finds_nothing() {
         // Requests that a role may not make are refused the same way whatever they contain, so a
         // few examples suffice.
         if n == 0 {
-            command.args(["--phases", "examples,coverage,fuzzing,stateful"]);
-            command.args(["--max-examples", "8"]);
+            let phases = by_profile("examples,fuzzing", "examples,coverage,fuzzing,stateful");
+            command.args(["--phases", phases, "--max-examples", by_profile("4", "8")]);
         } else {
-            command.args(["--phases", "examples,fuzzing", "--max-examples", "2"]);
+            let examples = by_profile("1", "2");
+            command.args(["--phases", "examples,fuzzing", "--max-examples", examples]);
         }
         tokio::select! {
             output = done(command, "schemathesis") => {

@@ -339,7 +339,7 @@ fn require_tools() {
         .iter()
         .find(lacks)
         .map(|tool| format!("there is no {tool}"));
-    required("QUORUN_REQUIRE_ENGINE", missing.map_or(Ok(()), Err));
+    required(missing.map_or(Ok(()), Err));
 }
 
 /// Runs examples in one shell, and asserts that each succeeds with the answer on its page.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use futures::stream::{self, StreamExt};
+use quorun_harness::by_profile;
 use quorun_tests::SharedCluster;
 use serde_json::{Value, json};
 
@@ -39,16 +40,18 @@ fn source(language: &str, source: &str) -> Value {
 async fn exercises_are_solved_in_every_language() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/languages/programs");
     let files = std::fs::read_dir(&folder).expect("the exercises");
-    let exercises: Vec<toml::Table> = files
-        .map(|file| {
-            let path = file.expect("a file").path();
-            let text = std::fs::read_to_string(&path).expect("an exercise");
+    let mut paths: Vec<_> = files.map(|file| file.expect("a file").path()).collect();
+    paths.sort();
+    let exercises: Vec<toml::Table> = paths
+        .iter()
+        .map(|path| {
+            let text = std::fs::read_to_string(path).expect("an exercise");
             toml::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
         })
         .collect();
     assert!(exercises.len() >= 12);
     let mut programs = Vec::new();
-    for exercise in &exercises {
+    for exercise in exercises.iter().step_by(by_profile(4, 1)) {
         let text = |key| exercise.get(key).and_then(toml::Value::as_str);
         for language in super::LANGUAGES {
             let program = exercise["source"][language].as_str().expect("a source");

@@ -10,8 +10,7 @@ use super::{IMAGE, options, ready, with_executor};
 /// Number of tests that run at the same time. They mostly wait for the engine and for time limits.
 pub const AT_ONCE: usize = 4;
 
-/// Looks for an engine with the image. Without one the test is ignored, or fails if
-/// `QUORUN_REQUIRE_ENGINE` is 1.
+/// Looks for an engine with the image. It is [`required`] for the test.
 pub fn engine() {
     let answer = Command::new("docker")
         .args(["image", "inspect", IMAGE])
@@ -22,7 +21,7 @@ pub fn engine() {
         Err(error) => format!("docker: {error}"),
     };
     let missing = format!("there is no container engine with {IMAGE}: {reason}");
-    required::<()>("QUORUN_REQUIRE_ENGINE", Err(missing));
+    required::<()>(Err(missing));
 }
 
 /// Runs a test with an executor whose settings `change` may adjust. Checks afterwards that nothing
