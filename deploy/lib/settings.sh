@@ -46,7 +46,7 @@ check_names() {
     while IFS= read -r name; do
         # the variables of the command line `quorun` and of builds may be set for all programs
         if [[ ${name^^} == QUORUN_* && " ${known[*]} " != *" $name "* ]] \
-            && [[ ! $name =~ ^QUORUN_(URL|CA_FILE|CLIENT_CONFIG|WARDEN|OLD_BIN|REQUIRE_.*)$ ]]; then
+            && [[ ! $name =~ ^QUORUN_(URL|CA_FILE|CLIENT_CONFIG|WARDEN|OLD_BIN)$ ]]; then
             die "$name is not a setting of this deployment; did you mean $(nearest "$name" "${known[@]}")?"
         fi
     done < <(
