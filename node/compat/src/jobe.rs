@@ -13,8 +13,9 @@ use quorun_api::submission::LimitsRequest;
 use quorun_engine::files::Files;
 use quorun_engine::jobs::Details;
 use quorun_engine::language_registry::RegisteredLanguage;
+use quorun_engine::languages::Catalogue;
 use quorun_engine::limits::LEAST;
-use quorun_engine::submission::{Data, Draft, DraftFile};
+use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_ledger::{Commands, Language, Limits, Verdict};
 use serde_json::{Map, Value, json};
 
@@ -28,10 +29,10 @@ use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
 use quorun_http::render::language::render;
 use quorun_http::request::Requester;
-use quorun_http::v1::jobs::submit_draft;
+use quorun_http::v1::jobs::Waiter;
 
 /// Maximum time to wait for a program.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum CPU time of a program, in seconds.
 const MAX_CPU_S: f64 = 120.0;
 /// Maximum size of a file that a program writes, in MB.
@@ -96,8 +97,8 @@ fn outcome(outcome: u64, compile: &str, stdout: &str, stderr: &str) -> Value {
     })
 }
 
-async fn languages(State(app): State<App>) -> Response {
-    let listing = app.catalogue.list().await;
+async fn languages(State(catalogue): State<Catalogue>) -> Response {
+    let listing = catalogue.list().await;
     let current = &listing.languages;
     let known = LANGUAGES.iter().filter_map(|names| {
         let language = render(listing.status(names.offered(current)?));
@@ -154,20 +155,22 @@ async fn has_file(
 }
 
 async fn run(
-    State(app): State<App>,
+    State(submissions): State<Submissions>,
+    State(waiter): State<Waiter>,
+    State(files): State<Files>,
     requester: Requester,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let app = &app;
     let (admission, bytes) = requester.admit_bytes(&headers, body, true).await?;
     let request: Map<String, Value> =
         serde_json::from_slice(&bytes).map_err(|_| bad("Non-JSON post data received"))?;
     drop(bytes);
     let spec = request.get("run_spec").and_then(Value::as_object);
     let spec = spec.ok_or_else(|| bad("No run_spec attribute found in post data"))?;
-    let current = app.languages.current();
-    let most = &app.options.ceilings.limits;
+    let caller = requester.principal();
+    let current = submissions.rules().languages;
+    let most = &submissions.ceilings().limits;
     let mut draft = draft(
         spec,
         |name| {
@@ -194,17 +197,18 @@ async fn run(
             .and_then(file_name)
             .zip(part(1).filter(|name| is_name(name)));
         let (id, name) = named.ok_or_else(|| bad(format!("Invalid file specifier: {file}")))?;
-        let found = app.files.named_by(&requester.principal(), &id).await?;
+        let found = files.named_by(&caller, &id).await?;
         let missing = "One or more of the specified files is missing/unavailable";
         let hash = found.ok_or_else(|| Refusal::own(StatusCode::NOT_FOUND, missing.into()))?;
         draft.files.push(DraftFile::new(name, Data::Stored(hash)));
     }
     let checked = CHECKED.contains(&draft.language.as_str());
-    let mut accepted = submit_draft(app, &requester, admission.place, draft, None).await?;
-    let details = tokio::select! {
-        details = app.jobs.finish(&mut accepted, Instant::now() + PATIENCE) => details?,
-        () = app.shutdown_grace_over() => None,
-    };
+    let mut accepted = submissions
+        .submit(&caller, admission.place, draft, None)
+        .await?;
+    let details = waiter
+        .finish_here(&mut accepted, Instant::now() + TIMEOUT)
+        .await?;
     let Some(details) = details else {
         let text = format!("job {} goes on at another node", accepted.job);
         return Err(ApiError::new(ErrorType::NodeEnding, text).retry().into());
@@ -408,13 +412,13 @@ fn result(details: &Details, checked: bool) -> Value {
     let Some(ended) = Ended::of(details) else {
         return outcome(INTERNAL_ERROR, "", "", "");
     };
-    let said = ended.outcome.message.as_deref().unwrap_or_default();
-    let (stdout, stderr) = (shown_text(ended.stdout), shown_text(ended.stderr));
+    let message = ended.outcome.message.as_deref().unwrap_or_default();
+    let (stdout, stderr) = (output_text(ended.stdout), output_text(ended.stderr));
     let compiler = ended.compile.map_or(&b""[..], |compile| &compile.stderr);
     if ended.verdict == Verdict::CompileError || !compiler.is_empty() {
-        let printed = shown_text(&ended.compiler_output());
+        let printed = output_text(&ended.compiler_output());
         let printed = if printed.is_empty() {
-            said.to_owned()
+            message.to_owned()
         } else {
             printed
         };
@@ -425,12 +429,12 @@ fn result(details: &Details, checked: bool) -> Value {
     }
     match ended.verdict {
         Verdict::TimeLimit | Verdict::OutputLimit => outcome(TIME_LIMIT, "", &stdout, ""),
-        Verdict::InternalError | Verdict::Cancelled => outcome(INTERNAL_ERROR, "", "", said),
+        Verdict::InternalError | Verdict::Cancelled => outcome(INTERNAL_ERROR, "", "", message),
         _ if ended.outcome.signal == Some(11) => outcome(RUNTIME_ERROR, "", &stdout, ""),
         // Jobe itself writes there that a signal has ended the program.
-        Verdict::MemoryLimit if stderr.is_empty() => outcome(RUNTIME_ERROR, "", &stdout, said),
+        Verdict::MemoryLimit if stderr.is_empty() => outcome(RUNTIME_ERROR, "", &stdout, message),
         _ if ended.outcome.signal.is_some() && stderr.is_empty() => {
-            outcome(RUNTIME_ERROR, "", &stdout, said)
+            outcome(RUNTIME_ERROR, "", &stdout, message)
         }
         _ if stderr.is_empty() => outcome(SUCCESS, "", &stdout, ""),
         _ => outcome(RUNTIME_ERROR, "", &stdout, &stderr),
@@ -438,15 +442,15 @@ fn result(details: &Details, checked: bool) -> Value {
 }
 
 /// Returns output as text. If it is not UTF-8, bytes that are not printable ASCII are escaped.
-fn shown_text(bytes: &[u8]) -> String {
+fn output_text(bytes: &[u8]) -> String {
     if let Ok(text) = std::str::from_utf8(bytes) {
         return text.to_owned();
     }
-    let shown = bytes.iter().map(|byte| match byte {
+    let escaped = bytes.iter().map(|byte| match byte {
         b'\n' | b'\r' | b'\t' | 0x20..=0x7e => char::from(*byte).to_string(),
         byte => format!("\\x{byte:02x}"),
     });
-    shown.collect()
+    escaped.collect()
 }
 
 #[cfg(test)]
@@ -519,7 +523,7 @@ mod tests {
 
     #[test]
     fn binary_output_is_escaped() {
-        assert_eq!(shown_text("é".as_bytes()), "é");
-        assert_eq!(shown_text(b"a\xff\x01\n"), "a\\xff\\x01\n");
+        assert_eq!(output_text("é".as_bytes()), "é");
+        assert_eq!(output_text(b"a\xff\x01\n"), "a\\xff\\x01\n");
     }
 }

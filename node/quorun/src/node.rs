@@ -65,7 +65,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let traces = export_traces(&config, &stop_traces);
     let (base, notices) =
         Base::start(&config, incarnation, peer_listener, &stop, &mut tasks).await?;
-    let services = Services::start(&config, &base, notices, &mut tasks).await?;
+    let services = Services::start(&config, &base, notices, &closing, &mut tasks).await?;
     let app = api::state(&config, &base, &services, &closing);
     let server = api::serve(routes, app, http_listener, &mut tasks)?;
 

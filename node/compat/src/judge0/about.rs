@@ -1,12 +1,15 @@
 //! What Judge0 tells about itself: languages, statuses, settings and the machine.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
 use quorun_engine::clock::now_ms;
+use quorun_engine::jobs::Jobs;
+use quorun_engine::language_registry::LanguageRegistry;
 use quorun_ledger::Job;
 use serde_json::{Map, Value, json};
 
@@ -17,7 +20,7 @@ use super::{MAX_BATCH, all};
 use crate::Answer;
 use crate::languages::LANGUAGES;
 use quorun_http::access::Caller;
-use quorun_http::app::App;
+use quorun_http::app::{App, Options};
 use quorun_http::error::{ApiError, ErrorType};
 use quorun_http::render::json::Json;
 use quorun_http::render::values::time;
@@ -51,8 +54,8 @@ pub fn routes() -> Router<App> {
 }
 
 /// Returns the id and the name of each language of the cluster, sorted by name.
-fn known(app: &App) -> Vec<(u64, String)> {
-    let current = app.languages.current();
+fn known(registry: &LanguageRegistry) -> Vec<(u64, String)> {
+    let current = registry.current();
     let known = LANGUAGES.iter().filter_map(|names| {
         let known = names.offered(&current)?;
         Some(
@@ -67,16 +70,20 @@ fn known(app: &App) -> Vec<(u64, String)> {
     known
 }
 
-async fn languages(State(app): State<App>) -> Response {
-    let known = known(&app).into_iter().filter(|(id, _)| *id <= LAST_ID);
+async fn languages(State(registry): State<LanguageRegistry>) -> Response {
+    let known = known(&registry)
+        .into_iter()
+        .filter(|(id, _)| *id <= LAST_ID);
     let known: Vec<Value> = known
         .map(|(id, name)| json!({ "id": id, "name": name }))
         .collect();
     Json(known).into_response()
 }
 
-async fn all_languages(State(app): State<App>) -> Response {
-    let known = known(&app).into_iter().map(|(id, name)| (name, id, false));
+async fn all_languages(State(registry): State<LanguageRegistry>) -> Response {
+    let known = known(&registry)
+        .into_iter()
+        .map(|(id, name)| (name, id, false));
     let archived = submission::archived().map(|(id, name)| (name.to_owned(), id, true));
     let mut all: Vec<_> = known.chain(archived).collect();
     all.sort();
@@ -86,8 +93,8 @@ async fn all_languages(State(app): State<App>) -> Response {
     Json(all.collect::<Vec<_>>()).into_response()
 }
 
-async fn language(State(app): State<App>, Path(id): Path<String>) -> Answer {
-    let current = app.languages.current();
+async fn language(State(registry): State<LanguageRegistry>, Path(id): Path<String>) -> Answer {
+    let current = registry.current();
     let id: Option<u64> = id.parse().ok();
     if let Some((id, name)) = submission::archived().find(|(old, _)| Some(*old) == id) {
         return Ok(Json(json!({
@@ -105,7 +112,7 @@ async fn language(State(app): State<App>, Path(id): Path<String>) -> Answer {
         Some(own) => (&own.compile, &own.run),
         None => (&known.language.compile, &known.language.run),
     };
-    let shown = |command: &[String]| {
+    let command_line = |command: &[String]| {
         let command = command
             .iter()
             .map(|word| word.replace("{sources}", "{source}"))
@@ -120,8 +127,8 @@ async fn language(State(app): State<App>, Path(id): Path<String>) -> Answer {
         "name": names.judge0_name(known),
         "is_archived": false,
         "source_file": Some(&names.source).filter(|name| !name.is_empty()),
-        "compile_cmd": compile.as_deref().map(shown),
-        "run_cmd": shown(run),
+        "compile_cmd": compile.as_deref().map(command_line),
+        "run_cmd": command_line(run),
     }))
     .into_response())
 }
@@ -161,7 +168,7 @@ async fn system_info() -> Response {
     .into_response()
 }
 
-async fn config_info(State(app): State<App>) -> Response {
+async fn config_info(State(options): State<Arc<Options>>) -> Response {
     let mut config = Map::new();
     for setting in &SETTINGS {
         config.insert(setting.name.to_owned(), setting.number(setting.default));
@@ -173,12 +180,12 @@ async fn config_info(State(app): State<App>) -> Response {
         "enable_compiler_options": true,
         "allowed_languages_for_compile_options": [],
         "enable_command_line_arguments": true,
-        "enable_submission_delete": app.options.access.tokens.is_some(),
+        "enable_submission_delete": options.access.tokens.is_some(),
         "enable_callbacks": true,
         "callbacks_max_tries": 8,
         "callbacks_timeout": 10.0,
         "enable_additional_files": true,
-        "max_queue_size": app.options.ceilings.queue.jobs,
+        "max_queue_size": options.ceilings.queue.jobs,
         "enable_per_process_and_thread_time_limit": false,
         "allow_enable_per_process_and_thread_time_limit": true,
         "enable_per_process_and_thread_memory_limit": false,
@@ -198,8 +205,8 @@ async fn config_info(State(app): State<App>) -> Response {
     Json(config).into_response()
 }
 
-async fn workers(State(app): State<App>) -> Answer {
-    let queue = app.jobs.queue(None, true).await?;
+async fn workers(State(jobs): State<Jobs>) -> Answer {
+    let queue = jobs.queue(None, true).await?;
     let working = queue.slots.saturating_sub(queue.free);
     Ok(Json(json!([{
         "queue": VERSION,
@@ -213,8 +220,12 @@ async fn workers(State(app): State<App>) -> Answer {
     .into_response())
 }
 
-async fn statistics(State(app): State<App>, Extension(caller): Extension<Caller>) -> Answer {
-    let jobs = all(&app, &caller).await?;
+async fn statistics(
+    State(service): State<Jobs>,
+    State(registry): State<LanguageRegistry>,
+    Extension(caller): Extension<Caller>,
+) -> Answer {
+    let jobs = all(&service, &caller).await?;
     let now = now_ms();
     let day = |time_ms: u64| time(time_ms)[..10].to_owned();
     let mut days: BTreeMap<String, u64> = (0..30).map(|n| (day(now - n * DAY_MS), 0)).collect();
@@ -234,7 +245,7 @@ async fn statistics(State(app): State<App>, Extension(caller): Extension<Caller>
                 .map(|(id, count)| json!({ what: { "id": id, "name": name(id) }, "count": count }));
             counts.collect::<Vec<Value>>()
         };
-    let current = app.languages.current();
+    let current = registry.current();
     let language =
         |id| submission::language(id, &current).map(|(names, known)| names.judge0_name(known));
     let status = |id| {

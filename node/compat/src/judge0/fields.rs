@@ -1,9 +1,12 @@
 //! Fields of a submission in the answers of Judge0.
 
+use axum::extract::FromRef;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use http::StatusCode;
-use quorun_engine::jobs::Details;
+use quorun_engine::files::Files;
+use quorun_engine::jobs::{Details, Jobs};
+use quorun_engine::language_registry::LanguageRegistry;
 use quorun_ledger::{Content, Job, JobSpec, JobState, Outcome, Output, Verdict};
 use serde_json::{Map, Value, json};
 
@@ -166,7 +169,7 @@ impl End {
             exit_code: 0,
             exit_signal: None,
         };
-        let said = || ended.outcome.message.clone();
+        let message = || ended.outcome.message.clone();
         match ended.verdict {
             Verdict::Accepted => plain(3, None),
             Verdict::WrongAnswer => plain(4, None),
@@ -179,14 +182,14 @@ impl End {
                 (Some(code), _) => exited(code),
                 (None, Some(signal)) => killed(signal),
                 (None, None) => Self {
-                    message: said(),
+                    message: message(),
                     ..exited(1)
                 },
             },
             // There is no status for memory: the shell around the program reports the signal.
             Verdict::MemoryLimit => exited(ended.exit_code().unwrap_or(137)),
             Verdict::OutputLimit => killed(25),
-            Verdict::Cancelled | Verdict::InternalError => plain(13, said()),
+            Verdict::Cancelled | Verdict::InternalError => plain(13, message()),
         }
     }
 }
@@ -290,12 +293,12 @@ fn field(name: &str, details: &Details, base64: bool) -> Result<Value, NotText> 
             let setting = SETTINGS.iter().find(|setting| setting.name == name);
             setting.map_or(Value::Null, |setting| {
                 let value = kept(&job.labels, name).and_then(|value| value.parse().ok());
-                let shown = setting.number(value.unwrap_or(setting.default));
+                let rendered = setting.number(value.unwrap_or(setting.default));
                 // Decimal numbers are texts.
                 if setting.decimal {
-                    shown.to_string().into()
+                    rendered.to_string().into()
                 } else {
-                    shown
+                    rendered
                 }
             })
         }
@@ -304,14 +307,14 @@ fn field(name: &str, details: &Details, base64: bool) -> Result<Value, NotText> 
 
 /// Returns the fields that only the submission has.
 async fn submitted(
-    app: &App,
+    store: &Files,
     name: &str,
     spec: &JobSpec,
     base64: bool,
 ) -> Result<Result<Value, NotText>, ApiError> {
-    let shown = async |content: Option<&Content>| {
+    let content_text = async |content: Option<&Content>| {
         let content = match content {
-            Some(content) => app.files.read(content).await?,
+            Some(content) => store.read(content).await?,
             None => return Ok(Ok(Value::Null)),
         };
         Ok::<_, ApiError>(text(&content, base64))
@@ -325,10 +328,12 @@ async fn submitted(
     Ok(match name {
         "source_code" => {
             let source = spec.files.first().filter(|_| has_source);
-            return shown(source.map(|file| &file.content)).await;
+            return content_text(source.map(|file| &file.content)).await;
         }
-        "stdin" => return shown(Some(case.map_or(&spec.stdin, |case| &case.stdin))).await,
-        "expected_output" => return shown(case.and_then(|case| case.expected.as_ref())).await,
+        "stdin" => return content_text(Some(case.map_or(&spec.stdin, |case| &case.stdin))).await,
+        "expected_output" => {
+            return content_text(case.and_then(|case| case.expected.as_ref())).await;
+        }
         "compiler_options" => words(&spec.compile_args),
         "command_line_arguments" => words(&spec.args),
         "callback_url" => Ok(spec
@@ -339,7 +344,7 @@ async fn submitted(
         _ => {
             let mut files = Vec::new();
             for file in spec.files.iter().skip(usize::from(has_source)) {
-                files.push((file.name.clone(), app.files.read(&file.content).await?));
+                files.push((file.name.clone(), store.read(&file.content).await?));
             }
             let archive = (!files.is_empty()).then(|| zip(&files).unwrap_or_default());
             Ok(archive.map(|archive| encode(&archive)).into())
@@ -351,39 +356,60 @@ fn is_multi_file(spec: &JobSpec) -> bool {
     kept(&spec.labels, LANGUAGE_ID) == Some("89")
 }
 
-/// Returns a submission with these fields. The inner error means that some text can be shown only in
-/// base64.
-pub async fn show(
-    app: &App,
-    details: &Details,
-    fields: &[&str],
-    base64: bool,
-) -> Result<Result<Value, NotText>, ApiError> {
-    let mut shown = Map::new();
-    let mut spec = None;
-    for name in fields {
-        let value = if *name == "language" {
-            let id = kept(&details.job.labels, LANGUAGE_ID).and_then(|id| id.parse().ok());
-            let current = app.languages.current();
-            let found = id.and_then(|id| language(id, &current));
-            Ok(json!({ "id": id, "name": found.map(|(names, known)| names.judge0_name(known)) }))
-        } else if OF_SUBMISSION.contains(name) {
-            if spec.is_none() {
-                spec = Some(app.jobs.submitted(details.job.id).await?);
-            }
-            match &spec {
-                Some(spec) => submitted(app, name, spec, base64).await?,
-                None => Ok(Value::Null),
-            }
-        } else {
-            field(name, details, base64)
-        };
-        match value {
-            Ok(value) => shown.insert((*name).to_owned(), value),
-            Err(not_text) => return Ok(Err(not_text)),
-        };
+/// State of the handlers that return submissions.
+#[derive(Clone)]
+pub struct Renderer {
+    jobs: Jobs,
+    files: Files,
+    languages: LanguageRegistry,
+}
+
+impl FromRef<App> for Renderer {
+    fn from_ref(app: &App) -> Self {
+        Self {
+            jobs: Jobs::from_ref(app),
+            files: Files::from_ref(app),
+            languages: LanguageRegistry::from_ref(app),
+        }
     }
-    Ok(Ok(shown.into()))
+}
+
+impl Renderer {
+    /// Returns a submission with these fields. The inner error means that some text can be shown
+    /// only in base64.
+    pub async fn render(
+        &self,
+        details: &Details,
+        fields: &[&str],
+        base64: bool,
+    ) -> Result<Result<Value, NotText>, ApiError> {
+        let mut rendered = Map::new();
+        let mut spec = None;
+        for name in fields {
+            let value = if *name == "language" {
+                let id = kept(&details.job.labels, LANGUAGE_ID).and_then(|id| id.parse().ok());
+                let current = self.languages.current();
+                let found = id.and_then(|id| language(id, &current));
+                let name = found.map(|(names, known)| names.judge0_name(known));
+                Ok(json!({ "id": id, "name": name }))
+            } else if OF_SUBMISSION.contains(name) {
+                if spec.is_none() {
+                    spec = Some(self.jobs.submitted(details.job.id).await?);
+                }
+                match &spec {
+                    Some(spec) => submitted(&self.files, name, spec, base64).await?,
+                    None => Ok(Value::Null),
+                }
+            } else {
+                field(name, details, base64)
+            };
+            match value {
+                Ok(value) => rendered.insert((*name).to_owned(), value),
+                Err(not_text) => return Ok(Err(not_text)),
+            };
+        }
+        Ok(Ok(rendered.into()))
+    }
 }
 
 /// Returns the body of a callback: the default fields in base64.

@@ -14,13 +14,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use http::{HeaderMap, StatusCode};
-use quorun_engine::jobs::{Accepted, Details};
-use quorun_engine::submission::Draft;
+use quorun_engine::jobs::{Accepted, Details, Jobs};
+use quorun_engine::submission::{Draft, Submissions};
 use quorun_ledger::{Job, JobFilter, JobId, JobState};
 use serde_json::{Value, json};
 
 use crate::{Answer, Api, Refusal};
-use fields::NotText;
+use fields::{NotText, Renderer};
 use parameters::Parameters;
 use quorun_http::access::Caller;
 use quorun_http::access::tokens::Role;
@@ -29,11 +29,11 @@ use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::{Json, text};
 use quorun_http::request::Requester;
 use quorun_http::request::idempotency::idempotency;
-use quorun_http::v1::jobs::submit_draft;
+use quorun_http::v1::jobs::Waiter;
 use submission::LANGUAGE_ID;
 
 /// Maximum time to wait for the end of a submission. The client can ask for it later.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 /// Maximum number of submissions in a batch.
 const MAX_BATCH: usize = 20;
 /// Number of submissions that lists and statistics look at.
@@ -127,13 +127,14 @@ const NOT_TEXT: &str = "some attributes for this submission cannot be converted 
 const SOME_NOT_TEXT: &str = "some attributes for one or more submissions cannot be converted to UTF-8, use base64_encoded=true query parameter";
 
 async fn create(
-    State(app): State<App>,
+    State(submissions): State<Submissions>,
+    State(waiter): State<Waiter>,
+    State(renderer): State<Renderer>,
     requester: Requester,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let app = &app;
     let (admission, bytes) = requester.admit_bytes(&headers, body, false).await?;
     let parameters = Parameters::read(query.as_deref(), &bytes)?;
     drop(bytes);
@@ -142,43 +143,45 @@ async fn create(
     let waits = parameters.is_true("wait");
     let waits = waits.then(|| requester.waiting_slot());
     let waits = waits.transpose()?;
-    let draft = draft(app, &parameters, base64)
+    let draft = draft(&submissions, &parameters, base64)
         .map_err(|errors| Refusal::own(StatusCode::UNPROCESSABLE_ENTITY, errors))?;
     let key = idempotency(&headers, || parameters.into_value())?;
-    let mut accepted = submit_draft(app, &requester, admission.place, draft, key).await?;
+    let caller = requester.principal();
+    let mut accepted = submissions
+        .submit(&caller, admission.place, draft, key)
+        .await?;
     let token = accepted.job.to_string();
     if waits.is_none() {
         return Ok((StatusCode::CREATED, Json(json!({ "token": token }))).into_response());
     }
-    let details = tokio::select! {
-        details = app.jobs.finish(&mut accepted, Instant::now() + PATIENCE) => details?,
-        () = app.shutdown_grace_over() => None,
-    };
+    let details = waiter
+        .finish_here(&mut accepted, Instant::now() + TIMEOUT)
+        .await?;
     let details = match details {
         Some(details) => details,
-        None => app.jobs.get(accepted.job, true).await?,
+        None => waiter.jobs.get(accepted.job, true).await?,
     };
-    let shown = match fields::show(app, &details, &fields, base64).await? {
-        Ok(shown) => shown,
+    let rendered = match renderer.render(&details, &fields, base64).await? {
+        Ok(rendered) => rendered,
         Err(NotText) => json!({ "error": NOT_TEXT, "token": token }),
     };
-    Ok((StatusCode::CREATED, Json(shown)).into_response())
+    Ok((StatusCode::CREATED, Json(rendered)).into_response())
 }
 
-fn draft(app: &App, parameters: &Parameters, base64: bool) -> Result<Draft, Value> {
-    let known = app.languages.current();
-    let most = &app.options.ceilings.limits;
-    submission::read(parameters, base64, &known, most).map_err(Value::Object)
+fn draft(submissions: &Submissions, parameters: &Parameters, base64: bool) -> Result<Draft, Value> {
+    let rules = submissions.rules();
+    submission::read(parameters, base64, &rules.languages, &rules.ceilings.limits)
+        .map_err(Value::Object)
 }
 
 async fn create_batch(
-    State(app): State<App>,
+    State(service): State<Submissions>,
+    State(queue): State<Jobs>,
     requester: Requester,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let app = &app;
     let (mut admission, bytes) = requester.admit_bytes(&headers, body, false).await?;
     let parameters = Parameters::read(query.as_deref(), &bytes)?;
     drop(bytes);
@@ -189,10 +192,10 @@ async fn create_batch(
     let mut answers = Vec::with_capacity(submissions.len());
     let (caller, mut jobs) = (requester.principal(), Vec::new());
     for submission in submissions {
-        let draft = draft(app, &Parameters::of(submission), base64);
+        let draft = draft(&service, &Parameters::of(submission), base64);
         let answer = match draft {
             Err(errors) => Some(errors),
-            Ok(draft) => match app.submissions.prepare(&caller, draft).await {
+            Ok(draft) => match service.prepare(&caller, draft).await {
                 Ok(job) => {
                     jobs.push((job, None));
                     None
@@ -215,7 +218,7 @@ async fn create_batch(
     let mut accepted = if jobs.is_empty() {
         Vec::new()
     } else {
-        app.jobs.submit_all(admission.place, jobs).await?
+        queue.submit_all(admission.place, jobs).await?
     }
     .into_iter();
     let token = |accepted: Accepted| json!({ "token": accepted.job.to_string() });
@@ -238,10 +241,10 @@ fn check_size(submissions: usize) -> Result<(), Refusal> {
 }
 
 /// Returns a submission, or an error if the client cannot see it.
-async fn find(app: &App, caller: &Caller, token: &str) -> Result<Details, ApiError> {
+async fn find(jobs: &Jobs, caller: &Caller, token: &str) -> Result<Details, ApiError> {
     let unknown = || ApiError::new(ErrorType::UnknownJob, "there is no such submission");
     let id: JobId = token.trim().parse().map_err(|_| unknown())?;
-    let details = app.jobs.get(id, false).await?;
+    let details = jobs.get(id, false).await?;
     if !caller.sees(&details.job) || !is_submission(&details.job) {
         return Err(unknown());
     }
@@ -253,23 +256,25 @@ fn is_submission(job: &Job) -> bool {
 }
 
 async fn show(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
+    State(renderer): State<Renderer>,
     Extension(caller): Extension<Caller>,
     Path(token): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Answer {
     let parameters = Parameters::read(query.as_deref(), b"")?;
     let fields = fields::wanted(parameters.text("fields"))?;
-    let details = find(&app, &caller, &token).await?;
+    let details = find(&jobs, &caller, &token).await?;
     let base64 = parameters.is_true("base64_encoded");
-    match fields::show(&app, &details, &fields, base64).await? {
-        Ok(shown) => Ok(Json(shown).into_response()),
+    match renderer.render(&details, &fields, base64).await? {
+        Ok(rendered) => Ok(Json(rendered).into_response()),
         Err(NotText) => Err(bad_request(NOT_TEXT)),
     }
 }
 
 async fn get_batch(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
+    State(renderer): State<Renderer>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
@@ -291,8 +296,8 @@ async fn get_batch(
     check_size(tokens.len())?;
     let mut submissions = Vec::with_capacity(tokens.len());
     for token in tokens {
-        submissions.push(match find(&app, &caller, token).await {
-            Ok(details) => shown_in_list(&app, &details, &fields, &parameters).await?,
+        submissions.push(match find(&jobs, &caller, token).await {
+            Ok(details) => list_item(&renderer, &details, &fields, &parameters).await?,
             Err(problem) if problem.is(ErrorType::UnknownJob) => Value::Null,
             Err(problem) => return Err(problem.into()),
         });
@@ -300,30 +305,31 @@ async fn get_batch(
     Ok(Json(json!({ "submissions": submissions })).into_response())
 }
 
-async fn shown_in_list(
-    app: &App,
+async fn list_item(
+    renderer: &Renderer,
     details: &Details,
     fields: &[&str],
     parameters: &Parameters,
 ) -> Result<Value, Refusal> {
     let base64 = parameters.is_true("base64_encoded");
-    let shown = fields::show(app, details, fields, base64).await?;
-    shown.map_err(|NotText| bad_request(SOME_NOT_TEXT))
+    let rendered = renderer.render(details, fields, base64).await?;
+    rendered.map_err(|NotText| bad_request(SOME_NOT_TEXT))
 }
 
 /// Returns the newest submissions, without their output.
-async fn all(app: &App, caller: &Caller) -> Result<Vec<Job>, ApiError> {
+async fn all(jobs: &Jobs, caller: &Caller) -> Result<Vec<Job>, ApiError> {
     let filter = JobFilter {
         owner: caller.only().map(str::to_owned),
         labels: [Api::Judge0.name().to_owned()].into(),
         ..JobFilter::default()
     };
-    let page = app.jobs.list(filter, None, MAX_LISTED, true).await?;
+    let page = jobs.list(filter, None, MAX_LISTED, true).await?;
     Ok(page.jobs)
 }
 
 async fn list(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
+    State(renderer): State<Renderer>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
 ) -> Answer {
@@ -343,16 +349,16 @@ async fn list(
     let page = number("page", 1, 1)?;
     let per_page = number("per_page", PAGE, 0)?;
     let fields = fields::wanted(parameters.text("fields"))?;
-    let jobs = all(&app, &caller).await?;
-    let pages = jobs.len().div_ceil(per_page.max(1)).max(1);
+    let listed = all(&jobs, &caller).await?;
+    let pages = listed.len().div_ceil(per_page.max(1)).max(1);
     let mut submissions = Vec::new();
-    for job in jobs
+    for job in listed
         .iter()
         .skip((page - 1).saturating_mul(per_page))
         .take(per_page)
     {
-        if let Some(details) = app.jobs.local(job.id).await? {
-            submissions.push(shown_in_list(&app, &details, &fields, &parameters).await?);
+        if let Some(details) = jobs.local(job.id).await? {
+            submissions.push(list_item(&renderer, &details, &fields, &parameters).await?);
         }
     }
     let meta = json!({
@@ -360,13 +366,14 @@ async fn list(
         "next_page": (page < pages).then_some(page + 1),
         "prev_page": (page > 1).then_some(page - 1),
         "total_pages": pages,
-        "total_count": jobs.len(),
+        "total_count": listed.len(),
     });
     Ok(Json(json!({ "submissions": submissions, "meta": meta })).into_response())
 }
 
 async fn remove(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
+    State(renderer): State<Renderer>,
     Extension(caller): Extension<Caller>,
     Path(token): Path<String>,
     RawQuery(query): RawQuery,
@@ -376,15 +383,15 @@ async fn remove(
     }
     let parameters = Parameters::read(query.as_deref(), b"")?;
     let fields = fields::wanted(parameters.text("fields"))?;
-    let details = find(&app, &caller, &token).await?;
+    let details = find(&jobs, &caller, &token).await?;
     if details.job.state != JobState::Finished {
         let (id, name) = fields::STATUSES[usize::from(details.job.state == JobState::Running)];
         let text = format!("submission cannot be deleted because its status is {id} ({name})");
         return Err(bad_request(&text));
     }
-    let shown = fields::show(&app, &details, &fields, true).await?;
-    app.jobs.purge(details.job.id).await?;
-    Ok(Json(shown.unwrap_or_default()).into_response())
+    let rendered = renderer.render(&details, &fields, true).await?;
+    jobs.purge(details.job.id).await?;
+    Ok(Json(rendered.unwrap_or_default()).into_response())
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ use serde_json::{Map, Value, json};
 use super::results::{of_job, of_run, shortened, text};
 use quorun_http::app::App;
 use quorun_http::error::ApiError;
-use quorun_http::v1::jobs::submit_draft;
 use quorun_http::v1::sessions::{self, Guest, run};
 
 /// Maximum size of a file that a tool reads, in bytes.
@@ -229,7 +228,10 @@ impl Call {
             ..Draft::default()
         };
         let permit = guest.admit_without_body(false).await?.place;
-        let accepted = submit_draft(&guest.app, guest, permit, draft, self.key.clone()).await?;
+        let (submissions, caller) = (&guest.app.submissions, guest.principal());
+        let accepted = submissions
+            .submit(&caller, permit, draft, self.key.clone())
+            .await?;
         self.start(accepted.job);
         let deadline = Instant::now() + PATIENCE;
         let deadline = self.until.unwrap_or(deadline);

@@ -9,24 +9,24 @@ use futures::StreamExt as _;
 use http::StatusCode;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::input_channel::InputEvent;
-use quorun_engine::jobs::Details;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
+use quorun_engine::jobs::{Details, Jobs};
+use quorun_engine::languages::Catalogue;
 use quorun_engine::stream_cursor::StreamCursor;
-use quorun_engine::submission::Draft;
+use quorun_engine::submission::{Draft, Submissions};
 use quorun_executor::Stream as Std;
 use quorun_ledger::{Commands, JobId, JobState, NodeId, Verdict};
 use serde_json::{Map, Value, json};
 use tokio::sync::{mpsc, watch};
 
 use super::request::Request;
-use super::{PATIENCE, Runtime, runtimes};
+use super::{Runtime, TIMEOUT, runtimes};
 use crate::Refusal;
 use crate::ended::{Ended, signal_name, signal_number};
-use quorun_http::app::App;
 use quorun_http::error::ApiError;
 use quorun_http::request::Requester;
 use quorun_http::request::admission::Admission;
-use quorun_http::v1::jobs::{attach, submit_draft};
+use quorun_http::v1::jobs::attach;
 
 /// Time for the first message to arrive.
 const INIT: Duration = Duration::from_secs(1);
@@ -42,16 +42,32 @@ const ONLY_STDIN: u16 = 4004;
 const INVALID_SIGNAL: u16 = 4005;
 const COMPLETED: u16 = 4999;
 
+/// The client of a connection, with the services that run its program.
+struct Connection {
+    requester: Requester,
+    catalogue: Catalogue,
+    submissions: Submissions,
+    jobs: Jobs,
+}
+
 pub async fn connect(
-    State(app): State<App>,
+    State(catalogue): State<Catalogue>,
+    State(submissions): State<Submissions>,
+    State(jobs): State<Jobs>,
     requester: Requester,
     upgrade: WebSocketUpgrade,
 ) -> Response {
     let limit = requester.largest_body();
     let upgrade = upgrade.max_message_size(limit).max_frame_size(limit);
+    let connection = Connection {
+        requester,
+        catalogue,
+        submissions,
+        jobs,
+    };
     upgrade.on_upgrade(move |socket| async move {
         let mut socket = socket;
-        let (code, reason) = match serve(&app, &requester, &mut socket).await {
+        let (code, reason) = match serve(&connection, &mut socket).await {
             Ok(end) => end,
             Err(Stopped::Gone) => return,
             Err(Stopped::Refused(refusal)) => {
@@ -123,7 +139,7 @@ async fn init(socket: &mut WebSocket) -> Result<Option<Map<String, Value>>, Stop
     }
 }
 
-async fn serve(app: &App, requester: &Requester, socket: &mut WebSocket) -> Result<End, Stopped> {
+async fn serve(connection: &Connection, socket: &mut WebSocket) -> Result<End, Stopped> {
     let Ok(first) = tokio::time::timeout(INIT, init(socket)).await else {
         return Ok((INIT_TIMEOUT, "Initialization Timeout"));
     };
@@ -131,14 +147,14 @@ async fn serve(app: &App, requester: &Requester, socket: &mut WebSocket) -> Resu
         return Ok((NOT_INITIALIZED, "Not yet initialized"));
     };
     let request = Request::of(first);
-    let runtimes = runtimes(app).await;
+    let runtimes = runtimes(&connection.catalogue).await;
     let runtime = request.runtime(&runtimes)?;
-    let limits = &app.options.ceilings.limits;
+    let limits = &connection.submissions.ceilings().limits;
     let started =
         json!({ "type": "runtime", "language": runtime.name, "version": runtime.version });
     let draft = request.draft(runtime, limits)?;
     send(socket, &started).await?;
-    if runtime.compiled && !compile(app, requester, runtime, draft.clone(), socket).await? {
+    if runtime.compiled && !compile(connection, runtime, draft.clone(), socket).await? {
         return Ok((COMPLETED, "Job Completed"));
     }
     send(socket, &json!({ "type": "stage", "stage": "run" })).await?;
@@ -151,31 +167,36 @@ async fn serve(app: &App, requester: &Requester, socket: &mut WebSocket) -> Resu
         },
         ..draft
     };
-    let (job, _waits) = submit(app, requester, draft).await?;
-    talk(app, job, socket).await
+    let (job, _waits) = submit(connection, draft).await?;
+    talk(&connection.jobs, job, socket).await
 }
 
 async fn submit(
-    app: &App,
-    requester: &Requester,
+    connection: &Connection,
     draft: Draft,
 ) -> Result<(JobId, Option<quorun_engine::admission::Permit>), ApiError> {
+    let Connection {
+        requester,
+        submissions,
+        ..
+    } = connection;
     let Admission { place, waits } = requester.admit_without_body(true).await?;
-    let accepted = submit_draft(app, requester, place, draft, None).await?;
+    let accepted = submissions
+        .submit(&requester.principal(), place, draft, None)
+        .await?;
     Ok((accepted.job, waits))
 }
 
 /// Compiles the program in a job of its own, which leaves it in the cache for the run. Returns whether
 /// it was compiled.
 async fn compile(
-    app: &App,
-    requester: &Requester,
+    connection: &Connection,
     runtime: &Runtime,
     draft: Draft,
     socket: &mut WebSocket,
 ) -> Result<bool, Stopped> {
     send(socket, &json!({ "type": "stage", "stage": "compile" })).await?;
-    let language = app.languages.current();
+    let language = connection.submissions.rules().languages;
     let known = language.find(&runtime.language);
     let draft = Draft {
         commands: Some(Commands {
@@ -185,9 +206,9 @@ async fn compile(
         args: Vec::new(),
         ..draft
     };
-    let (job, _waits) = submit(app, requester, draft).await?;
-    let deadline = std::time::Instant::now() + PATIENCE;
-    let Some(details) = app.jobs.wait(job, deadline).await? else {
+    let (job, _waits) = submit(connection, draft).await?;
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    let Some(details) = connection.jobs.wait(job, deadline).await? else {
         return Err(Stopped::Gone);
     };
     let Some(ended) = Ended::of(&details) else {
@@ -220,13 +241,11 @@ fn data(stream: &str, text: &[u8]) -> Value {
 }
 
 /// Forwards input and output until the program has ended.
-async fn talk(app: &App, job: JobId, socket: &mut WebSocket) -> Result<End, Stopped> {
+async fn talk(jobs: &Jobs, job: JobId, socket: &mut WebSocket) -> Result<End, Stopped> {
     let (to_program, from_client) = mpsc::channel(MESSAGES);
     let (runs, place) = watch::channel::<Option<(NodeId, u32)>>(None);
-    let mut input = std::pin::pin!(attach::talk(app, job, place, from_client));
-    let followed = app
-        .jobs
-        .follow(job, StreamCursor::from_id(None), FollowUntil::End);
+    let mut input = std::pin::pin!(attach::forward_input(jobs, job, place, from_client));
+    let followed = jobs.follow(job, StreamCursor::from_id(None), FollowUntil::End);
     let mut followed = std::pin::pin!(followed);
     loop {
         let event = tokio::select! {
@@ -237,16 +256,16 @@ async fn talk(app: &App, job: JobId, socket: &mut WebSocket) -> Result<End, Stop
             }
             message = receive(socket) => {
                 if let Err(Stopped::Refused(_)) = &message {
-                    app.jobs.cancel(job).await?;
+                    jobs.cancel(job).await?;
                 }
-                match heard(&message?) {
+                match input_event(&message?) {
                     // If the program does not read, it is this message that waits.
                     Ok(Some(event)) => {
                         let _ = to_program.send(event).await;
                     }
                     Ok(None) => {}
                     Err(end) => {
-                        app.jobs.cancel(job).await?;
+                        jobs.cancel(job).await?;
                         return Ok(end);
                     }
                 }
@@ -295,7 +314,7 @@ fn exit(details: &Details) -> Value {
 
 /// Converts a message to the program. Returns `None` if its type is unknown, and the close code if it
 /// is not valid.
-fn heard(message: &Map<String, Value>) -> Result<Option<InputEvent>, End> {
+fn input_event(message: &Map<String, Value>) -> Result<Option<InputEvent>, End> {
     let text = |name: &str| {
         message
             .get(name)
@@ -320,12 +339,12 @@ mod tests {
 
     #[test]
     fn messages_are_checked() {
-        let heard = |message: Value| heard(message.as_object().unwrap());
-        let said = heard(json!({ "type": "data", "stream": "stdin", "data": "a\n" }));
-        assert_eq!(said, Ok(Some(InputEvent::Stdin("a\n".into()))));
-        let signal = heard(json!({ "type": "signal", "signal": "SIGTERM" }));
+        let input_event = |message: Value| input_event(message.as_object().unwrap());
+        let stdin = input_event(json!({ "type": "data", "stream": "stdin", "data": "a\n" }));
+        assert_eq!(stdin, Ok(Some(InputEvent::Stdin("a\n".into()))));
+        let signal = input_event(json!({ "type": "signal", "signal": "SIGTERM" }));
         assert_eq!(signal, Ok(Some(InputEvent::Signal(15))));
-        assert_eq!(heard(json!({ "type": "other" })), Ok(None));
+        assert_eq!(input_event(json!({ "type": "other" })), Ok(None));
         for (message, code) in [
             (
                 json!({ "type": "data", "stream": "stdout", "data": "" }),
@@ -334,7 +353,7 @@ mod tests {
             (json!({ "type": "signal", "signal": "TERM" }), 4005),
             (json!({ "type": "init" }), 4000),
         ] {
-            assert_eq!(heard(message).map_err(|(code, _)| code), Err(code));
+            assert_eq!(input_event(message).map_err(|(code, _)| code), Err(code));
         }
     }
 }

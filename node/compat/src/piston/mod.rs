@@ -12,7 +12,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use http::{HeaderMap, StatusCode};
 use quorun_engine::jobs::Details;
-use quorun_engine::submission::Draft;
+use quorun_engine::languages::Catalogue;
+use quorun_engine::submission::{Draft, Submissions};
 use quorun_ledger::{Outcome, StepLimits, Verdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -25,11 +26,11 @@ use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
 use quorun_http::render::language::render;
 use quorun_http::request::Requester;
-use quorun_http::v1::jobs::submit_draft;
+use quorun_http::v1::jobs::Waiter;
 use request::{Request, accepts};
 
 /// Maximum time to wait for a program.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns the routes. The public server has them in the folder `piston`.
 pub fn routes() -> Router<App> {
@@ -85,8 +86,8 @@ impl Runtime {
 }
 
 /// Returns the languages of the cluster. A language that the table does not have keeps its name.
-async fn runtimes(app: &App) -> Vec<Runtime> {
-    let listing = app.catalogue.list().await;
+async fn runtimes(catalogue: &Catalogue) -> Vec<Runtime> {
+    let listing = catalogue.list().await;
     let current = &listing.languages;
     let known = current.all().filter(|known| !known.disabled);
     let runtimes = known.map(|known| {
@@ -127,8 +128,8 @@ fn refuse(status: StatusCode, message: impl Into<Value>) -> Refusal {
     Refusal::own(status, json!({ "message": message.into() }))
 }
 
-async fn list(State(app): State<App>) -> Response {
-    let runtimes = runtimes(&app).await.into_iter();
+async fn list(State(catalogue): State<Catalogue>) -> Response {
+    let runtimes = runtimes(&catalogue).await.into_iter();
     let runtimes = runtimes.filter(|runtime| runtime.offered).map(|runtime| {
         json!({ "language": runtime.name, "version": runtime.version, "aliases": runtime.aliases })
     });
@@ -136,26 +137,29 @@ async fn list(State(app): State<App>) -> Response {
 }
 
 async fn execute(
-    State(app): State<App>,
+    State(catalogue): State<Catalogue>,
+    State(submissions): State<Submissions>,
+    State(waiter): State<Waiter>,
     requester: Requester,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let app = &app;
     let (admission, bytes) = requester.admit_bytes(&headers, body, true).await?;
     let request = Request::read(&bytes)?;
     drop(bytes);
-    let runtimes = runtimes(app).await;
+    let runtimes = runtimes(&catalogue).await;
     let runtime = request.runtime(&runtimes)?;
     let draft = Draft {
         output_order: true,
-        ..request.draft(runtime, &app.options.ceilings.limits)?
+        ..request.draft(runtime, &submissions.ceilings().limits)?
     };
-    let mut accepted = submit_draft(app, &requester, admission.place, draft, None).await?;
-    let details = tokio::select! {
-        details = app.jobs.finish(&mut accepted, Instant::now() + PATIENCE) => details?,
-        () = app.shutdown_grace_over() => None,
-    };
+    let caller = requester.principal();
+    let mut accepted = submissions
+        .submit(&caller, admission.place, draft, None)
+        .await?;
+    let details = waiter
+        .finish_here(&mut accepted, Instant::now() + TIMEOUT)
+        .await?;
     let Some(details) = details else {
         let text = format!("job {} goes on at another node", accepted.job);
         return Err(ApiError::new(ErrorType::NodeEnding, text).retry().into());
@@ -166,9 +170,9 @@ async fn execute(
 /// Returns the result of an execution. If the program was not compiled, the run is a copy of the
 /// compile step.
 fn result(runtime: &Runtime, details: &Details) -> Value {
-    let mut shown = json!({ "language": runtime.name, "version": runtime.version });
+    let mut answer = json!({ "language": runtime.name, "version": runtime.version });
     let Some(ended) = Ended::of(details) else {
-        return shown;
+        return answer;
     };
     if let Some(compile) = ended.compile {
         let failed = ended.verdict == Verdict::CompileError;
@@ -188,7 +192,7 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             message: ended.outcome.message.clone().filter(|_| failed),
             judged: None,
         };
-        shown["compile"] = stage(&Ended {
+        answer["compile"] = stage(&Ended {
             verdict,
             outcome: &outcome,
             stdout: &compile.stdout,
@@ -198,12 +202,12 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             compile: None,
         });
         if failed {
-            shown["run"] = shown["compile"].clone();
-            return shown;
+            answer["run"] = answer["compile"].clone();
+            return answer;
         }
     }
-    shown["run"] = stage(&ended);
-    shown
+    answer["run"] = stage(&ended);
+    answer
 }
 
 /// Returns the result of one step.
@@ -211,7 +215,7 @@ fn stage(ended: &Ended<'_>) -> Value {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (code, signal) = (ended.exit_code(), ended.outcome.signal);
     let killed = Some("SIGKILL".to_owned());
-    let said = ended.outcome.message.clone();
+    let reason = ended.outcome.message.clone();
     let (status, code, signal, message) = match ended.verdict {
         Verdict::Accepted | Verdict::WrongAnswer => (None, Some(0), None, None),
         Verdict::TimeLimit => {
@@ -232,8 +236,8 @@ fn stage(ended: &Ended<'_>) -> Value {
             let message = format!("{stream} length exceeded");
             (Some(status), None, killed, Some(message))
         }
-        Verdict::InternalError | Verdict::Cancelled => (Some("XX"), None, None, said),
-        Verdict::MemoryLimit if code.is_none() => (Some("SG"), None, killed, said),
+        Verdict::InternalError | Verdict::Cancelled => (Some("XX"), None, None, reason),
+        Verdict::MemoryLimit if code.is_none() => (Some("SG"), None, killed, reason),
         Verdict::RuntimeError | Verdict::CompileError | Verdict::MemoryLimit => {
             match (code, signal) {
                 (Some(code), _) => {
@@ -244,7 +248,7 @@ fn stage(ended: &Ended<'_>) -> Value {
                     let message = format!("Caught fatal signal {signal}");
                     (Some("SG"), None, Some(signal_name(signal)), Some(message))
                 }
-                (None, None) => (Some("RE"), Some(1), None, said),
+                (None, None) => (Some("RE"), Some(1), None, reason),
             }
         }
     };
@@ -262,8 +266,8 @@ fn stage(ended: &Ended<'_>) -> Value {
     })
 }
 
-async fn packages(State(app): State<App>) -> Response {
-    let runtimes = runtimes(&app).await.into_iter();
+async fn packages(State(catalogue): State<Catalogue>) -> Response {
+    let runtimes = runtimes(&catalogue).await.into_iter();
     let packages = runtimes.filter(|runtime| runtime.offered).map(|runtime| {
         json!({ "language": runtime.name, "language_version": runtime.version, "installed": true })
     });
@@ -280,10 +284,10 @@ struct Package {
 
 /// Answers a request to change a package. All languages of the cluster are installed, and its
 /// administrators change them.
-async fn package(app: &App, body: &[u8], text: impl Fn(&str) -> String) -> Refusal {
+async fn package(catalogue: &Catalogue, body: &[u8], text: impl Fn(&str) -> String) -> Refusal {
     let Package { language, version } = serde_json::from_slice(body).unwrap_or_default();
     let name = format!("{language}-{version}");
-    let runtimes = runtimes(app).await;
+    let runtimes = runtimes(catalogue).await;
     let mut called = runtimes.iter().filter(|known| known.is_called(&language));
     if called.any(|runtime| accepts(runtime, &version)) {
         return refuse(StatusCode::INTERNAL_SERVER_ERROR, text(&name));
@@ -292,14 +296,14 @@ async fn package(app: &App, body: &[u8], text: impl Fn(&str) -> String) -> Refus
     refuse(StatusCode::NOT_FOUND, message)
 }
 
-async fn install(State(app): State<App>, body: bytes::Bytes) -> Refusal {
-    package(&app, &body, |_| "Already installed".to_owned()).await
+async fn install(State(catalogue): State<Catalogue>, body: bytes::Bytes) -> Refusal {
+    package(&catalogue, &body, |_| "Already installed".to_owned()).await
 }
 
-async fn uninstall(State(app): State<App>, body: bytes::Bytes) -> Refusal {
+async fn uninstall(State(catalogue): State<Catalogue>, body: bytes::Bytes) -> Refusal {
     let text =
         |name: &str| format!("{name} belongs to the cluster; an administrator can disable it");
-    package(&app, &body, text).await
+    package(&catalogue, &body, text).await
 }
 
 #[cfg(test)]
@@ -343,8 +347,8 @@ mod tests {
                 json!(["XX", null, null, "why"]),
             ),
         ] {
-            let shown = stage(&Ended::new(&outcome, &quorun_ledger::Output::default()));
-            let fields = ["status", "code", "signal", "message"].map(|name| shown[name].clone());
+            let answer = stage(&Ended::new(&outcome, &quorun_ledger::Output::default()));
+            let fields = ["status", "code", "signal", "message"].map(|name| answer[name].clone());
             assert_eq!(json!(fields), expected);
         }
     }

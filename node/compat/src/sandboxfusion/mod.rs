@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::State;
+use axum::extract::{FromRef, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use base64::Engine as _;
@@ -20,10 +20,11 @@ use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::admission::{AdmissionControl, Permit, Resource};
+use quorun_engine::files::Files;
 use quorun_engine::jobs::Details;
 use quorun_engine::language_registry::Snapshot;
 use quorun_engine::limits::LEAST;
-use quorun_engine::submission::{Data, Draft, DraftFile};
+use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_executor::kernel::{self, REQUEST, RESULT};
 use quorun_ledger::{Content, IdempotencyKey, Language, Limits, StoredContent, Verdict};
 use serde_json::{Map, Value, json};
@@ -37,7 +38,7 @@ use quorun_http::error::{ApiError, ErrorType};
 use quorun_http::render::json::Json;
 use quorun_http::request::Requester;
 use quorun_http::request::admission::Admission;
-use quorun_http::v1::languages::rejection;
+use quorun_http::v1::jobs::Waiter;
 
 /// Maximum size of the files in an answer, in bytes.
 const MAX_FETCHED: u64 = 64 << 20;
@@ -49,6 +50,26 @@ const PAUSE: Duration = Duration::from_millis(250);
 const MEMORY_KB: u64 = 1 << 20;
 /// Folder of the program.
 const FOLDER: &str = "/box/";
+
+/// State of the handlers.
+#[derive(Clone)]
+struct Services {
+    admission: AdmissionControl,
+    submissions: Submissions,
+    waiter: Waiter,
+    files: Files,
+}
+
+impl FromRef<App> for Services {
+    fn from_ref(app: &App) -> Self {
+        Self {
+            admission: AdmissionControl::from_ref(app),
+            submissions: Submissions::from_ref(app),
+            waiter: Waiter::from_ref(app),
+            files: Files::from_ref(app),
+        }
+    }
+}
 
 pub fn routes() -> Router<App> {
     Router::new()
@@ -96,14 +117,13 @@ fn limits(seconds: f64, memory_mb: f64, most: &Limits) -> LimitsRequest {
 }
 
 async fn run_code(
-    State(app): State<App>,
+    State(services): State<Services>,
     requester: Requester,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let app = &app;
     let began = Instant::now();
-    let (_memory, bytes) = read(&app.admission, &requester, &headers, body).await?;
+    let (_memory, bytes) = read(&services.admission, &requester, &headers, body).await?;
     let mut fields = Fields::read(&bytes)?;
     drop(bytes);
     let compile_seconds = fields.number("compile_timeout", 10.0);
@@ -116,7 +136,7 @@ async fn run_code(
     let wanted = fields.list("fetch_files", false);
     fields.check()?;
     let name = name.unwrap_or_default();
-    let current = app.languages.current();
+    let current = services.submissions.rules().languages;
     let runner = RUNNERS.get(&name);
     let Some((runner, known)) = runner.and_then(|runner| Some((runner, runner.known(&current)?)))
     else {
@@ -124,20 +144,20 @@ async fn run_code(
     };
     let draft = Draft {
         stdin: Some(Data::spill(stdin)),
-        limits: limits(seconds, memory_mb, &app.options.ceilings.limits),
+        limits: limits(seconds, memory_mb, &services.submissions.ceilings().limits),
         outputs: outputs(&wanted),
         labels: vec![Api::SandboxFusion.name().to_owned()],
         ..draft(runner, &known.language, code, files)
     };
-    let deadline = began + patience(seconds.max(0.0) + compile_seconds.max(0.0));
-    let details = match run(app, &requester, draft, deadline).await {
+    let deadline = began + client_timeout(seconds.max(0.0) + compile_seconds.max(0.0));
+    let details = match run(&services, &requester, draft, deadline).await {
         Err(Refusal::Error(problem)) if problem.is(ErrorType::LanguageUnavailable) => {
             return Ok(no_runner(problem.detail()));
         }
         details => details?,
     };
     let mut answer = result(&details, runner.compiled);
-    answer["files"] = fetched(app, &details, &wanted).await?;
+    answer["files"] = fetched(&services.files, &details, &wanted).await?;
     Ok(Json(answer).into_response())
 }
 
@@ -231,29 +251,31 @@ fn too_late() -> Refusal {
 }
 
 /// Returns the time until a client gives up whose program may take so many seconds.
-fn patience(seconds: f64) -> Duration {
+fn client_timeout(seconds: f64) -> Duration {
     const DAY_S: f64 = 86_400.0;
     Duration::try_from_secs_f64(seconds.min(DAY_S)).unwrap_or_default() + GRACE
 }
 
 /// Runs a program. What the cluster cannot take now is tried again until the client would give up.
 async fn run(
-    app: &App,
+    services: &Services,
     requester: &Requester,
     draft: Draft,
     deadline: Instant,
 ) -> Result<Details, Refusal> {
+    let Services {
+        submissions,
+        waiter,
+        ..
+    } = services;
     // A try that was not confirmed may have been accepted.
     let key = IdempotencyKey {
         key: uuid::Uuid::now_v7().to_string(),
         fingerprint: [0; 16],
     };
-    let spec = app
-        .submissions
-        .prepare(&requester.principal(), draft)
-        .await?;
+    let spec = submissions.prepare(&requester.principal(), draft).await?;
     let (mut accepted, _waits) = loop {
-        let refusal = match submit(app, requester, spec.clone(), key.clone()).await {
+        let refusal = match submit(submissions, requester, spec.clone(), key.clone()).await {
             Ok(accepted) => break accepted,
             Err(problem) => problem,
         };
@@ -270,28 +292,22 @@ async fn run(
         tokio::time::sleep(PAUSE).await;
     };
     let job = accepted.job;
-    let finished = tokio::select! {
-        finished = app.jobs.finish(&mut accepted, deadline) => finished?,
-        () = app.shutdown_grace_over() => None,
-    };
+    let finished = waiter.finish_here(&mut accepted, deadline).await?;
     if finished.is_none() {
         // The client runs the program again, so nobody needs this result.
-        let _ = app.jobs.cancel(job).await;
+        let _ = waiter.jobs.cancel(job).await;
     }
     finished.ok_or_else(too_late)
 }
 
 async fn submit(
-    app: &App,
+    submissions: &Submissions,
     requester: &Requester,
     spec: quorun_ledger::JobSpec,
     key: IdempotencyKey,
 ) -> Result<(quorun_engine::jobs::Accepted, Option<Permit>), ApiError> {
     let Admission { place, waits } = requester.admit_without_body(true).await?;
-    match app.jobs.submit(place, spec, Some(key)).await {
-        Ok(accepted) => Ok((accepted, waits)),
-        Err(error) => Err(rejection(app, error).await),
-    }
+    Ok((submissions.enqueue(place, spec, Some(key)).await?, waits))
 }
 
 /// Returns the answer for a program that has ended. With `compiled`, it has the result of the compiler
@@ -377,7 +393,7 @@ fn step_result(
 /// Returns the content of a file that the program has left, or `None` if there is none. It takes
 /// its size from `room`.
 async fn left(
-    app: &App,
+    store: &Files,
     details: &Details,
     name: &str,
     room: &mut u64,
@@ -392,7 +408,7 @@ async fn left(
         Some(hash) => {
             let size = file.size;
             Some(
-                app.files
+                store
                     .read(&Content::Stored(StoredContent { hash, size }))
                     .await?,
             )
@@ -402,11 +418,11 @@ async fn left(
 }
 
 /// Returns those of the wanted files that the program has left, in base64.
-async fn fetched(app: &App, details: &Details, wanted: &[String]) -> Result<Value, ApiError> {
+async fn fetched(store: &Files, details: &Details, wanted: &[String]) -> Result<Value, ApiError> {
     let (mut files, mut room) = (Map::new(), MAX_FETCHED);
     for name in wanted {
         if let Some(local) = local(name)
-            && let Some(content) = left(app, details, &local, &mut room).await?
+            && let Some(content) = left(store, details, &local, &mut room).await?
         {
             files.insert(name.clone(), BASE64.encode(&content).into());
         }
@@ -415,14 +431,13 @@ async fn fetched(app: &App, details: &Details, wanted: &[String]) -> Result<Valu
 }
 
 async fn run_jupyter(
-    State(app): State<App>,
+    State(services): State<Services>,
     requester: Requester,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let app = &app;
     let began = Instant::now();
-    let (_memory, bytes) = read(&app.admission, &requester, &headers, body).await?;
+    let (_memory, bytes) = read(&services.admission, &requester, &headers, body).await?;
     let mut fields = Fields::read(&bytes)?;
     drop(bytes);
     let cells = fields.list("cells", true);
@@ -440,7 +455,7 @@ async fn run_jupyter(
         files: kernel::PROGRAMS
             .map(|(name, text)| DraftFile::spill(name, text))
             .into(),
-        limits: limits(seconds, memory_mb, &app.options.ceilings.limits),
+        limits: limits(seconds, memory_mb, &services.submissions.ceilings().limits),
         outputs: vec![RESULT.to_owned()],
         labels: vec![Api::SandboxFusion.name().to_owned()],
         ..Draft::default()
@@ -451,10 +466,16 @@ async fn run_jupyter(
     ));
     draft.files.extend(files);
     draft.outputs.extend(outputs(&wanted));
-    let details = run(app, &requester, draft, began + patience(seconds)).await?;
+    let details = run(
+        &services,
+        &requester,
+        draft,
+        began + client_timeout(seconds),
+    )
+    .await?;
     let result = result(&details, false);
     let mut room = MAX_FETCHED;
-    let cells = left(app, &details, RESULT, &mut room).await?;
+    let cells = left(&services.files, &details, RESULT, &mut room).await?;
     let cells = cells.and_then(|cells| serde_json::from_slice::<Value>(&cells).ok());
     Ok(Json(json!({
         "status": result["status"],
@@ -462,7 +483,7 @@ async fn run_jupyter(
         "driver": result["run_result"],
         "cells": cells.filter(|_| result["status"] == "Success").unwrap_or_else(|| json!([])),
         "executor_pod_name": null,
-        "files": fetched(app, &details, &wanted).await?,
+        "files": fetched(&services.files, &details, &wanted).await?,
     }))
     .into_response())
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::language_registry::Snapshot;
 use crate::wording::{nearest, quoted};
-use crate::{files, jobs};
+use crate::{files, jobs, languages};
 
 /// Reasons why a job or a problem is not accepted.
 #[derive(Debug, thiserror::Error)]
@@ -15,6 +15,9 @@ pub enum Error {
     /// The cluster has rejected the job, or cannot be reached.
     #[error(transparent)]
     Jobs(#[from] jobs::Error),
+    /// No node can get the image of the job's language.
+    #[error(transparent)]
+    Language(languages::Error),
     /// A file or a problem cannot be stored or read.
     #[error(transparent)]
     Files(#[from] files::Error),

@@ -16,6 +16,7 @@ use crate::caller::Principal;
 use crate::files::{self, Files, Problems};
 use crate::jobs::{self, Accepted, Jobs, SubmissionPermit};
 use crate::language_registry::LanguageRegistry;
+use crate::languages::{self, Catalogue};
 use crate::limits::Ceilings;
 use crate::settings::ClusterSettings;
 use crate::{ledger, network};
@@ -37,6 +38,8 @@ pub struct Parts {
     pub settings: ClusterSettings,
     /// Languages of the cluster.
     pub languages: LanguageRegistry,
+    /// State of the languages on the nodes.
+    pub catalogue: Catalogue,
     /// Queue of jobs.
     pub jobs: Jobs,
     /// Stored files.
@@ -113,7 +116,7 @@ impl Submissions {
     /// Submits a draft, or joins the job that has the same idempotency key.
     ///
     /// # Errors
-    /// Returns the errors of [`prepare`](Self::prepare) and of [`Jobs::submit`].
+    /// Returns the errors of [`prepare`](Self::prepare) and of [`enqueue`](Self::enqueue).
     pub fn submit<'a>(
         &'a self,
         caller: &'a Principal,
@@ -123,11 +126,41 @@ impl Submissions {
     ) -> BoxFuture<'a, Result<Accepted, Error>> {
         Box::pin(async move {
             let spec = self.prepare_with_key(caller, draft, key.as_ref()).await?;
-            Ok(self.inner.jobs.submit(permit, spec, key).await?)
+            self.enqueue(permit, spec, key).await
         })
     }
 
-    /// Turns a draft into a job that [`Jobs::submit`] takes.
+    /// Submits a job that was [prepared](Self::prepare), or joins the job that has the same
+    /// idempotency key.
+    ///
+    /// # Errors
+    /// Returns the errors of [`Jobs::submit`], [explained](Self::explain).
+    pub fn enqueue(
+        &self,
+        permit: SubmissionPermit,
+        spec: JobSpec,
+        key: Option<IdempotencyKey>,
+    ) -> BoxFuture<'_, Result<Accepted, Error>> {
+        let submitted = self.inner.jobs.submit(permit, spec, key);
+        Box::pin(async move {
+            match submitted.await {
+                Ok(accepted) => Ok(accepted),
+                Err(error) => Err(self.explain(error).await),
+            }
+        })
+    }
+
+    /// Refines the error of a rejected job. See [`Catalogue::explain`].
+    pub fn explain(&self, error: jobs::Error) -> BoxFuture<'_, Error> {
+        Box::pin(async move {
+            match self.inner.catalogue.explain(error).await {
+                languages::Error::Cluster(error) => Error::Jobs(error),
+                error => Error::Language(error),
+            }
+        })
+    }
+
+    /// Turns a draft into a job, without submitting it.
     ///
     /// # Errors
     /// Returns an error if the draft is invalid, or its files or its problem cannot be stored or

@@ -2,12 +2,13 @@
 
 pub(crate) mod clusters;
 pub(crate) mod request_metrics;
+mod shutdown;
 mod state;
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 
+use axum::extract::FromRef as _;
 use quorun_consensus::{ClusterId, Handle};
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
@@ -29,9 +30,7 @@ use crate::access::config::Access;
 use clusters::Federation;
 use request_metrics::RequestMetrics;
 
-/// Grace period between the start of a node's shutdown and the response to a client that still
-/// waits for the end of its job.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(6);
+pub use shutdown::Shutdown;
 
 /// Shared state of all handlers. Every layer clones it for every request, so cloning is cheap.
 #[derive(Clone)]
@@ -117,7 +116,6 @@ impl App {
     /// Returns when the grace period of the shutdown is over and a client that still waits needs a
     /// response.
     pub async fn shutdown_grace_over(&self) {
-        self.closing.cancelled().await;
-        tokio::time::sleep(SHUTDOWN_GRACE).await;
+        Shutdown::from_ref(self).grace_over().await;
     }
 }

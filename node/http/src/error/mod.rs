@@ -322,6 +322,7 @@ impl From<submission::Error> for ApiError {
         match error {
             submission::Error::Invalid(error) => error.into(),
             submission::Error::Jobs(error) => error.into(),
+            submission::Error::Language(error) => error.into(),
             submission::Error::Files(error) => error.into(),
         }
     }

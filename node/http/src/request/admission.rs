@@ -140,6 +140,12 @@ impl Requester {
         held.inspect_err(|full| self.app.metrics.refused(full))
     }
 
+    /// Reserves the memory for a response of this size. The metrics count a refusal.
+    pub fn acquire_response(&self, bytes: u64) -> Result<Permit, LimitExceeded> {
+        let held = self.app.admission.acquire_response(self.client, bytes);
+        held.inspect_err(|full| self.app.metrics.refused(full))
+    }
+
     async fn reserve(
         &self,
         headers: &HeaderMap,

@@ -308,7 +308,7 @@ fn of_another_shape(
     let root = path.iter().next();
     let secret = root.is_some_and(|root| SECRET.iter().any(|name| is_key(root, name)));
     let name = cut(&field, 200);
-    let detail = said(&name, &message, secret);
+    let detail = translate(&name, &message, secret);
     let problem = ApiError::invalid(&field, detail);
     match value_at(bytes, path) {
         Some(value) if !secret && !absent => problem.with("value", value),
@@ -317,7 +317,7 @@ fn of_another_shape(
 }
 
 /// Translates a message of serde: describes what is wrong with the field and what is expected.
-fn said(field: &str, message: &str, secret: bool) -> String {
+fn translate(field: &str, message: &str, secret: bool) -> String {
     let message = message.rsplit_once(" at line ").map_or(message, |(m, _)| m);
     if message.starts_with("missing field ") {
         return format!("{field} is missing");
@@ -370,22 +370,22 @@ fn is_key(segment: &Segment, name: &str) -> bool {
 fn value_at(bytes: &[u8], path: &serde_path_to_error::Path) -> Option<Value> {
     let path: Vec<&Segment> = path.iter().collect();
     let mut found = None;
-    let look = Look {
+    let search = ValueSearch {
         path: &path,
         found: &mut found,
     };
     // Parsing stops with an error once the value is found, because the rest is not needed.
-    let _ = look.deserialize(&mut serde_json::Deserializer::from_slice(bytes));
+    let _ = search.deserialize(&mut serde_json::Deserializer::from_slice(bytes));
     found.filter(|value| !value.is_array() && !value.is_object())
 }
 
 /// Finds one value of a JSON text without keeping the others.
-struct Look<'a> {
+struct ValueSearch<'a> {
     path: &'a [&'a Segment],
     found: &'a mut Option<Value>,
 }
 
-impl<'de> DeserializeSeed<'de> for Look<'_> {
+impl<'de> DeserializeSeed<'de> for ValueSearch<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -400,7 +400,7 @@ impl<'de> DeserializeSeed<'de> for Look<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Look<'_> {
+impl<'de> Visitor<'de> for ValueSearch<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -414,7 +414,7 @@ impl<'de> Visitor<'de> for Look<'_> {
         while let Some(key) = map.next_key::<Cow<'_, str>>()? {
             if is_key(first, &key) {
                 let found = self.found;
-                return map.next_value_seed(Look { path, found });
+                return map.next_value_seed(ValueSearch { path, found });
             }
             map.next_value::<IgnoredAny>()?;
         }
@@ -431,7 +431,7 @@ impl<'de> Visitor<'de> for Look<'_> {
             }
         }
         let found = self.found;
-        list.next_element_seed(Look { path, found })?;
+        list.next_element_seed(ValueSearch { path, found })?;
         Ok(())
     }
 }

@@ -3,22 +3,21 @@
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{ConnectInfo, Path, State};
+use axum::extract::{Path, State};
 use http::{HeaderMap, StatusCode};
 use quorun_api::rejudging::{
     self as api, RejudgedJobs, RejudgingList, RejudgingRequest, VerdictChange,
 };
 use quorun_api::words;
-use quorun_engine::admission::Client;
-use quorun_engine::rejudgings::Error;
-use quorun_engine::submission::Rules;
+use quorun_engine::rejudgings::{Error, Rejudgings};
+use quorun_engine::submission::{Rules, Submissions};
 use quorun_ledger::rejudging::{self as ledger, Phase, RejudgingId, Selection};
 use quorun_ledger::{JobId, Verdict};
 use tokio::time::Instant;
 
 use super::jobs::{ids, list as lists};
 use crate::access::Caller;
-use crate::app::App;
+use crate::app::Shutdown;
 use crate::error::{ApiError, ErrorType, quoted};
 use crate::render;
 use crate::render::job::judgement;
@@ -26,7 +25,7 @@ use crate::render::json::Json;
 use crate::render::values::{time, verdict};
 use crate::request::path_parameters::path;
 use crate::request::query::{Parameters, RawQuery, wait_time};
-use crate::request::{admission, body, cursor};
+use crate::request::{Requester, body, cursor};
 
 /// Default number of jobs on a page.
 const PAGE: usize = 50;
@@ -46,16 +45,17 @@ const MAX_BODY: usize = 256 * 1024;
     ]))),
 )]
 pub async fn create(
-    State(app): State<App>,
+    State(rejudgings): State<Rejudgings>,
+    State(submissions): State<Submissions>,
     Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<(StatusCode, Json<api::Rejudging>), ApiError> {
     let bytes = body::read(&headers, body, MAX_BODY).await?;
-    let mut selection = selection(&app.submissions.rules(), body::json(&bytes)?)?;
+    let mut selection = selection(&submissions.rules(), body::json(&bytes)?)?;
     selection.owner = caller.only().map(ToOwned::to_owned);
-    let (id, created) = app.rejudgings.create(selection).await?;
-    Ok((StatusCode::CREATED, Json(show(id, created))))
+    let (id, created) = rejudgings.create(selection).await?;
+    Ok((StatusCode::CREATED, Json(representation(id, created))))
 }
 
 /// List rejudgings
@@ -67,11 +67,11 @@ pub async fn create(
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
 pub async fn list(
-    State(app): State<App>,
+    State(rejudgings): State<Rejudgings>,
     Extension(caller): Extension<Caller>,
 ) -> Result<Json<RejudgingList>, ApiError> {
-    let all = app.rejudgings.list(caller.only()).await?;
-    let rejudgings = all.into_iter().map(|(id, found)| show(id, found));
+    let all = rejudgings.list(caller.only()).await?;
+    let rejudgings = all.into_iter().map(|(id, found)| representation(id, found));
     Ok(Json(RejudgingList {
         rejudgings: rejudgings.collect(),
     }))
@@ -89,23 +89,23 @@ pub async fn list(
     extensions(("x-problems" = json!(["unknown-rejudging", "no-quorum", "node-failing"]))),
 )]
 pub async fn get(
-    State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    Extension(caller): Extension<Caller>,
+    State(rejudgings): State<Rejudgings>,
+    State(shutdown): State<Shutdown>,
+    requester: Requester,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
 ) -> Result<Json<api::Rejudging>, ApiError> {
-    let patience = wait_time(Parameters::new(query)?.one("wait")?)?;
-    let (id, only) = (rejudging_id(&path(id)?)?, caller.only());
-    let mut found = app.rejudgings.get(id, only).await?;
-    if let Some(patience) = patience {
-        let _waits = admission::waiting_slot(&app, client)?;
+    let timeout = wait_time(Parameters::new(query)?.one("wait")?)?;
+    let (id, only) = (rejudging_id(&path(id)?)?, requester.caller.only());
+    let mut found = rejudgings.get(id, only).await?;
+    if let Some(timeout) = timeout {
+        let _waits = requester.waiting_slot()?;
         tokio::select! {
-            waited = app.rejudgings.wait(id, only, Instant::now() + patience) => found = waited?,
-            () = app.closing.cancelled() => {}
+            waited = rejudgings.wait(id, only, Instant::now() + timeout) => found = waited?,
+            () = shutdown.begun() => {}
         }
     }
-    Ok(Json(show(id, found)))
+    Ok(Json(representation(id, found)))
 }
 
 /// Compare the results of a rejudging
@@ -128,7 +128,7 @@ pub async fn get(
     extensions(("x-problems" = json!(["unknown-rejudging", "no-quorum", "node-failing"]))),
 )]
 pub async fn jobs(
-    State(app): State<App>,
+    State(rejudgings): State<Rejudgings>,
     Extension(caller): Extension<Caller>,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
@@ -149,9 +149,7 @@ pub async fn jobs(
         None => None,
         Some(text) => JobId::from_slice(&cursor::read_position(text, &filter)?),
     };
-    let page = app
-        .rejudgings
-        .jobs(id, caller.only(), only_changed, (behind, limit));
+    let page = rejudgings.jobs(id, caller.only(), only_changed, (behind, limit));
     let page = page.await?;
     let jobs = page.jobs.into_iter().map(|(old, job)| api::RejudgedJob {
         after: judgement(job.job, job.after.as_ref()),
@@ -176,14 +174,14 @@ pub async fn jobs(
     ]))),
 )]
 pub async fn apply(
-    State(app): State<App>,
+    State(rejudgings): State<Rejudgings>,
     Extension(caller): Extension<Caller>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<api::Rejudging>, ApiError> {
     let id = rejudging_id(&path(id)?)?;
-    app.rejudgings.settle(id, caller.only(), true).await?;
-    let found = app.rejudgings.get(id, caller.only()).await?;
-    Ok(Json(show(id, found)))
+    rejudgings.settle(id, caller.only(), true).await?;
+    let found = rejudgings.get(id, caller.only()).await?;
+    Ok(Json(representation(id, found)))
 }
 
 /// Discard a rejudging
@@ -195,12 +193,12 @@ pub async fn apply(
     extensions(("x-problems" = json!(["unknown-rejudging", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn discard(
-    State(app): State<App>,
+    State(rejudgings): State<Rejudgings>,
     Extension(caller): Extension<Caller>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<StatusCode, ApiError> {
     let id = rejudging_id(&path(id)?)?;
-    app.rejudgings.settle(id, caller.only(), false).await?;
+    rejudgings.settle(id, caller.only(), false).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -262,7 +260,7 @@ fn selection(rules: &Rules<'_>, request: RejudgingRequest) -> Result<Selection, 
     Ok(selection)
 }
 
-fn show(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudging {
+fn representation(id: RejudgingId, rejudging: ledger::Rejudging) -> api::Rejudging {
     let complete = rejudging.is_complete();
     let verdicts = rejudging.verdicts.iter().map(|change| VerdictChange {
         after: verdict(change.after),

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
-use quorun_engine::languages::{self, Catalogue};
 use quorun_engine::metrics::Exporter;
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
@@ -39,7 +38,7 @@ pub fn state(
     };
     App::from(AppState {
         languages: services.registry.clone(),
-        catalogue: catalogue(config, base, services, closing),
+        catalogue: services.catalogue.clone(),
         submissions: services.submissions.clone(),
         jobs: services.jobs.clone(),
         files: services.files.clone(),
@@ -56,24 +55,6 @@ pub fn state(
         metrics: services.metrics.clone(),
         closing: closing.clone(),
         options: Arc::new(options(config)),
-    })
-}
-
-fn catalogue(
-    config: &Config,
-    base: &Base,
-    services: &Services,
-    closing: &CancellationToken,
-) -> Catalogue {
-    Catalogue::new(languages::Parts {
-        node: config.id,
-        consensus: base.consensus.clone(),
-        registry: services.registry.clone(),
-        images: services.images.clone(),
-        executor: base.executor.clone(),
-        pulls: config.pulls.of_ledger,
-        ceilings: config.ceilings.limits,
-        closing: closing.clone(),
     })
 }
 

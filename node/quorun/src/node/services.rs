@@ -10,6 +10,7 @@ use quorun_engine::image_manager::ImageManager;
 use quorun_engine::job_files::ExecutorWithFiles;
 use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::language_registry::LanguageRegistry;
+use quorun_engine::languages::{self, Catalogue};
 use quorun_engine::membership::{self, Membership};
 use quorun_engine::metrics::Metrics;
 use quorun_engine::network::Proxy;
@@ -21,6 +22,7 @@ use quorun_engine::submission::{self, Submissions};
 use quorun_engine::throughput::Throughput;
 use quorun_engine::worker::{self, Worker};
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use super::Tasks;
 use super::base::{Base, Notices};
@@ -34,7 +36,7 @@ pub struct Services {
     pub problems: Problems,
     pub rejudgings: Rejudgings,
     pub registry: LanguageRegistry,
-    pub images: ImageManager,
+    pub catalogue: Catalogue,
     pub membership: Membership,
     pub settings: ClusterSettings,
     pub history: History,
@@ -53,6 +55,7 @@ impl Services {
         config: &Config,
         base: &Base,
         notices: Notices,
+        closing: &CancellationToken,
         tasks: &mut Tasks,
     ) -> anyhow::Result<Self> {
         let (consensus, peers) = (&base.consensus, &base.peers);
@@ -61,6 +64,7 @@ impl Services {
         let problems = Problems::new(files.clone());
         let rejudgings = Rejudgings::new(consensus.clone(), problems.clone());
         let (registry, images) = start_languages(config, base, tasks).await?;
+        let catalogue = catalogue(config, base, &registry, &images, closing);
         let membership = membership(config, base, &files, &images);
         membership.meet_self(&base.process).await?;
         let settings = ClusterSettings::new(default_settings(config));
@@ -102,6 +106,7 @@ impl Services {
             consensus: consensus.clone(),
             settings: settings.clone(),
             languages: registry.clone(),
+            catalogue: catalogue.clone(),
             jobs: jobs.clone(),
             files: files.clone(),
             problems: problems.clone(),
@@ -113,7 +118,7 @@ impl Services {
             problems,
             rejudgings,
             registry,
-            images,
+            catalogue,
             membership,
             settings,
             history,
@@ -205,6 +210,25 @@ async fn start_languages(
     let _ = base.peers.images.set(images.clone());
     tasks.spawn(images.clone().run());
     Ok((registry, images))
+}
+
+fn catalogue(
+    config: &Config,
+    base: &Base,
+    registry: &LanguageRegistry,
+    images: &ImageManager,
+    closing: &CancellationToken,
+) -> Catalogue {
+    Catalogue::new(languages::Parts {
+        node: config.id,
+        consensus: base.consensus.clone(),
+        registry: registry.clone(),
+        images: images.clone(),
+        executor: base.executor.clone(),
+        pulls: config.pulls.of_ledger,
+        ceilings: config.ceilings.limits,
+        closing: closing.clone(),
+    })
 }
 
 fn membership(config: &Config, base: &Base, files: &Files, images: &ImageManager) -> Membership {

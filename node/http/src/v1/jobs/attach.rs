@@ -25,7 +25,7 @@ use std::time::Duration;
 use axum::extract::rejection::PathRejection;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
-use axum::extract::{ConnectInfo, Path, State};
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::stream::{SplitSink, SplitStream};
@@ -37,11 +37,10 @@ use quorun_api::attach::{
 use quorun_api::event::StateEvent;
 use quorun_api::job::Job;
 use quorun_api::words::SessionState;
-use quorun_engine::admission::Client;
 use quorun_engine::input_channel::InputEvent;
 use quorun_engine::input_connection::ConnectionLost;
-use quorun_engine::jobs::Error;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
+use quorun_engine::jobs::{Error, Jobs};
 use quorun_engine::stream_cursor::StreamCursor;
 use quorun_engine::submission::terminal_size;
 use quorun_executor::Stream as Std;
@@ -50,13 +49,13 @@ use tokio::sync::{mpsc, watch};
 use tokio_tungstenite::tungstenite;
 
 use super::events;
-use crate::app::App;
+use crate::app::Shutdown;
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::text;
 use crate::render::{self, values};
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::RawQuery;
-use crate::request::{admission, body};
+use crate::request::{Requester, body};
 
 /// WebSocket version (RFC 6455).
 const VERSION: &str = "13";
@@ -69,7 +68,7 @@ const PING: Duration = Duration::from_secs(15);
 /// Time without any message after which a client is considered gone.
 const SILENCE: Duration = Duration::from_secs(45);
 /// Maximum time for the closing handshake.
-const LAST_WORDS: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Close codes of RFC 6455 and of its IANA registry.
 const NORMAL: u16 = 1000;
@@ -93,8 +92,9 @@ const TRY_AGAIN: u16 = 1013;
     extensions(("x-problems" = json!(["unknown-job", "not-a-websocket", "not-interactive", "no-quorum", "node-failing"]))),
 )]
 pub async fn attach(
-    State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
+    State(jobs): State<Jobs>,
+    State(shutdown): State<Shutdown>,
+    requester: Requester,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
     headers: HeaderMap,
@@ -127,8 +127,8 @@ pub async fn attach(
             "none of the subprotocols that were offered is {PROTOCOL}"
         )));
     }
-    app.jobs.get(id, false).await?;
-    if app.jobs.is_interactive(id).await? == Some(false) {
+    jobs.get(id, false).await?;
+    if jobs.is_interactive(id).await? == Some(false) {
         return Err(ApiError::new(ErrorType::NotInteractive,
             format!(
                 "job {id} was submitted without \"interactive\": true; follow it at /v1/jobs/{id}/events"
@@ -136,11 +136,11 @@ pub async fn attach(
         )
         .with("job", id.to_string()));
     }
-    let waits = admission::waiting_slot(&app, client)?;
-    let heard = StreamCursor::from_id(last.as_deref());
+    let waits = requester.waiting_slot()?;
+    let cursor = StreamCursor::from_id(last.as_deref());
     Ok(upgrade
         .on_upgrade(move |socket| async move {
-            serve(app, id, heard, socket).await;
+            serve(&jobs, &shutdown, id, cursor, socket).await;
             drop(waits);
         })
         .into_response())
@@ -156,7 +156,9 @@ fn not_a_websocket(reason: &str) -> ApiError {
 /// Close code and reason of a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub struct End {
+    /// Close code of RFC 6455.
     pub code: u16,
+    /// Reason for people.
     pub reason: String,
 }
 
@@ -171,30 +173,36 @@ impl End {
     }
 }
 
-async fn serve(app: App, job: JobId, heard: StreamCursor, socket: WebSocket) {
+async fn serve(
+    jobs: &Jobs,
+    shutdown: &Shutdown,
+    job: JobId,
+    cursor: StreamCursor,
+    socket: WebSocket,
+) {
     let (mut sink, mut source) = socket.split();
-    let (to_talk, said) = mpsc::channel(MESSAGES);
+    let (to_program, received) = mpsc::channel(MESSAGES);
     let (runs, place) = watch::channel(None);
-    let followed = app.jobs.follow(job, heard, FollowUntil::End);
+    let followed = jobs.follow(job, cursor, FollowUntil::End);
     // The three tasks depend on each other only through channels, so output is sent while the
     // client is still sending input.
     let end = {
-        let mut shows = std::pin::pin!(show(&mut sink, Box::pin(followed), &runs).fuse());
-        let hears = hear(&mut source, &to_talk);
-        let mut talks = std::pin::pin!(talk(&app, job, place, said));
+        let mut sending = std::pin::pin!(send_output(&mut sink, Box::pin(followed), &runs).fuse());
+        let receiving = receive(&mut source, &to_program);
+        let mut forwarding = std::pin::pin!(forward_input(jobs, job, place, received));
         let end = tokio::select! {
-            end = &mut shows => end,
-            end = hears => end,
-            end = &mut talks => Some(end),
-            () = app.closing.cancelled() => {
+            end = &mut sending => end,
+            end = receiving => end,
+            end = &mut forwarding => Some(end),
+            () = shutdown.begun() => {
                 Some(End::new(NODE_ENDS, "this node is about to end; attach through another one"))
             }
         };
         if end.is_none() {
             // The client's last input may still wait in the channel, until the job's node is known.
             tokio::select! {
-                _ = tokio::time::timeout(LAST_WORDS, to_talk.reserve_many(MESSAGES)) => {}
-                _ = futures::future::join(shows, talks) => {}
+                _ = tokio::time::timeout(CLOSE_TIMEOUT, to_program.reserve_many(MESSAGES)) => {}
+                _ = futures::future::join(sending, forwarding) => {}
             }
         }
         end
@@ -207,34 +215,34 @@ async fn serve(app: App, job: JobId, heard: StreamCursor, socket: WebSocket) {
         code,
         reason: reason.into(),
     }));
-    let last_words = async {
+    let handshake = async {
         let _ = sink.send(close).await;
         // Reading until the client closes the connection keeps its system from discarding data that
         // the client has not read yet.
         while let Some(Ok(_)) = source.next().await {}
     };
-    let _ = tokio::time::timeout(LAST_WORDS, last_words).await;
+    let _ = tokio::time::timeout(CLOSE_TIMEOUT, handshake).await;
 }
 
 type Sink = SplitSink<WebSocket, Message>;
 
 /// Sends the state and the output of the job to the client until the job has finished. Returns
 /// `None` if the client has disconnected.
-async fn show(
+async fn send_output(
     sink: &mut Sink,
     mut followed: impl Stream<Item = Result<StreamEvent, Error>> + Unpin,
     runs: &watch::Sender<Option<(NodeId, u32)>>,
 ) -> Option<End> {
     let mut ping = tokio::time::interval(PING);
     loop {
-        let told = tokio::select! {
-            told = followed.next() => told,
+        let next = tokio::select! {
+            next = followed.next() => next,
             _ = ping.tick() => {
                 sink.send(Message::Ping(Bytes::new())).await.ok()?;
                 continue;
             }
         };
-        let followed = match told {
+        let followed = match next {
             Some(Ok((followed, _))) => followed,
             Some(Err(error)) => return Some(End::new(TRY_AGAIN, error.to_string())),
             None => return Some(End::new(FAILED, "the job was lost sight of")),
@@ -254,12 +262,12 @@ async fn show(
                 }
                 // The final state is sent with the whole job.
                 if state != JobState::Finished {
-                    let shown = StateEvent {
+                    let message = StateEvent {
                         attempt,
                         node,
                         state: values::state(state),
                     };
-                    sink.send(frame(STATE, text(&shown).as_bytes()))
+                    sink.send(frame(STATE, text(&message).as_bytes()))
                         .await
                         .ok()?;
                 }
@@ -272,21 +280,21 @@ async fn show(
                 sink.send(frame(channel, &data)).await.ok()?;
             }
             JobEvent::Replaced(replaced) => {
-                let shown = attach::State {
+                let message = attach::State {
                     attempt: Some(replaced.attempt),
                     by: Some(replaced.by),
                     state: SessionState::Replaced,
                     ..attach::State::default()
                 };
-                sink.send(frame(STATE, text(&shown).as_bytes()))
+                sink.send(frame(STATE, text(&message).as_bytes()))
                     .await
                     .ok()?;
             }
             JobEvent::Case { .. } | JobEvent::Shown { .. } => {}
             JobEvent::Finished(details) => {
                 let verdict = details.job.outcome.as_ref().map(|outcome| outcome.verdict);
-                let shown = finished(render::job::details(&details));
-                sink.send(frame(STATE, text(&shown).as_bytes()))
+                let message = finished(render::job::details(&details));
+                sink.send(frame(STATE, text(&message).as_bytes()))
                     .await
                     .ok()?;
                 return Some(match verdict {
@@ -327,9 +335,9 @@ fn frame(channel: u8, data: &[u8]) -> Message {
 }
 
 /// Receives the client's messages. Returns `None` if the client has disconnected.
-async fn hear(
+async fn receive(
     source: &mut SplitStream<WebSocket>,
-    to_talk: &mpsc::Sender<InputEvent>,
+    to_program: &mpsc::Sender<InputEvent>,
 ) -> Option<End> {
     loop {
         let Ok(message) = tokio::time::timeout(SILENCE, source.next()).await else {
@@ -344,7 +352,7 @@ async fn hear(
         };
         match message {
             Message::Binary(data) => match parse(data) {
-                Ok(Some(said)) => to_talk.send(said).await.ok()?,
+                Ok(Some(event)) => to_program.send(event).await.ok()?,
                 Ok(None) => {}
                 Err(end) => return Some(end),
             },
@@ -383,7 +391,7 @@ fn parse(mut message: Bytes) -> Result<Option<InputEvent>, End> {
         ));
     }
     let channel = message.split_to(1)[0];
-    let said = match channel {
+    let event = match channel {
         STDIN if message.is_empty() => return Ok(None),
         STDIN => InputEvent::Stdin(message),
         SIZE => {
@@ -407,16 +415,16 @@ fn parse(mut message: Bytes) -> Result<Option<InputEvent>, End> {
         CLOSE => return Err(wrong("only channel 0, stdin, can be closed".to_owned())),
         other => return Err(wrong(format!("nothing is sent on channel {other}"))),
     };
-    Ok(Some(said))
+    Ok(Some(event))
 }
 
 /// Forwards the client's input to the program while it runs. Returns only when that is no longer
 /// possible.
-pub async fn talk(
-    app: &App,
+pub async fn forward_input(
+    jobs: &Jobs,
     job: JobId,
     mut place: watch::Receiver<Option<(NodeId, u32)>>,
-    mut said: mpsc::Receiver<InputEvent>,
+    mut received: mpsc::Receiver<InputEvent>,
 ) -> End {
     loop {
         let Some((node, attempt)) = *place.borrow_and_update() else {
@@ -426,10 +434,10 @@ pub async fn talk(
             continue;
         };
         let passed = async {
-            let mut input = app.jobs.open_input(node, (job, attempt)).await?;
+            let mut input = jobs.open_input(node, (job, attempt)).await?;
             loop {
                 tokio::select! {
-                    what = said.recv() => match what {
+                    what = received.recv() => match what {
                         Some(what) => input.send(what).await?,
                         None => return std::future::pending().await,
                     },
@@ -449,7 +457,7 @@ pub async fn talk(
             // The program has ended, so further input is discarded.
             Ok(()) => loop {
                 tokio::select! {
-                    _ = said.recv() => {}
+                    _ = received.recv() => {}
                     _ = place.changed() => break,
                 }
             },
@@ -542,7 +550,7 @@ mod tests {
             let mut message = vec![channel];
             message.extend(&rest);
             match parse(message.into()) {
-                Ok(said) => prop_assert!(matches!(channel, STDIN | SIZE | SIGNAL | CLOSE), "{said:?}"),
+                Ok(event) => prop_assert!(matches!(channel, STDIN | SIZE | SIGNAL | CLOSE), "{event:?}"),
                 Err(end) => prop_assert!(end.code == POLICY && end.reason.len() <= 120),
             }
         }

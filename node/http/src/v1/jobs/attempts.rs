@@ -3,10 +3,10 @@
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use quorun_api::job::{Attempt, Attempts};
-use quorun_engine::history::LostAttempt;
+use quorun_engine::history::{History, LostAttempt};
+use quorun_engine::jobs::Jobs;
 use quorun_ledger::{Job, JobState};
 
-use crate::app::App;
 use crate::error::ApiError;
 use crate::render::json::Json;
 use crate::render::values::time;
@@ -24,18 +24,19 @@ use crate::request::path_parameters::{job_id, path};
     extensions(("x-problems" = json!(["unknown-job", "no-quorum", "node-failing"]))),
 )]
 pub async fn list(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
+    State(history): State<History>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Attempts>, ApiError> {
     let id = job_id(&path(id)?)?;
-    let job = app.jobs.get(id, false).await?.job;
+    let job = jobs.get(id, false).await?.job;
     Ok(Json(Attempts {
-        attempts: attempts(&job, &app.history.lost_attempts(id)),
+        attempts: attempts(&job, &history.lost_attempts(id)),
     }))
 }
 
 fn attempts(job: &Job, lost: &[LostAttempt]) -> Vec<Attempt> {
-    let shown = (1..=job.attempt).map(|attempt| {
+    let all = (1..=job.attempt).map(|attempt| {
         // A queued job has lost its last attempt.
         if attempt == job.attempt && job.state != JobState::Queued {
             return Attempt {
@@ -55,5 +56,5 @@ fn attempts(job: &Job, lost: &[LostAttempt]) -> Vec<Attempt> {
             ended_at: known.map(|lost| time(lost.ended_ms)),
         }
     });
-    shown.collect()
+    all.collect()
 }

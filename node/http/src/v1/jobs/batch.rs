@@ -10,16 +10,16 @@ use http::{HeaderMap, StatusCode};
 use quorun_api::bounded::BoundedVec;
 use quorun_api::job::{Job, ListedJob};
 use quorun_api::submission::JobRequest;
-use quorun_engine::jobs::{Accepted, Error, key_of_item};
-use quorun_engine::submission::Rules;
+use quorun_engine::jobs::{Accepted, Error, Jobs, SubmissionPermit, key_of_item};
+use quorun_engine::submission::{Rules, Submissions};
 use quorun_ledger::{self as ledger, IdempotencyKey, JobSpec};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::include::{self, Include};
-use crate::app::App;
+use super::Waiter;
+use super::include::{self, Include, JobRenderer};
 use crate::error::{ApiError, ErrorType};
 use crate::render;
 use crate::render::json::Json;
@@ -28,7 +28,6 @@ use crate::request::idempotency::{canonical, idempotency};
 use crate::request::query::{Parameters, RawQuery, wait_time};
 use crate::request::schemas;
 use crate::request::{Requester, body, draft};
-use crate::v1::languages;
 
 /// Maximum number of jobs in a batch.
 pub const MAX_JOBS: usize = 1000;
@@ -102,22 +101,24 @@ type Item = Result<(JobSpec, Option<IdempotencyKey>), ApiError>;
     ]))),
 )]
 pub async fn submit(
-    State(app): State<App>,
+    State(submissions): State<Submissions>,
+    State(waiter): State<Waiter>,
+    State(renderer): State<JobRenderer>,
     requester: Requester,
     query: RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<BatchAnswer>, ApiError> {
     let parameters = Parameters::new(query)?;
-    let patience = wait_time(parameters.one("wait")?)?;
+    let timeout = wait_time(parameters.one("wait")?)?;
     let include = Include::read(&parameters)?;
-    let waits = patience.is_some();
+    let waits = timeout.is_some();
     let (admission, bytes) = requester.admit_json(&headers, body, waits).await?;
     let Admission {
         mut place,
         waits: _waits,
     } = admission;
-    let (submissions, caller) = (&app.submissions, requester.principal());
+    let caller = requester.principal();
     let rules = submissions
         .rules_with_problems(&caller, problem_names(&bytes))
         .await?;
@@ -133,35 +134,35 @@ pub async fn submit(
     place.set_job_count(items.len() as u64);
     let submitted = if atomic {
         let jobs = all_valid(items)?;
-        match app.jobs.submit_all(place, jobs).await {
+        match waiter.jobs.submit_all(place, jobs).await {
             Ok(jobs) => jobs.into_iter().map(Ok).collect(),
-            Err(error) => return Err(languages::rejection(&app, error).await),
+            Err(error) => return Err(submissions.explain(error).await.into()),
         }
     } else {
-        submit_each(&app, place, items).await?
+        submit_each(&submissions, &waiter.jobs, place, items).await?
     };
-    let patience = patience.unwrap_or_default();
-    let looked = submitted
+    let timeout = timeout.unwrap_or_default();
+    let states = submitted
         .into_iter()
-        .map(|item| wait_for_job(&app, item, patience));
-    let looked = join_all(looked).await;
-    let jobs: Vec<ledger::Job> = looked
+        .map(|item| wait_for_job(&waiter, item, timeout));
+    let states = join_all(states).await;
+    let jobs: Vec<ledger::Job> = states
         .iter()
         .flatten()
         .map(|(_, job)| job.clone())
         .collect();
     // Accepted jobs are always reported, without the requested parts if there is no memory for
     // them.
-    let shown = match include::show_jobs(&app, requester.client, include, &jobs).await {
-        Ok(shown) => shown,
+    let rendered = match renderer.many(&requester, include, &jobs).await {
+        Ok(rendered) => rendered,
         Err(_) => jobs.iter().map(include::left_out).collect(),
     };
-    let (accepted, refused) = (jobs.len(), looked.len() - jobs.len());
-    let mut shown = shown.into_iter();
-    let jobs = looked.into_iter().map(|item| match item {
+    let (accepted, refused) = (jobs.len(), states.len() - jobs.len());
+    let mut rendered = rendered.into_iter();
+    let jobs = states.into_iter().map(|item| match item {
         Ok((status, _)) => BatchItem {
             status: status.as_u16(),
-            job: shown.next(),
+            job: rendered.next(),
             problem: None,
         },
         Err(problem) => BatchItem {
@@ -291,8 +292,9 @@ fn all_valid(items: Vec<Item>) -> Result<Vec<(JobSpec, Option<IdempotencyKey>)>,
 
 /// Submits each valid job separately.
 async fn submit_each(
-    app: &App,
-    place: quorun_engine::jobs::SubmissionPermit,
+    submissions: &Submissions,
+    jobs: &Jobs,
+    place: SubmissionPermit,
     items: Vec<Item>,
 ) -> Result<Vec<Result<Accepted, ApiError>>, ApiError> {
     let mut sound = Vec::with_capacity(items.len());
@@ -306,7 +308,7 @@ async fn submit_each(
             Err(problem) => wrong.push(Some(problem)),
         }
     }
-    let mut submitted = app.jobs.submit_each(place, sound).await?.into_iter();
+    let mut submitted = jobs.submit_each(place, sound).await?.into_iter();
     let mut all = Vec::with_capacity(wrong.len());
     for (n, problem) in wrong.into_iter().enumerate() {
         all.push(match problem {
@@ -314,7 +316,7 @@ async fn submit_each(
             None => match submitted.next().unwrap_or(Err(Error::Stopped)) {
                 Ok(accepted) => Ok(accepted),
                 Err(error) => {
-                    let problem = languages::rejection(app, error).await;
+                    let problem = ApiError::from(submissions.explain(error).await);
                     Err(problem.of_part(&format!("jobs[{n}]")))
                 }
             },
@@ -325,18 +327,18 @@ async fn submit_each(
 
 /// Returns the status and the current state of one submitted job, after waiting for its end.
 async fn wait_for_job(
-    app: &App,
+    waiter: &Waiter,
     item: Result<Accepted, ApiError>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(StatusCode, ledger::Job), ApiError> {
     let mut accepted = item?;
-    if !patience.is_zero() {
-        let finished = app.jobs.finish(&mut accepted, Instant::now() + patience);
-        if let Some(details) = super::unless_closing(app, finished).await? {
+    if !timeout.is_zero() {
+        let finished = waiter.jobs.finish(&mut accepted, Instant::now() + timeout);
+        if let Some(details) = waiter.unless_closing(finished).await? {
             return Ok((StatusCode::OK, details.job));
         }
     }
-    let job = app.jobs.accepted(&mut accepted).await?.job;
+    let job = waiter.jobs.accepted(&mut accepted).await?.job;
     Ok((StatusCode::ACCEPTED, job))
 }
 

@@ -4,11 +4,10 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use http::StatusCode;
 use quorun_api::job::Job;
-use quorun_engine::jobs::{Details, Error};
+use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_ledger::JobState;
 use quorun_ledger::callback::MAX_ON_DEMAND;
 
-use crate::app::App;
 use crate::error::{ApiError, ErrorType};
 use crate::render;
 use crate::render::json::Json;
@@ -23,13 +22,13 @@ use crate::request::path_parameters::{job_id, path};
     extensions(("x-problems" = json!(["unknown-job", "not-deliverable", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn send_again(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<(StatusCode, Json<Job>), ApiError> {
     let id = job_id(&path(id)?)?;
-    match app.jobs.resend_callback(id).await {
+    match jobs.resend_callback(id).await {
         Ok(details) => Ok((StatusCode::ACCEPTED, Json(render::job::details(&details)))),
-        Err(Error::NotDeliverable(_)) => Err(not_deliverable(&app.jobs.get(id, false).await?)),
+        Err(Error::NotDeliverable(_)) => Err(not_deliverable(&jobs.get(id, false).await?)),
         Err(error) => Err(error.into()),
     }
 }

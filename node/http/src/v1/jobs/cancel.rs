@@ -10,6 +10,8 @@ use http::{HeaderMap, StatusCode};
 use quorun_api::bounded::BoundedVec;
 use quorun_api::job::Job;
 use quorun_api::words;
+use quorun_engine::jobs::Jobs;
+use quorun_engine::submission::Submissions;
 use quorun_ledger::{JobFilter, JobState};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -18,7 +20,6 @@ use utoipa::ToSchema;
 use super::ids::{self, MAX_BODY, MAX_IDS};
 use super::list::{filter, limit};
 use crate::access::Caller;
-use crate::app::App;
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::Json;
@@ -100,16 +101,16 @@ pub struct CancelledByFilter {
     ]))),
 )]
 pub async fn one(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
 ) -> Result<Response, ApiError> {
     let id = job_id(&path(id)?)?;
     if purges(query)? {
-        app.jobs.purge(id).await?;
+        jobs.purge(id).await?;
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let details = app.jobs.cancel(id).await?;
+    let details = jobs.cancel(id).await?;
     Ok(Json(render::job::details(&details)).into_response())
 }
 
@@ -122,7 +123,7 @@ pub async fn one(
     extensions(("x-problems" = json!(["no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn by_ids(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
     Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     body: Body,
@@ -130,16 +131,16 @@ pub async fn by_ids(
     let bytes = body::read(&headers, body, MAX_BODY).await?;
     let request: CancelRequest = body::json(&bytes)?;
     let ids = ids::parse(&request.ids.0)?;
-    let mut shown = Vec::with_capacity(ids.len());
-    for (id, outcome) in app.jobs.cancel_all(ids, caller.only()).await? {
+    let mut items = Vec::with_capacity(ids.len());
+    for (id, outcome) in jobs.cancel_all(ids, caller.only()).await? {
         let problem = outcome.err().map(ApiError::from);
-        shown.push(CancelledJob {
+        items.push(CancelledJob {
             id: id.to_string(),
             status: problem.as_ref().map_or(200, |p| p.status().as_u16()),
             problem: problem.map(|problem| problem.to_json()),
         });
     }
-    Ok(Json(CancelledJobs::of(shown)))
+    Ok(Json(CancelledJobs::of(items)))
 }
 
 /// Cancel jobs by filter
@@ -162,12 +163,13 @@ pub async fn by_ids(
     extensions(("x-problems" = json!(["unknown-language", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn by_filter(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
+    State(submissions): State<Submissions>,
     Extension(caller): Extension<Caller>,
     query: RawQuery,
 ) -> Result<Json<CancelledByFilter>, ApiError> {
     let parameters = Parameters::new(query)?;
-    let mut filter = filter(&app.submissions.rules(), &parameters)?;
+    let mut filter = filter(&submissions.rules(), &parameters)?;
     if filter == JobFilter::default() {
         return Err(ApiError::invalid(
             "query",
@@ -193,7 +195,7 @@ pub async fn by_filter(
         None => None,
         Some(text) => Some(cursor::read(text, &filter)?),
     };
-    let swept = app.jobs.sweep(filter.clone(), behind, limit).await?;
+    let swept = jobs.sweep(filter.clone(), behind, limit).await?;
     Ok(Json(CancelledByFilter {
         cancelled: swept.cancelled,
         finished_before: swept.finished_before,

@@ -19,25 +19,23 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::extract::rejection::PathRejection;
-use axum::extract::{ConnectInfo, Path, State};
+use axum::extract::{Path, State};
 use axum::response::sse::{Event, KeepAlive};
 use axum::response::{IntoResponse, Response, Sse};
 use futures::StreamExt;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use quorun_api::event::{OutputEvent, ReplacedEvent, ShownEvent, StateEvent};
-use quorun_engine::admission::Client;
-use quorun_engine::jobs::Error;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
+use quorun_engine::jobs::{Error, Jobs};
 use quorun_engine::stream_cursor::{Position, StreamCursor};
 use quorun_ledger::JobState;
 
-use crate::app::App;
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::text;
 use crate::render::results;
 use crate::render::values::{Encoding, state, stream};
-use crate::request::admission;
+use crate::request::Requester;
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::{Parameters, RawQuery};
 
@@ -72,8 +70,8 @@ pub struct Params {
     extensions(("x-problems" = json!(["unknown-job", "no-quorum", "node-failing"]))),
 )]
 pub async fn events(
-    State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
+    State(jobs): State<Jobs>,
+    requester: Requester,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
     headers: HeaderMap,
@@ -87,8 +85,8 @@ pub async fn events(
     let last = query.last_event_id(&headers);
     // Only this read asks the cluster. From here on, the stream follows this node's copy of the
     // ledger.
-    let details = app.jobs.get(id, false).await?;
-    let heard = StreamCursor::from_id(last.as_deref());
+    let details = jobs.get(id, false).await?;
+    let cursor = StreamCursor::from_id(last.as_deref());
     let end = last
         .and_then(|id| id.parse::<Position>().ok())
         .filter(|position| position.ended);
@@ -97,8 +95,8 @@ pub async fn events(
         // This status tells an `EventSource` in a browser not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let waits = admission::waiting_slot(&app, client)?;
-    let events = app.jobs.follow(id, heard, until).map(move |item| {
+    let waits = requester.waiting_slot()?;
+    let events = jobs.follow(id, cursor, until).map(move |item| {
         let _waits = &waits;
         Ok::<_, Infallible>(event(item))
     });
@@ -139,19 +137,19 @@ impl Params {
 
 fn event(item: Result<StreamEvent, Error>) -> Event {
     let (followed, position) = match item {
-        Ok(told) => told,
+        Ok(item) => item,
         Err(error) => {
             let problem = ApiError::from(error).to_json();
             return Event::default().event("error").data(problem.to_string());
         }
     };
-    let (name, data) = shown(followed);
+    let (name, data) = name_and_data(followed);
     let event = Event::default().event(name).id(position.to_string());
     event.data(data)
 }
 
 /// Returns the name of an event and its data.
-fn shown(followed: JobEvent) -> (&'static str, String) {
+fn name_and_data(followed: JobEvent) -> (&'static str, String) {
     match followed {
         JobEvent::State {
             state: word,

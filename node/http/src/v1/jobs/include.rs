@@ -1,8 +1,10 @@
 //! `?include=`: optional parts of a job in a response.
 
+use axum::extract::FromRef;
 use quorun_api::job::Job;
-use quorun_engine::admission::Client;
-use quorun_engine::jobs::Details;
+use quorun_engine::files::Problems;
+use quorun_engine::jobs::{Details, Jobs};
+use quorun_engine::language_registry::LanguageRegistry;
 use quorun_ledger as ledger;
 use serde_json::json;
 
@@ -12,6 +14,7 @@ use crate::render;
 use crate::render::resubmission;
 use crate::render::results::ViewOptions;
 use crate::render::values::Encoding;
+use crate::request::Requester;
 use crate::request::query::Parameters;
 
 /// Maximum stored size of the jobs that one response shows whole, in bytes. The first job may
@@ -53,73 +56,90 @@ impl Include {
     }
 }
 
-/// Returns a single job with the requested parts.
-pub async fn show_job(
-    app: &App,
-    details: &Details,
-    encoding: Encoding,
-    include: Include,
-) -> Result<Job, ApiError> {
-    let mut show = ViewOptions {
-        encoding,
-        ..ViewOptions::default()
-    };
-    let mut submission = None;
-    if include.source || include.tests || include.submission {
-        let mut spec = app.jobs.submitted(details.job.id).await?;
-        submission = include
-            .submission
-            .then(|| json!(resubmission::request(&spec)));
-        if include.source {
-            let language = app.languages.of_job(&spec);
-            let language = language.map(|language| language.source);
-            show.program = Some((spec.files.clone(), spec.entrypoint.clone(), language));
-        }
-        if include.tests {
-            app.problems.complete(&mut spec).await?;
-            show.cases = Some(spec.tests);
-        }
-    }
-    Ok(Job {
-        submission,
-        ..render::job::details_as(details, &show)
-    })
+/// State of the handlers that return jobs with optional parts.
+#[derive(Clone)]
+pub struct JobRenderer {
+    jobs: Jobs,
+    languages: LanguageRegistry,
+    problems: Problems,
 }
 
-/// Returns jobs as in lists, or whole jobs if any parts were requested.
-///
-/// A job comes as a summary marked `left_out` if it does not fit into the response, or if it has
-/// expired since it was found.
-pub async fn show_jobs(
-    app: &App,
-    client: Client,
-    include: Include,
-    jobs: &[ledger::Job],
-) -> Result<Vec<Job>, ApiError> {
-    if !include.is_anything() {
-        return Ok(jobs.iter().map(render::job::summary).collect());
+impl FromRef<App> for JobRenderer {
+    fn from_ref(app: &App) -> Self {
+        Self {
+            jobs: app.jobs.clone(),
+            languages: app.languages.clone(),
+            problems: app.problems.clone(),
+        }
     }
-    let mut held = 0;
-    let whole = jobs.iter().enumerate().take_while(|(n, job)| {
-        held += job.weight;
-        *n == 0 || held <= WHOLE_BYTES
-    });
-    let whole = whole.count();
-    let bytes = jobs[..whole].iter().map(|job| job.weight).sum();
-    let _held = app
-        .admission
-        .acquire_response(client, bytes)
-        .inspect_err(|full| app.metrics.refused(full))?;
-    let mut shown = Vec::with_capacity(jobs.len());
-    for job in &jobs[..whole] {
-        let one = match app.jobs.local(job.id).await? {
-            Some(details) => show_job(app, &details, Encoding::Text, include).await.ok(),
-            None => None,
+}
+
+impl JobRenderer {
+    /// Returns a single job with the requested parts.
+    pub async fn one(
+        &self,
+        details: &Details,
+        encoding: Encoding,
+        include: Include,
+    ) -> Result<Job, ApiError> {
+        let mut options = ViewOptions {
+            encoding,
+            ..ViewOptions::default()
         };
-        shown.push(one.unwrap_or_else(|| left_out(job)));
+        let mut submission = None;
+        if include.source || include.tests || include.submission {
+            let mut spec = self.jobs.submitted(details.job.id).await?;
+            submission = include
+                .submission
+                .then(|| json!(resubmission::request(&spec)));
+            if include.source {
+                let language = self.languages.of_job(&spec);
+                let language = language.map(|language| language.source);
+                options.program = Some((spec.files.clone(), spec.entrypoint.clone(), language));
+            }
+            if include.tests {
+                self.problems.complete(&mut spec).await?;
+                options.cases = Some(spec.tests);
+            }
+        }
+        Ok(Job {
+            submission,
+            ..render::job::details_as(details, &options)
+        })
     }
-    shown.extend(jobs[whole..].iter().map(left_out));
-    Ok(shown)
+
+    /// Returns jobs as in lists, or whole jobs if any parts were requested.
+    ///
+    /// A job comes as a summary marked `left_out` if it does not fit into the response, or if it has
+    /// expired since it was found.
+    pub async fn many(
+        &self,
+        requester: &Requester,
+        include: Include,
+        jobs: &[ledger::Job],
+    ) -> Result<Vec<Job>, ApiError> {
+        if !include.is_anything() {
+            return Ok(jobs.iter().map(render::job::summary).collect());
+        }
+        let mut held = 0;
+        let whole = jobs.iter().enumerate().take_while(|(n, job)| {
+            held += job.weight;
+            *n == 0 || held <= WHOLE_BYTES
+        });
+        let whole = whole.count();
+        let bytes = jobs[..whole].iter().map(|job| job.weight).sum();
+        let _held = requester.acquire_response(bytes)?;
+        let mut rendered = Vec::with_capacity(jobs.len());
+        for job in &jobs[..whole] {
+            let one = match self.jobs.local(job.id).await? {
+                Some(details) => self.one(&details, Encoding::Text, include).await.ok(),
+                None => None,
+            };
+            rendered.push(one.unwrap_or_else(|| left_out(job)));
+        }
+        rendered.extend(jobs[whole..].iter().map(left_out));
+        Ok(rendered)
+    }
 }
 
 /// Returns the summary of a job whose requested parts are left out.

@@ -1,19 +1,17 @@
 //! `GET /v1/jobs`: lists of jobs, and their filters.
 
-use axum::Extension;
-use axum::extract::{ConnectInfo, State};
+use axum::extract::State;
 use quorun_api::job::JobList;
 use quorun_api::words;
-use quorun_engine::admission::Client;
-use quorun_engine::submission::Rules;
+use quorun_engine::jobs::Jobs;
+use quorun_engine::submission::{Rules, Submissions};
 use quorun_ledger::{JobFilter, JobState, Priority, Verdict};
 
-use super::include::{self, Include};
-use crate::access::Caller;
-use crate::app::App;
+use super::include::{Include, JobRenderer};
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::Json;
+use crate::request::Requester;
 use crate::request::cursor;
 use crate::request::query::{Parameters, RawQuery, allows_stale};
 use crate::request::schemas;
@@ -52,15 +50,16 @@ pub const VERDICTS: &str = "one of accepted, wrong_answer, compile_error, runtim
     extensions(("x-problems" = json!(["unknown-language", "no-quorum", "node-failing"]))),
 )]
 pub async fn list(
-    State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    Extension(caller): Extension<Caller>,
+    State(jobs): State<Jobs>,
+    State(submissions): State<Submissions>,
+    State(renderer): State<JobRenderer>,
+    requester: Requester,
     query: RawQuery,
 ) -> Result<Json<JobList>, ApiError> {
     let parameters = Parameters::new(query)?;
     let stale = allows_stale(&parameters)?;
-    let mut filter = filter(&app.submissions.rules(), &parameters)?;
-    filter.owner = caller.only().map(ToOwned::to_owned);
+    let mut filter = filter(&submissions.rules(), &parameters)?;
+    filter.owner = requester.caller.only().map(ToOwned::to_owned);
     filter.oldest_first = match parameters.word("order")?.as_deref() {
         None | Some("newest") => false,
         Some("oldest") => true,
@@ -75,9 +74,9 @@ pub async fn list(
         Some(text) => Some(cursor::read(text, &filter)?),
     };
     let include = Include::read(&parameters)?;
-    let page = app.jobs.list(filter.clone(), behind, limit, stale).await?;
+    let page = jobs.list(filter.clone(), behind, limit, stale).await?;
     Ok(Json(JobList {
-        jobs: include::show_jobs(&app, client, include, &page.jobs).await?,
+        jobs: renderer.many(&requester, include, &page.jobs).await?,
         next_cursor: page.next.map(|id| cursor::after(id, &filter)),
     }))
 }

@@ -12,23 +12,20 @@ pub mod list;
 pub(crate) mod plain;
 pub(crate) mod queue;
 pub(crate) mod wait;
+mod waiter;
 
 use std::time::Instant;
 
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{ConnectInfo, Path, State};
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use quorun_api::job::Job;
 use quorun_api::submission::JobRequest;
-use quorun_engine::admission::Client;
-use quorun_engine::jobs::{Accepted, Details, Error, SubmissionPermit};
-use quorun_engine::submission::{self, Draft};
-use quorun_ledger::{IdempotencyKey, JobId, JobState};
+use quorun_engine::submission::Submissions;
+use quorun_ledger::{JobId, JobState};
 
-use super::languages;
-use crate::app::App;
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::Json;
@@ -37,8 +34,10 @@ use crate::request::idempotency::{canonical, idempotency};
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::{Parameters, RawQuery, allows_stale, wait_time};
 use crate::request::schemas;
-use crate::request::{Requester, admission, body, draft};
-use include::Include;
+use crate::request::{Requester, body, draft};
+use include::{Include, JobRenderer};
+
+pub use waiter::Waiter;
 
 /// Submit a job
 #[utoipa::path(
@@ -83,60 +82,39 @@ use include::Include;
     ]))),
 )]
 pub async fn submit(
-    State(app): State<App>,
+    State(submissions): State<Submissions>,
+    State(waiter): State<Waiter>,
+    State(renderer): State<JobRenderer>,
     requester: Requester,
     query: RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
     let parameters = Parameters::new(query)?;
-    let patience = wait_time(parameters.one("wait")?)?;
+    let timeout = wait_time(parameters.one("wait")?)?;
     let (encoding, include) = (encoding(&parameters)?, Include::read(&parameters)?);
-    let waits = patience.is_some();
+    let waits = timeout.is_some();
     let (admission, bytes) = requester.admit_json(&headers, body, waits).await?;
     let request: JobRequest = body::json(&bytes)?;
-    let key = idempotency(&headers, || canonical(&bytes, &app.languages.current()))?;
+    let key = idempotency(&headers, || {
+        canonical(&bytes, &submissions.rules().languages)
+    })?;
     drop(bytes);
     let draft = draft::job(request)?;
-    let mut accepted = submit_draft(&app, &requester, admission.place, draft, key).await?;
-    if let Some(patience) = patience {
-        let finished = app.jobs.finish(&mut accepted, Instant::now() + patience);
-        if let Some(details) = unless_closing(&app, finished).await? {
-            let job = include::show_job(&app, &details, encoding, include).await?;
+    let caller = requester.principal();
+    let mut accepted = submissions
+        .submit(&caller, admission.place, draft, key)
+        .await?;
+    if let Some(timeout) = timeout {
+        let finished = waiter.jobs.finish(&mut accepted, Instant::now() + timeout);
+        if let Some(details) = waiter.unless_closing(finished).await? {
+            let job = renderer.one(&details, encoding, include).await?;
             return Ok(answer(StatusCode::OK, accepted.job, job));
         }
     }
-    let details = app.jobs.accepted(&mut accepted).await?;
-    let job = include::show_job(&app, &details, encoding, include).await?;
+    let details = waiter.jobs.accepted(&mut accepted).await?;
+    let job = renderer.one(&details, encoding, include).await?;
     Ok(answer(StatusCode::ACCEPTED, accepted.job, job))
-}
-
-/// Submits a draft, or joins the job that has the same idempotency key.
-pub async fn submit_draft(
-    app: &App,
-    requester: &Requester,
-    permit: SubmissionPermit,
-    draft: Draft,
-    key: Option<IdempotencyKey>,
-) -> Result<Accepted, ApiError> {
-    let caller = requester.principal();
-    match app.submissions.submit(&caller, permit, draft, key).await {
-        Ok(accepted) => Ok(accepted),
-        Err(submission::Error::Jobs(error)) => Err(languages::rejection(app, error).await),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Returns the finished job, or `None` if the wait has timed out or this node is shutting down. The
-/// client can then continue to wait at another node.
-pub async fn unless_closing(
-    app: &App,
-    finished: impl Future<Output = Result<Option<Details>, Error>>,
-) -> Result<Option<Details>, ApiError> {
-    tokio::select! {
-        details = finished => Ok(details?),
-        () = app.closing.cancelled() => Ok(None),
-    }
 }
 
 /// Get a job
@@ -155,28 +133,29 @@ pub async fn unless_closing(
     extensions(("x-problems" = json!(["unknown-job", "no-quorum", "node-failing"]))),
 )]
 pub async fn get(
-    State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
+    State(waiter): State<Waiter>,
+    State(renderer): State<JobRenderer>,
+    requester: Requester,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
 ) -> Result<Response, ApiError> {
     let parameters = Parameters::new(query)?;
     let id = job_id(&path(id)?)?;
     let stale = allows_stale(&parameters)?;
-    let patience = wait_time(parameters.one("wait")?)?;
+    let timeout = wait_time(parameters.one("wait")?)?;
     let (encoding, include) = (encoding(&parameters)?, Include::read(&parameters)?);
-    let mut details = app.jobs.get(id, stale).await?;
-    if let Some(patience) = patience
+    let mut details = waiter.jobs.get(id, stale).await?;
+    if let Some(timeout) = timeout
         && details.job.state != JobState::Finished
     {
-        let _waits = admission::waiting_slot(&app, client)?;
-        let finished = app.jobs.wait(id, Instant::now() + patience);
-        details = match unless_closing(&app, finished).await? {
+        let _waits = requester.waiting_slot()?;
+        let finished = waiter.jobs.wait(id, Instant::now() + timeout);
+        details = match waiter.unless_closing(finished).await? {
             Some(details) => details,
-            None => app.jobs.get(id, stale).await?,
+            None => waiter.jobs.get(id, stale).await?,
         };
     }
-    let job = include::show_job(&app, &details, encoding, include).await?;
+    let job = renderer.one(&details, encoding, include).await?;
     Ok(Json(job).into_response())
 }
 
@@ -217,7 +196,7 @@ mod tests {
         Include::read(&parameters).map(drop)
     }
 
-    fn look(query: &http::Uri) -> Result<(), ApiError> {
+    fn lookup(query: &http::Uri) -> Result<(), ApiError> {
         let parameters = Parameters::new(Query::try_from_uri(query))?;
         allows_stale(&parameters)?;
         wait_time(parameters.one("wait")?)?;
@@ -238,7 +217,7 @@ mod tests {
             }
             let read = [
                 submission(&query),
-                look(&query),
+                lookup(&query),
                 plain::read(Query::try_from_uri(&query)).map(drop),
                 last.map(drop),
             ];

@@ -15,14 +15,14 @@ use http_body_util::StreamBody;
 use quorun_api::words;
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
-use quorun_engine::jobs::{Details, Error};
+use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_engine::stream_cursor::StreamCursor;
-use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, empty_source};
+use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, Submissions, empty_source};
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, Outcome, Output, Verdict};
 use quorun_text as text;
 
-use crate::app::App;
+use super::Waiter;
 use crate::error::{ApiError, ErrorType};
 use crate::render::values::us_to_ms;
 use crate::request::admission::Admission;
@@ -33,7 +33,7 @@ use crate::request::schemas;
 use crate::request::{Requester, body};
 
 /// Maximum time to wait for the end of the job. The client can look up the job later.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 const JOB_ID: &str = "quorun-job-id";
 const VERDICT: &str = "quorun-verdict";
@@ -107,7 +107,8 @@ pub fn read(query: RawQuery) -> Result<Params, ApiError> {
     ]))),
 )]
 pub async fn run(
-    State(app): State<App>,
+    State(submissions): State<Submissions>,
+    State(waiter): State<Waiter>,
     requester: Requester,
     language: Result<Path<String>, PathRejection>,
     query: RawQuery,
@@ -116,8 +117,8 @@ pub async fn run(
 ) -> Result<Response, ApiError> {
     let params = read(query)?;
     let language = path(language)?;
-    let name = app.submissions.rules().language(&language)?.name.clone();
-    let limit = app.submissions.ceilings().source_bytes;
+    let name = submissions.rules().language(&language)?.name.clone();
+    let limit = submissions.ceilings().source_bytes;
     let (admission, body) = requester.admit(&headers, body, limit, true).await?;
     let Admission { mut place, waits } = admission;
     let bytes = body::raw(&headers, body, limit)
@@ -153,14 +154,15 @@ pub async fn run(
         stdin: params.stdin.map(Data::Text),
         ..Draft::default()
     };
-    let mut accepted = super::submit_draft(&app, &requester, place, draft, key).await?;
+    let caller = requester.principal();
+    let mut accepted = submissions.submit(&caller, place, draft, key).await?;
     let job = accepted.job;
     if params.stream {
-        return Ok(streamed(&app, job, waits, params.only_stdout));
+        return Ok(streamed(&waiter.jobs, job, waits, params.only_stdout));
     }
     let waited = tokio::select! {
-        waited = app.jobs.finish(&mut accepted, Instant::now() + PATIENCE) => waited?,
-        () = app.shutdown_grace_over() => {
+        waited = waiter.jobs.finish(&mut accepted, Instant::now() + TIMEOUT) => waited?,
+        () = waiter.shutdown.grace_over() => {
             return Err(ApiError::new(ErrorType::NodeEnding,
                 format!("job {job} was accepted and goes on; ask another node for it at /v1/jobs/{job}"),
             )
@@ -171,7 +173,7 @@ pub async fn run(
     match waited {
         Some(details) => Ok(answer(&details, params.only_stdout)),
         None => Err(ApiError::new(ErrorType::NotFinished,
-            format!("job {job} was accepted but has not finished in {PATIENCE:?}; ask for it at /v1/jobs/{job}"),
+            format!("job {job} was accepted but has not finished in {TIMEOUT:?}; ask for it at /v1/jobs/{job}"),
         )
         .with("job", job.to_string())),
     }
@@ -224,16 +226,16 @@ fn behind_stdout(details: &Details, last: Option<u8>) -> Vec<u8> {
         }
         _ => lines.extend([&stderr[..], reason.as_bytes()]),
     }
-    let mut shown = Vec::new();
+    let mut rest = Vec::new();
     let mut last = last;
     for text in lines.into_iter().filter(|text| !text.is_empty()) {
         if last.is_some_and(|last| last != b'\n') {
-            shown.push(b'\n');
+            rest.push(b'\n');
         }
-        shown.extend_from_slice(text);
+        rest.extend_from_slice(text);
         last = text.last().copied();
     }
-    shown
+    rest
 }
 
 /// Returns the verdict and its reason in one line.
@@ -298,16 +300,14 @@ fn figures(details: &Details) -> HeaderMap {
 
 /// Returns the same text as without streaming, but sends stdout as it is printed. The verdict and
 /// the measurements follow as trailers.
-fn streamed(app: &App, job: JobId, waits: Option<Permit>, only_stdout: bool) -> Response {
-    let followed = app
-        .jobs
-        .follow(job, StreamCursor::from_id(None), FollowUntil::End);
+fn streamed(jobs: &Jobs, job: JobId, waits: Option<Permit>, only_stdout: bool) -> Response {
+    let followed = jobs.follow(job, StreamCursor::from_id(None), FollowUntil::End);
     let start = (Printed::Nothing, waits);
     let frames = followed
         .scan(start, move |(printed, _), item| {
             let over = *printed == Printed::All;
             let frames = (!over)
-                .then(|| stream::iter(frames(item.map(|told| told.0), printed, only_stdout)));
+                .then(|| stream::iter(frames(item.map(|(event, _)| event), printed, only_stdout)));
             ready(frames)
         })
         .flatten();

@@ -6,14 +6,14 @@ use std::time::Duration;
 use axum::Extension;
 use axum::extract::State;
 use quorun_engine::clock::now_ms;
-use quorun_engine::jobs::wait_estimate;
+use quorun_engine::jobs::{Jobs, wait_estimate};
+use quorun_engine::submission::Submissions;
 use quorun_engine::throughput::WINDOW_S;
 use quorun_ledger::{Priority, QueueSize};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::access::Caller;
-use crate::app::App;
 use crate::error::ApiError;
 use crate::render::json::Json;
 use crate::render::values::whole_ms;
@@ -113,14 +113,15 @@ pub struct Throughput {
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
 pub async fn show(
-    State(app): State<App>,
+    State(jobs): State<Jobs>,
+    State(submissions): State<Submissions>,
     Extension(caller): Extension<Caller>,
     query: RawQuery,
 ) -> Result<Json<Queue>, ApiError> {
     let parameters = Parameters::new(query)?;
     let stale = allows_stale(&parameters)?;
     let owner = caller.owner().map(|owner| owner.name);
-    let queue = app.jobs.queue(owner, stale).await?;
+    let queue = jobs.queue(owner, stale).await?;
     let counters = &queue.counters;
     let now = now_ms();
     let level = |level: Priority| {
@@ -145,7 +146,7 @@ pub async fn show(
         let QueueSize { jobs, bytes } = *waiting;
         (name.clone(), Figures { jobs, bytes })
     });
-    let bound = app.options.ceilings.queue;
+    let bound = submissions.ceilings().queue;
     let per_s = |rate: f64| (rate * 100.0).round() / 100.0;
     Ok(Json(Queue {
         jobs: counters.queued,

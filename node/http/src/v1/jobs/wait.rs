@@ -3,14 +3,12 @@
 use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-use axum::Extension;
 use axum::body::Body;
-use axum::extract::{ConnectInfo, State};
+use axum::extract::State;
 use http::HeaderMap;
 use quorun_api::bounded::BoundedVec;
 use quorun_api::job::{Job, JobSummary};
 use quorun_api::problem;
-use quorun_engine::admission::Client;
 use quorun_engine::jobs::{Error, WaitUntil};
 use quorun_ledger::{self as ledger, JobId};
 use serde::{Deserialize, Serialize};
@@ -19,16 +17,15 @@ use utoipa::openapi::schema::AnyOfBuilder;
 use utoipa::openapi::{Ref, RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
+use super::Waiter;
 use super::ids::{self, MAX_BODY, MAX_IDS};
-use super::include::{self, Include};
-use crate::access::Caller;
-use crate::app::App;
+use super::include::{Include, JobRenderer};
 use crate::error::ApiError;
 use crate::render;
 use crate::render::json::Json;
 use crate::request::query::{MAX_WAIT_S, Parameters, RawQuery};
 use crate::request::schemas;
-use crate::request::{admission, body};
+use crate::request::{Requester, body};
 
 /// Jobs to wait for.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -62,7 +59,7 @@ impl WaitRequest {
             .with("value", seconds)
             .with("limit", 0));
         }
-        let patience = Duration::from_secs_f64(seconds.min(MAX_WAIT_S as f64));
+        let timeout = Duration::from_secs_f64(seconds.min(MAX_WAIT_S as f64));
         let until = self.until.as_ref().map(|until| until.to_ascii_lowercase());
         let until = match until.as_deref() {
             None | Some("all") => WaitUntil::All,
@@ -75,7 +72,7 @@ impl WaitRequest {
                 ));
             }
         };
-        Ok((ids, until, patience))
+        Ok((ids, until, timeout))
     }
 }
 
@@ -146,31 +143,35 @@ pub struct MissingJob {
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
 pub async fn wait(
-    State(app): State<App>,
-    ConnectInfo(client): ConnectInfo<Client>,
-    Extension(caller): Extension<Caller>,
+    State(waiter): State<Waiter>,
+    State(renderer): State<JobRenderer>,
+    requester: Requester,
     query: RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Waited>, ApiError> {
     let include = Include::read(&Parameters::new(query)?)?;
-    let _waits = admission::waiting_slot(&app, client)?;
+    let _waits = requester.waiting_slot()?;
     let bytes = body::read(&headers, body, MAX_BODY).await?;
-    let (ids, until, patience) = body::json::<WaitRequest>(&bytes)?.check()?;
-    let deadline = Instant::now() + patience;
-    let waited = app
+    let (ids, until, timeout) = body::json::<WaitRequest>(&bytes)?.check()?;
+    let deadline = Instant::now() + timeout;
+    let waited = waiter
         .jobs
-        .wait_for(ids, caller.only(), until, deadline, app.closing.cancelled())
+        .wait_for(
+            ids,
+            requester.caller.only(),
+            until,
+            deadline,
+            waiter.shutdown.begun(),
+        )
         .await?;
     let jobs: Vec<ledger::Job> = waited
         .jobs
         .iter()
         .filter_map(|(_, job)| job.clone())
         .collect();
-    let mut jobs = include::show_jobs(&app, client, include, &jobs)
-        .await?
-        .into_iter();
-    let shown = waited.jobs.iter().map(|(id, job)| {
+    let mut jobs = renderer.many(&requester, include, &jobs).await?.into_iter();
+    let items = waited.jobs.iter().map(|(id, job)| {
         let found = job.as_ref().and_then(|_| jobs.next());
         match found {
             Some(job) => WaitedItem::Job(Box::new(job)),
@@ -182,7 +183,7 @@ pub async fn wait(
     });
     Ok(Json(Waited {
         done: waited.done,
-        jobs: shown.collect(),
+        jobs: items.collect(),
     }))
 }
 
@@ -222,9 +223,9 @@ mod tests {
             wait in fuzz::bodies(&json!({ "ids": [ID, ID], "until": "any", "timeout_s": 1.5 }), fuzz::NAMES),
         ) {
             match body::json::<WaitRequest>(&wait).and_then(|request| request.check()) {
-                Ok((ids, _, patience)) => {
+                Ok((ids, _, timeout)) => {
                     prop_assert!((1..=MAX_IDS).contains(&ids.len()));
-                    prop_assert!(patience <= Duration::from_secs(MAX_WAIT_S));
+                    prop_assert!(timeout <= Duration::from_secs(MAX_WAIT_S));
                 }
                 Err(problem) => fuzz::assert_actionable(&problem),
             }

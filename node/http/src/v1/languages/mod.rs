@@ -13,20 +13,13 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode, header};
 use quorun_api::language::{Language, LanguageLimits, LanguageList, LanguageNode};
 use quorun_api::words::{ImageState, Origin};
-use quorun_engine::jobs::Error;
 use quorun_engine::languages::Catalogue;
 
-use crate::app::App;
 use crate::error::ApiError;
 use crate::render::etag;
 use crate::render::json::{Json, text};
 use crate::render::language::render;
 use crate::request::path_parameters::path;
-
-/// Returns the error for a rejected submission, which says so if no node can get its language.
-pub async fn rejection(app: &App, error: Error) -> ApiError {
-    app.catalogue.explain(error).await.into()
-}
 
 /// Returns a language as an example for the OpenAPI document.
 pub fn example() -> Language {

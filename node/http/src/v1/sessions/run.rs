@@ -24,7 +24,6 @@ use super::state::{self, Report};
 use crate::error::{ApiError, ErrorType};
 use crate::render;
 use crate::request::draft;
-use crate::v1::languages;
 use crate::v1::sessions::Guest;
 
 /// Label of all jobs of sessions.
@@ -213,7 +212,7 @@ pub async fn advance(
             }
             // Another client was faster.
             Err(Error::KeyConflict { .. }) => guest.app.jobs.linearize().await?,
-            Err(error) => return Err(languages::rejection(&guest.app, error).await),
+            Err(error) => return Err(guest.app.submissions.explain(error).await.into()),
         }
     }
 }
