@@ -45,8 +45,8 @@ pub use runs::RunSubmitter;
 pub(crate) use runs::early_node;
 pub use submit::{Accepted, SubmissionPermit};
 
-/// Time limit of a proposal or of a linearizable read. After it the client is told to retry.
-pub const DEADLINE: Duration = Duration::from_secs(10);
+pub use crate::ledger::DEADLINE;
+
 const _: () = assert!(MIN_RETENTION.as_secs() >= 3 * DEADLINE.as_secs());
 
 /// The cluster's jobs, accessed through this node.

@@ -1,11 +1,29 @@
-//! Reads of this node's copy of the ledger that do not block the async threads.
+//! Access to the ledger: reads of this node's copy that do not block the async threads, and
+//! proposals.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{Handle, Records};
-use quorun_ledger::{NodeId, StoreError, View};
+use quorun_consensus::{Handle, ProposeError, Records};
+use quorun_ledger::{Command, NodeId, Reply, StoreError, View};
 use tokio::time::{Instant, timeout_at};
+
+/// Maximum time for which a request waits for the leader.
+pub const DEADLINE: Duration = Duration::from_secs(10);
+
+/// Reasons why a request cannot use the ledger now.
+#[derive(Debug, thiserror::Error)]
+pub enum Unavailable {
+    /// No leader was reached.
+    #[error("no leader was reached")]
+    NoLeader,
+    /// This node is shutting down.
+    #[error("this node is shutting down")]
+    Stopped,
+    /// This node's copy could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadFailed),
+}
 
 /// Reasons why a read of the ledger fails.
 #[derive(Debug, thiserror::Error)]
@@ -94,4 +112,17 @@ pub fn has_rules(consensus: &Handle, rules: u32) -> BoxFuture<'_, Result<bool, R
         }
         Ok(true)
     })
+}
+
+/// Proposes a command of an operator.
+pub(crate) async fn propose(consensus: &Handle, command: Command) -> Result<Reply, ProposeError> {
+    let deadline = Instant::now() + DEADLINE;
+    consensus.propose(command, deadline).await
+}
+
+/// Waits until this node's ledger includes all changes that any node has confirmed before now.
+pub(crate) async fn catch_up(consensus: &Handle) -> Result<(), Unavailable> {
+    let deadline = Instant::now() + DEADLINE;
+    let caught_up = consensus.linearize(deadline).await;
+    caught_up.map_err(|_| Unavailable::NoLeader)
 }

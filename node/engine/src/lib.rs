@@ -36,6 +36,7 @@ pub mod limits;
 pub mod liveness;
 pub mod membership;
 pub mod metrics;
+pub mod monitoring;
 pub mod network;
 pub mod output_log;
 pub mod peer_service;

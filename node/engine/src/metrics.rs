@@ -1,5 +1,5 @@
-//! Metrics of a node. This module and `callbacks` count events; `exporter` adds the values that are
-//! read at each scrape, and encodes all of them.
+//! Metrics of a node. This module and `callbacks` count events; `monitoring` adds the values that
+//! are read at each scrape, and encodes all of them.
 //!
 //! Metrics describe one node since its start. The exceptions begin with `quorun_ledger_`. They
 //! describe the ledger, and are the same on all nodes that have applied the same entries, so they
@@ -7,8 +7,6 @@
 //! node has applied since its start.
 
 mod callbacks;
-mod exporter;
-mod scrape;
 
 use std::sync::Arc;
 
@@ -21,8 +19,6 @@ use quorun_metrics::Histogram;
 use crate::admission::{LimitExceeded, Resource, Scope};
 
 pub use callbacks::{AttemptResult, CallbackMetrics, LookupResult};
-pub use exporter::Exporter;
-pub use scrape::FileFigures;
 
 /// Counters that differ in the value of one label.
 #[derive(Clone, Debug)]
@@ -168,7 +164,7 @@ pub struct Inner {
     retries: Counter,
     finishes: Counter,
     /// The counters under their names.
-    registry: Registry,
+    pub(crate) registry: Registry,
 }
 
 impl Default for Metrics {

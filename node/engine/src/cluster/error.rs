@@ -6,7 +6,7 @@ use quorun_consensus::{ProposeError, Status};
 use quorun_ledger::{NodeId, Reply};
 
 use crate::jobs;
-use crate::ledger::ReadFailed;
+use crate::ledger::{ReadFailed, Unavailable};
 
 /// Reasons why a request about the cluster fails.
 #[derive(Debug, thiserror::Error)]
@@ -102,6 +102,12 @@ impl From<ProposeError> for Error {
             ProposeError::Stopped => jobs::Error::Stopped.into(),
             ProposeError::Unknown => Self::Unconfirmed,
         }
+    }
+}
+
+impl From<Unavailable> for Error {
+    fn from(error: Unavailable) -> Self {
+        Self::Cluster(error.into())
     }
 }
 

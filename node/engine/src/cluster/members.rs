@@ -12,9 +12,9 @@ use quorun_proto::v1::MoveLeaderRequest;
 use tonic::Code;
 use tracing::info;
 
-use super::{Cluster, Error, Inner, catch_up, propose};
-use crate::jobs::{self, DEADLINE};
-use crate::ledger;
+use super::{Cluster, Error, Inner};
+use crate::jobs;
+use crate::ledger::{self, DEADLINE, catch_up, propose};
 use crate::limits::split_host_port;
 use crate::reconciler::has_majority;
 

@@ -5,13 +5,12 @@ mod members;
 mod overview;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{ClusterId, Handle, ProposeError};
+use quorun_consensus::{ClusterId, Handle};
 use quorun_ledger::{Command, Reply};
 
-use crate::jobs::{self, DEADLINE};
+use crate::ledger::{catch_up, propose};
 use crate::liveness::Liveness;
 use crate::membership::Membership;
 use crate::settings::{ClusterSettings, NewSettings};
@@ -83,17 +82,4 @@ impl Cluster {
             }
         })
     }
-}
-
-/// Proposes a command of an operator.
-pub(crate) async fn propose(consensus: &Handle, command: Command) -> Result<Reply, ProposeError> {
-    let deadline = Instant::now() + DEADLINE;
-    consensus.propose(command, deadline.into()).await
-}
-
-/// Waits until this node's ledger includes all changes that any node has confirmed before now.
-pub(crate) async fn catch_up(consensus: &Handle) -> Result<(), jobs::Error> {
-    let deadline = Instant::now() + DEADLINE;
-    let caught_up = consensus.linearize(deadline.into()).await;
-    caught_up.map_err(|_| jobs::Error::NoLeader)
 }

@@ -20,7 +20,6 @@ use tracing::{debug, info, warn};
 use super::{Error, Files};
 use crate::jobs::{self, DEADLINE};
 use crate::ledger;
-use crate::metrics::FileFigures;
 
 /// Time for which a copy is kept although no record names the file. The record of a new file is
 /// written after its copies.
@@ -35,6 +34,23 @@ pub(super) const AT_ONCE: usize = 4;
 const CHECK_EVERY: Duration = Duration::from_secs(3_600);
 /// Pause after the check of a file, as a multiple of the time that the check took.
 const CHECK_SLOWLY: u32 = 50;
+
+/// Number of files on this node, and its work on them.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FileFigures {
+    /// Undamaged files on this node's disk.
+    pub here: quorun_ledger::FileTotals,
+    /// True if they are only those that the node has used.
+    pub is_cache: bool,
+    /// Number of files copied from other nodes since the start.
+    pub copied: u64,
+    /// Number of copies found to be damaged since the start.
+    pub damaged: u64,
+    /// Number of failed requests to the object storage since the start.
+    pub storage_errors: u64,
+    /// Free space on the disk, in bytes.
+    pub disk_free_bytes: u64,
+}
 
 impl Files {
     /// Time within which the record of a new file must be written after its copies.

@@ -54,6 +54,7 @@ use crate::ledger;
 
 pub use backup::BackedUp;
 pub use content::Content;
+pub use copies::FileFigures;
 pub use error::Error;
 pub use objects::Objects;
 pub use outage::StorageWatch;

@@ -5,7 +5,7 @@ use quorun_ledger::{JobId, Owner, Rejection};
 
 use super::DEADLINE;
 use crate::disk_space::Low;
-use crate::ledger::ReadFailed;
+use crate::ledger::{ReadFailed, Unavailable};
 use crate::metrics::Failure;
 
 /// Reasons why a request about jobs fails.
@@ -156,6 +156,16 @@ impl Error {
             Self::NoLeader => Some(Failure::NoLeader),
             Self::Unknown { .. } => Some(Failure::Unconfirmed),
             _ => None,
+        }
+    }
+}
+
+impl From<Unavailable> for Error {
+    fn from(error: Unavailable) -> Self {
+        match error {
+            Unavailable::NoLeader => Self::NoLeader,
+            Unavailable::Stopped => Self::Stopped,
+            Unavailable::Read(error) => Self::Ledger(error),
         }
     }
 }

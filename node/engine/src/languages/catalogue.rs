@@ -14,7 +14,6 @@ use tonic::Code;
 
 use super::Error;
 use crate::image_manager::{FAILED, ImageManager, PRESENT};
-use crate::jobs;
 use crate::language_registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
 
 /// Maximum time for a node to report the state of its languages.
@@ -198,32 +197,26 @@ impl Catalogue {
         })
     }
 
-    /// Refines the error of a rejected submission.
-    ///
-    /// If no node can run the language, this asks the nodes whether that may change soon. Without
-    /// that, a client that follows `Retry-After` could retry forever.
-    pub fn explain(&self, error: jobs::Error) -> BoxFuture<'_, Error> {
+    /// Returns an error if every node has reported that it cannot get a language. A client whose
+    /// submission no node can run would otherwise retry forever.
+    pub fn unavailable<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Option<Error>> {
         Box::pin(async move {
-            let jobs::Error::LanguageNotReady(name) = &error else {
-                return error.into();
-            };
             let listing = self.listing(Age::Recent).await;
             // A node that is only away for a while may bring the language back.
             let status = named(&listing.languages, name)
                 .filter(|known| !listing.languages.may_come_back(&known.needs()))
                 .map(|known| listing.status(known))
-                .filter(|status| !status.nodes.is_empty() && status.failed() == status.nodes.len());
-            let Some(status) = status else {
-                return error.into();
-            };
+                .filter(|status| {
+                    !status.nodes.is_empty() && status.failed() == status.nodes.len()
+                })?;
             let reasons = status.nodes.into_iter().map(|(node, report)| {
                 let reason = report.ok().map(|report| report.reason);
                 (node, reason.filter(|reason| !reason.is_empty()))
             });
-            Error::Unavailable {
-                name: name.clone(),
+            Some(Error::Unavailable {
+                name: name.to_owned(),
                 reasons: reasons.collect(),
-            }
+            })
         })
     }
 

@@ -9,9 +9,9 @@ use tracing::info;
 
 use super::catalogue::{Age, Catalogue, LanguageStatus, NoReport, Reports, find, named};
 use super::{Definition, DefinitionError, Error, PartialStepLimits, check_maximum, define};
-use crate::cluster::{catch_up, propose};
+use crate::image_name;
 use crate::language_registry::{RegisteredLanguage, Snapshot};
-use crate::{image_name, ledger};
+use crate::ledger::{self, catch_up, propose};
 
 /// Maximum time for a registry to report the digest of an image.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -7,9 +7,8 @@ use quorun_consensus::ProposeError;
 use quorun_ledger::{NodeId, Rejection, Reply};
 use serde_json::Value;
 
-use crate::jobs;
 use crate::language_registry::Snapshot;
-use crate::ledger::ReadFailed;
+use crate::ledger::{ReadFailed, Unavailable};
 
 /// Reasons why a request about a language fails.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +86,7 @@ pub enum Error {
     Unexpected(Box<Reply>),
     /// The cluster or this node cannot handle the request now.
     #[error(transparent)]
-    Cluster(#[from] jobs::Error),
+    Cluster(#[from] Unavailable),
 }
 
 fn listed(reasons: &BTreeMap<NodeId, Option<String>>) -> String {
@@ -119,8 +118,8 @@ impl Error {
 impl From<ProposeError> for Error {
     fn from(error: ProposeError) -> Self {
         match error {
-            ProposeError::Unavailable => jobs::Error::NoLeader.into(),
-            ProposeError::Stopped => jobs::Error::Stopped.into(),
+            ProposeError::Unavailable => Unavailable::NoLeader.into(),
+            ProposeError::Stopped => Unavailable::Stopped.into(),
             ProposeError::Unknown => Self::Unconfirmed,
         }
     }

@@ -16,7 +16,7 @@ use crate::caller::Principal;
 use crate::files::{self, Files, Problems};
 use crate::jobs::{self, Accepted, Jobs, SubmissionPermit};
 use crate::language_registry::LanguageRegistry;
-use crate::languages::{self, Catalogue};
+use crate::languages::Catalogue;
 use crate::limits::Ceilings;
 use crate::settings::ClusterSettings;
 use crate::{ledger, network};
@@ -150,13 +150,15 @@ impl Submissions {
         })
     }
 
-    /// Refines the error of a rejected job. See [`Catalogue::explain`].
+    /// Refines the error of a rejected job. See [`Catalogue::unavailable`].
     pub fn explain(&self, error: jobs::Error) -> BoxFuture<'_, Error> {
         Box::pin(async move {
-            match self.inner.catalogue.explain(error).await {
-                languages::Error::Cluster(error) => Error::Jobs(error),
-                error => Error::Language(error),
+            if let jobs::Error::LanguageNotReady(name) = &error
+                && let Some(unavailable) = self.inner.catalogue.unavailable(name).await
+            {
+                return Error::Language(unavailable);
             }
+            Error::Jobs(error)
         })
     }
 

@@ -20,7 +20,7 @@ parts! {
     catalogue: quorun_engine::languages::Catalogue,
     cluster: quorun_engine::cluster::Cluster,
     consensus: quorun_consensus::Handle,
-    exporter: quorun_engine::metrics::Exporter,
+    exporter: quorun_engine::monitoring::Exporter,
     files: quorun_engine::files::Files,
     history: quorun_engine::history::History,
     jobs: quorun_engine::jobs::Jobs,

@@ -1,5 +1,6 @@
 //! Responses to the errors of requests about languages.
 
+use quorun_engine::jobs;
 use quorun_engine::languages::{DefinitionError, Error};
 use quorun_engine::submission::Invalid;
 use serde_json::{Value, json};
@@ -43,7 +44,7 @@ impl From<Error> for ApiError {
             Error::Unconfirmed => Self::new(ErrorType::Unconfirmed, detail).retry(),
             Error::NodeEnding(_) => Self::new(ErrorType::NodeEnding, detail).retry(),
             Error::Unexpected(_) => Self::new(ErrorType::Internal, detail),
-            Error::Cluster(error) => error.into(),
+            Error::Cluster(error) => jobs::Error::from(error).into(),
         }
     }
 }

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode, header};
-use quorun_engine::metrics::Exporter;
+use quorun_engine::monitoring::Exporter;
 
 use crate::app::request_metrics::RequestMetrics;
 use crate::error::ApiError;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
-use quorun_engine::metrics::Exporter;
+use quorun_engine::monitoring::Exporter;
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
 use tokio::task::JoinHandle;

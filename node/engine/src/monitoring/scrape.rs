@@ -11,8 +11,9 @@ use quorun_consensus::{Handle, Status};
 use quorun_executor::Executor;
 use quorun_ledger::{FileTotals, Node, NodeId};
 
-use super::Metrics;
 use crate::admission::{AdmissionControl, Resource};
+use crate::files::FileFigures;
+use crate::metrics::Metrics;
 use crate::process::{self, Process};
 
 /// State of a node at one scrape.
@@ -433,21 +434,4 @@ fn process_of(process: &Process, page: &mut Page<'_>) -> fmt::Result {
         "When the process began, since 1970",
         &ConstGauge::new(process.started),
     )
-}
-
-/// Number of files on this node, and its work on them.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct FileFigures {
-    /// Undamaged files on this node's disk.
-    pub here: quorun_ledger::FileTotals,
-    /// True if they are only those that the node has used.
-    pub is_cache: bool,
-    /// Number of files copied from other nodes since the start.
-    pub copied: u64,
-    /// Number of copies found to be damaged since the start.
-    pub damaged: u64,
-    /// Number of failed requests to the object storage since the start.
-    pub storage_errors: u64,
-    /// Free space on the disk, in bytes.
-    pub disk_free_bytes: u64,
 }

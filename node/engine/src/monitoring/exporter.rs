@@ -8,13 +8,13 @@ use prometheus_client::registry::Registry;
 use quorun_consensus::Handle;
 use quorun_executor::Executor;
 
-use super::Metrics;
 use super::scrape::{LedgerFigures, Scrape};
 use crate::admission::AdmissionControl;
 use crate::files::Files;
 use crate::jobs::Error;
 use crate::ledger::{self, ReadFailed};
 use crate::membership::Membership;
+use crate::metrics::Metrics;
 
 /// Maximum number of pending callbacks that are counted. Each scrape counts them again.
 const MAX_COUNTED: usize = 20_000;
