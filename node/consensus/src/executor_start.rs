@@ -24,7 +24,8 @@ pub(crate) fn start(
     options: Options,
     members: BTreeMap<NodeId, Member>,
     peers: Arc<Peers>,
-    (shutdown, ended): (watch::Sender<bool>, watch::Receiver<()>),
+    shutdown: watch::Sender<bool>,
+    ended: watch::Receiver<()>,
 ) -> (Handle, mpsc::UnboundedReceiver<Notice>) {
     let (id, patience) = (options.id, 2 * options.election_max);
     let appends = Arc::new(Histogram::of_times());

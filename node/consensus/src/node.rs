@@ -17,6 +17,7 @@ use tonic::transport::server::{Connected, TcpIncoming};
 use crate::clock::Clocks;
 use crate::confirm::Confirmer;
 use crate::error::Error;
+use crate::feeds::Feeds;
 use crate::handle::{Handle, Role, Shared};
 use crate::history_guard::HistoryGuard;
 use crate::log_storage::LogStorage;
@@ -201,8 +202,7 @@ where
     ));
     let (id, (shutdown_tx, shutdown)) = (options.id, watch::channel(false));
     if let Some(members) = options.upstreams.clone() {
-        let (handle, notices) =
-            executor_start::start(options, members, peers, (shutdown_tx, ended));
+        let (handle, notices) = executor_start::start(options, members, peers, shutdown_tx, ended);
         let node = Running {
             id,
             member: None,
@@ -211,64 +211,17 @@ where
         };
         return Ok((node, handle, notices));
     }
-    let location = Location {
-        data_dir: options.data_dir.clone(),
-        cluster: options.cluster,
-        node: options.id,
-    };
-    let opened = blocking(move || quorun_storage::open(&location)).await;
-    let (log, ledger) = opened.map_err(|error| Error::storage(&error))??;
-    let clocks = Arc::new(Clocks::new(options.id));
-    let metrics = Arc::new(Metrics::new(log.appends(), clocks.clone()));
-
-    let (notify, mut notices) = mpsc::unbounded_channel();
     let (fatal_tx, fatal) = watch::channel(None);
-    let transfers = SnapshotTransfers::default();
-    let machine = StateMachine::new(ledger.clone(), log.durable(), notify.clone())
-        .telling(fatal_tx.clone())
-        .measured(metrics.clone());
-    let feeds = machine.feeds.clone();
-    if let Err(error) = metrics.follow(&ledger).and_then(|()| feeds.reset()) {
-        log.close();
-        ledger.close();
-        return Err(Error::storage(&error));
-    }
-    // Must start before Raft, which first applies the entries that the ledger does not have on
-    // disk.
-    tokio::spawn(ledger.clone().flush_when_full());
-    let raft = Raft::build(
-        options.id,
-        config,
-        Connections {
-            peers: peers.clone(),
-            transfers: transfers.clone(),
-            clocks: clocks.clone(),
-            history: log.history(),
-        },
-        LogStorage(log.clone()),
-        machine,
-    )
-    .await;
-    let raft = match raft {
-        Ok(raft) => raft,
-        Err(fatal) => {
-            log.close();
-            ledger.close();
-            return Err(Error::storage(&fatal));
-        }
-    };
-
-    // Raft has now applied the log entries that the SSTables lack. Most of them had been applied
-    // before the restart.
-    let mut resumed = false;
-    while notices.try_recv().is_ok() {
-        resumed = true;
-    }
-    if resumed {
-        // The receiver still exists in this function.
-        let _ = notify.send(Notice::Resumed);
-    }
-
+    let Opened {
+        raft,
+        log,
+        ledger,
+        clocks,
+        metrics,
+        feeds,
+        transfers,
+        notices,
+    } = open(&options, config, &peers, &fatal_tx).await?;
     let guard = HistoryGuard {
         log: log.clone(),
         ledger: ledger.clone(),
@@ -276,41 +229,11 @@ where
         fatal: fatal_tx.clone(),
     };
     let (formation_tx, formation) = watch::channel(Formation::New);
-    let incarnation = options.incarnation;
-    // The bug that skips the check against the log's watermark skips the startup loss check too.
-    #[cfg(feature = "bugs")]
-    let incarnation = incarnation.filter(|_| !quorun_ledger::bugs::Bug::SkipWatermark.is_on());
-    let startup_check = incarnation.map(|incarnation| {
-        let mut members = options.members.clone();
-        members.extend(ledger.members());
-        formation_tx.send_replace(Formation::at_start(&guard, options.id, &members));
-        StartupCheck {
-            id: options.id,
-            incarnation,
-            guard: guard.clone(),
-            members,
-            form_incomplete: options.form_incomplete,
-            peers: peers.clone(),
-            formation: formation_tx,
-        }
-    });
+    let startup_check = startup_check(&options, &guard, &peers, formation_tx);
     let peer_progress = PeerProgress::default();
     let forgotten = fatal_tx.clone();
     let (status_tx, status) = watch::channel(Status::default());
-    tokio::spawn(watch_store(log.failure(), fatal_tx.clone()));
-    tokio::spawn(watch_store(ledger.failure(), fatal_tx.clone()));
-    tokio::spawn({
-        let (ledger, fatal) = (ledger.clone(), fatal_tx.clone());
-        async move {
-            match ledger.check_in_background().await {
-                Ok(true) => tracing::info!("the ledger's records are what was written"),
-                Ok(false) => {}
-                Err(error) => {
-                    fatal.send_replace(Some(format!("the ledger is damaged: {error}")));
-                }
-            }
-        }
-    });
+    watch_stores(&log, &ledger, &fatal_tx);
     let (progress_tx, progress) = watch::channel(Progress::default());
     tokio::spawn(snapshot_policy::run(
         raft.clone(),
@@ -379,29 +302,18 @@ where
         }),
     };
     let service = ConsensusServer::new(Service::new(
-        raft.clone(),
         proposer,
         peer_progress,
         confirmer,
         clocks,
         guard,
-        (feeds, status),
+        feeds,
+        status,
     ))
     .max_decoding_message_size(MAX_MESSAGE)
     .max_encoding_message_size(MAX_MESSAGE);
     let server = server.spawn(extra(&handle).add_service(service), incoming);
-    match startup_check {
-        None => raft.run(),
-        Some(startup_check) => {
-            let raft = raft.clone();
-            tokio::spawn(async move {
-                match startup_check.run().await {
-                    Ok(()) => raft.run(),
-                    Err(error) => drop(forgotten.send_replace(Some(error.to_string()))),
-                }
-            });
-        }
-    }
+    run_after(startup_check, raft.clone(), forgotten);
     tracing::info!(node = id, cluster = %options.cluster, "consensus started");
     let node = Running {
         id,
@@ -410,6 +322,158 @@ where
         server,
     };
     Ok((node, handle, notices))
+}
+
+/// The stores of a member, and its Raft, which does not run yet.
+struct Opened {
+    raft: Raft,
+    log: LogStore,
+    ledger: LedgerStore,
+    clocks: Arc<Clocks>,
+    metrics: Arc<Metrics>,
+    feeds: Arc<Feeds>,
+    transfers: SnapshotTransfers,
+    notices: mpsc::UnboundedReceiver<Notice>,
+}
+
+/// Opens the stores and builds Raft, which applies the entries that the ledger lacks.
+async fn open(
+    options: &Options,
+    config: Arc<openraft::Config>,
+    peers: &Arc<Peers>,
+    fatal: &watch::Sender<Option<String>>,
+) -> Result<Opened, Error> {
+    let location = Location {
+        data_dir: options.data_dir.clone(),
+        cluster: options.cluster,
+        node: options.id,
+    };
+    let opened = blocking(move || quorun_storage::open(&location)).await;
+    let (log, ledger) = opened.map_err(|error| Error::storage(&error))??;
+    let clocks = Arc::new(Clocks::new(options.id));
+    let metrics = Arc::new(Metrics::new(log.appends(), clocks.clone()));
+
+    let (notify, mut notices) = mpsc::unbounded_channel();
+    let transfers = SnapshotTransfers::default();
+    let machine = StateMachine::new(ledger.clone(), log.durable(), notify.clone())
+        .telling(fatal.clone())
+        .measured(metrics.clone());
+    let feeds = machine.feeds.clone();
+    if let Err(error) = metrics.follow(&ledger).and_then(|()| feeds.reset()) {
+        log.close();
+        ledger.close();
+        return Err(Error::storage(&error));
+    }
+    // Must start before Raft, which first applies the entries that the ledger does not have on
+    // disk.
+    tokio::spawn(ledger.clone().flush_when_full());
+    let raft = Raft::build(
+        options.id,
+        config,
+        Connections {
+            peers: peers.clone(),
+            transfers: transfers.clone(),
+            clocks: clocks.clone(),
+            history: log.history(),
+        },
+        LogStorage(log.clone()),
+        machine,
+    )
+    .await;
+    let raft = match raft {
+        Ok(raft) => raft,
+        Err(error) => {
+            log.close();
+            ledger.close();
+            return Err(Error::storage(&error));
+        }
+    };
+
+    // Raft has now applied the log entries that the SSTables lack. Most of them had been applied
+    // before the restart.
+    let mut resumed = false;
+    while notices.try_recv().is_ok() {
+        resumed = true;
+    }
+    if resumed {
+        // The receiver still exists in this function.
+        let _ = notify.send(Notice::Resumed);
+    }
+
+    Ok(Opened {
+        raft,
+        log,
+        ledger,
+        clocks,
+        metrics,
+        feeds,
+        transfers,
+        notices,
+    })
+}
+
+/// Returns the check for lost data that must pass before Raft runs, if the options ask for one.
+fn startup_check(
+    options: &Options,
+    guard: &HistoryGuard,
+    peers: &Arc<Peers>,
+    formation: watch::Sender<Formation>,
+) -> Option<StartupCheck> {
+    let incarnation = options.incarnation;
+    // The bug that skips the check against the log's watermark skips the startup loss check too.
+    #[cfg(feature = "bugs")]
+    let incarnation = incarnation.filter(|_| !quorun_ledger::bugs::Bug::SkipWatermark.is_on());
+    incarnation.map(|incarnation| {
+        let mut members = options.members.clone();
+        members.extend(guard.ledger.members());
+        formation.send_replace(Formation::at_start(guard, options.id, &members));
+        StartupCheck {
+            id: options.id,
+            incarnation,
+            guard: guard.clone(),
+            members,
+            form_incomplete: options.form_incomplete,
+            peers: peers.clone(),
+            formation,
+        }
+    })
+}
+
+/// Lets Raft run once the check has passed. A failed check ends consensus.
+fn run_after(
+    startup_check: Option<StartupCheck>,
+    raft: Raft,
+    fatal: watch::Sender<Option<String>>,
+) {
+    match startup_check {
+        None => raft.run(),
+        Some(startup_check) => {
+            tokio::spawn(async move {
+                match startup_check.run().await {
+                    Ok(()) => raft.run(),
+                    Err(error) => drop(fatal.send_replace(Some(error.to_string()))),
+                }
+            });
+        }
+    }
+}
+
+/// Ends consensus when a store fails, or the ledger's records turn out to be damaged.
+fn watch_stores(log: &LogStore, ledger: &LedgerStore, fatal: &watch::Sender<Option<String>>) {
+    tokio::spawn(watch_store(log.failure(), fatal.clone()));
+    tokio::spawn(watch_store(ledger.failure(), fatal.clone()));
+    tokio::spawn({
+        let (ledger, fatal) = (ledger.clone(), fatal.clone());
+        async move {
+            match ledger.check_in_background().await {
+                Ok(true) => tracing::info!("the ledger's records are what was written"),
+                Ok(false) => {}
+                Err(error) => {
+                    fatal.send_replace(Some(format!("the ledger is damaged: {error}")));
+                }
+            }
+        }
+    });
 }
 
 /// Ends consensus when a store fails, even if nothing is being written.

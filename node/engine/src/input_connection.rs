@@ -39,15 +39,18 @@ impl InputConnection {
     /// node and its worker has not noticed the assignment yet, the call waits. Drop the future when
     /// the attempt is over.
     pub fn open<'a>(
-        (channels, consensus): (&'a InputChannels, &'a Handle),
-        (me, node): (NodeId, NodeId),
-        attempt: (JobId, u32),
+        channels: &'a InputChannels,
+        consensus: &'a Handle,
+        me: NodeId,
+        node: NodeId,
+        job: JobId,
+        attempt: u32,
     ) -> BoxFuture<'a, Result<Self, ConnectionLost>> {
         Box::pin(async move {
             if node == me {
                 let mut opened = channels.opened();
                 loop {
-                    if let Some(client_end) = channels.attach(attempt) {
+                    if let Some(client_end) = channels.attach((job, attempt)) {
                         return Ok(Self::Local(client_end));
                     }
                     // This cannot fail, because `channels` holds the sender.
@@ -59,8 +62,8 @@ impl InputConnection {
             })?;
             let (events, to_node) = mpsc::channel(BUFFERED_EVENTS);
             let first = attach_request::Said::Attempt(AttachTo {
-                job: attempt.0.to_string(),
-                attempt: attempt.1,
+                job: job.to_string(),
+                attempt,
             });
             let first = AttachRequest { said: Some(first) };
             let requests = futures::stream::iter([first]).chain(ReceiverStream::new(to_node));

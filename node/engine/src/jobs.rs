@@ -363,8 +363,15 @@ impl Jobs {
     ) -> BoxFuture<'_, Result<InputConnection, ConnectionLost>> {
         Box::pin(async move {
             let inner = &self.inner;
-            let handles = (&inner.inputs, &inner.consensus);
-            InputConnection::open(handles, (inner.node, node), attempt).await
+            InputConnection::open(
+                &inner.inputs,
+                &inner.consensus,
+                inner.node,
+                node,
+                attempt.0,
+                attempt.1,
+            )
+            .await
         })
     }
 

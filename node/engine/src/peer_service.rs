@@ -72,11 +72,7 @@ impl PeerService {
     /// Returns what `there` finds for an attempt on this node. This node's ledger may be behind
     /// that of the caller, so the function waits for the assignment, unless the ledger shows that
     /// the attempt is over.
-    async fn find<T>(
-        &self,
-        (job, attempt): (JobId, u32),
-        there: impl Fn() -> Option<T>,
-    ) -> Option<T> {
+    async fn find<T>(&self, job: JobId, attempt: u32, there: impl Fn() -> Option<T>) -> Option<T> {
         let mut watch = self.watchers.watch(job);
         let mut opened = self.inputs.opened();
         let found = async {
@@ -232,7 +228,7 @@ impl Peer for PeerService {
         };
         let attempt = (job, request.attempt);
         let reader = self
-            .find(attempt, || self.outputs.read(attempt, from))
+            .find(attempt.0, attempt.1, || self.outputs.read(attempt, from))
             .await
             .ok_or_else(|| Status::not_found("the attempt does not run here"))?;
         let reader = if request.until_now {
@@ -271,7 +267,7 @@ impl Peer for PeerService {
             .map_err(|_| Status::invalid_argument("job is not an id"))?;
         let attempt = (job, to.attempt);
         let mut client = self
-            .find(attempt, || self.inputs.attach(attempt))
+            .find(attempt.0, attempt.1, || self.inputs.attach(attempt))
             .await
             .ok_or_else(|| Status::not_found("the attempt does not run here"))?;
         loop {

@@ -46,8 +46,16 @@ pub async fn join(
     stop: &CancellationToken,
 ) -> anyhow::Result<NodeIdentity> {
     info!(?members, peer = admission.peer, "joining a cluster");
-    let call = (Method::POST, "/v1/cluster/nodes", Some(json!(admission)));
-    let identity = ask(members, call, parse_identity, stop).await?;
+    let (path, request) = ("/v1/cluster/nodes", json!(admission));
+    let identity = ask(
+        members,
+        Method::POST,
+        path,
+        Some(&request),
+        parse_identity,
+        stop,
+    )
+    .await?;
     info!(id = identity.id, cluster = %identity.cluster, "admitted");
     Ok(identity)
 }
@@ -60,7 +68,7 @@ pub async fn join(
 pub async fn require_open(members: &[String], stop: &CancellationToken) -> anyhow::Result<()> {
     let has_name = |token: &Value| Some(!token.get("name")?.is_null());
     ensure!(
-        !ask(members, (Method::GET, "/v1/token", None), has_name, stop).await?,
+        !ask(members, Method::GET, "/v1/token", None, has_name, stop).await?,
         "the cluster wants tokens, and this node would let its clients in without: give it the same --tokens FILE"
     );
     Ok(())
@@ -79,7 +87,7 @@ pub async fn upstreams(
 ) -> anyhow::Result<BTreeMap<NodeId, Member>> {
     let parse = |body: &Value| Cluster::deserialize(body).ok();
     loop {
-        let found = ask(members, (Method::GET, "/v1/cluster", None), parse, stop).await?;
+        let found = ask(members, Method::GET, "/v1/cluster", None, parse, stop).await?;
         ensure!(
             found.cluster_id == cluster.to_string(),
             "--join leads to cluster {}, and this node belongs to cluster {cluster}; to join that one, use an empty --data folder",
@@ -108,7 +116,9 @@ pub async fn upstreams(
 /// Asks the members in turn, repeatedly, until one answers with success.
 async fn ask<T>(
     members: &[String],
-    (method, path, request): (Method, &str, Option<Value>),
+    method: Method,
+    path: &str,
+    request: Option<&Value>,
     parse: fn(&Value) -> Option<T>,
     stop: &CancellationToken,
 ) -> anyhow::Result<T> {
@@ -117,7 +127,7 @@ async fn ask<T>(
         for url in members {
             let client = Client::new(url)?;
             let asked = tokio::select! {
-                asked = client.json(method.clone(), path, request.as_ref()) => asked,
+                asked = client.json(method.clone(), path, request) => asked,
                 () = tokio::time::sleep(PATIENCE) => Err(anyhow!("no answer within {PATIENCE:?}")),
                 () = stop.cancelled() => bail!("told to end before a place in the cluster was found"),
             };

@@ -141,7 +141,8 @@ fn choose(id: NodeId, status: &Status, failed: &BTreeSet<NodeId>) -> Option<Node
 
 /// Waits until node `id` should follow another member than `upstream`, and that member answers.
 async fn better_upstream(
-    (id, upstream): (NodeId, NodeId),
+    id: NodeId,
+    upstream: NodeId,
     mut status: watch::Receiver<Status>,
     peers: Arc<Peers>,
 ) {
@@ -213,7 +214,7 @@ impl Follower {
         let mut leader_index = self.upstream.leader_index.subscribe();
         let mut deadline = Instant::now() + PATIENCE;
         let (status, peers) = (self.parts.status.subscribe(), self.parts.peers.clone());
-        let mut better = pin!(better_upstream((self.parts.id, node), status, peers));
+        let mut better = pin!(better_upstream(self.parts.id, node, status, peers));
         // Position of the feed, and an index of the leader that it has yet to pass.
         let (mut next, mut awaited) = (None, None);
         loop {

@@ -51,18 +51,18 @@ pub(crate) struct Service {
 
 impl Service {
     pub(crate) fn new(
-        raft: Raft,
         proposer: Proposer,
         peer_progress: PeerProgress,
         confirmer: Confirmer,
         clocks: Arc<Clocks>,
         guard: HistoryGuard,
-        (feeds, status): (Arc<Feeds>, watch::Receiver<status::Status>),
+        feeds: Arc<Feeds>,
+        status: watch::Receiver<status::Status>,
     ) -> Self {
         Self {
             feeds,
             status,
-            raft,
+            raft: confirmer.raft.clone(),
             proposer,
             peer_progress,
             confirmer,

@@ -71,41 +71,8 @@ pub fn define(
     limits: &Limits,
     compile_limits: PartialStepLimits,
 ) -> Result<Language, DefinitionError> {
+    check_names_and_sizes(&entry)?;
     let name = entry.name;
-    for (field, word) in
-        std::iter::once(("name", &name)).chain(entry.aliases.iter().map(|alias| ("aliases", alias)))
-    {
-        if !is_name(word) {
-            return Err(DefinitionError::of(
-                field,
-                word,
-                Some(MAX_NAME),
-                format!(
-                    "\"{}\" is no name: it should have 1 to {MAX_NAME} of a-z, 0-9, and + # . _ -",
-                    beginning(word)
-                ),
-            ));
-        }
-    }
-    for (field, count, most) in [
-        ("aliases", entry.aliases.len(), MAX_ALIASES),
-        ("extensions", entry.extensions.len(), MAX_ALIASES),
-        ("env", entry.env.len(), MAX_VARIABLES),
-        ("zygote", entry.zygote.len(), MAX_VARIABLES),
-        ("preload", entry.preload.len(), MAX_MODULES),
-        ("requires", entry.requires.len(), MAX_REQUIREMENTS),
-        ("network", entry.network.len(), MAX_HOSTS),
-        ("example", entry.example.len(), MAX_EXAMPLE),
-        (
-            "title",
-            entry.title.as_ref().map_or(0, String::len),
-            MAX_TITLE,
-        ),
-    ] {
-        if count > most {
-            return Err(DefinitionError::many(field, count, most));
-        }
-    }
     let title = entry.title.unwrap_or_else(|| name.clone());
     if title.contains(char::is_control) {
         let text = "title has control characters".to_owned();
@@ -133,34 +100,7 @@ pub fn define(
         command.map_or(Ok(()), |command| is_command(field, command))?;
         command.map_or(Ok(()), |command| takes_compile_args(field, command))?;
     }
-    let is_file = !entry.source.is_empty()
-        && entry.source.len() <= MAX_SOURCE
-        && !entry.source.starts_with('-')
-        && !entry.source.contains(['/', '\0'])
-        && !matches!(entry.source.as_str(), "." | "..");
-    if !is_file {
-        return Err(DefinitionError::of(
-            "source",
-            &entry.source,
-            Some(MAX_SOURCE),
-            format!(
-                "source should be a file name of at most {MAX_SOURCE} bytes that does not begin with -"
-            ),
-        ));
-    }
-    for extension in &entry.extensions {
-        if !is_name(extension) || extension.starts_with('.') {
-            return Err(DefinitionError::of(
-                "extensions",
-                extension,
-                Some(MAX_NAME),
-                format!(
-                    "\"{}\" is no extension; it should be like py, without the dot",
-                    beginning(extension)
-                ),
-            ));
-        }
-    }
+    check_file_names(&entry.source, &entry.extensions)?;
     for (field, variables) in [("env", &entry.env), ("zygote", &entry.zygote)] {
         for (variable, value) in variables {
             let sound = !variable.is_empty()
@@ -234,6 +174,76 @@ pub fn define(
         requires,
         network,
     })
+}
+
+fn check_names_and_sizes(entry: &Definition) -> Result<(), DefinitionError> {
+    for (field, word) in std::iter::once(("name", &entry.name))
+        .chain(entry.aliases.iter().map(|alias| ("aliases", alias)))
+    {
+        if !is_name(word) {
+            return Err(DefinitionError::of(
+                field,
+                word,
+                Some(MAX_NAME),
+                format!(
+                    "\"{}\" is no name: it should have 1 to {MAX_NAME} of a-z, 0-9, and + # . _ -",
+                    beginning(word)
+                ),
+            ));
+        }
+    }
+    for (field, count, most) in [
+        ("aliases", entry.aliases.len(), MAX_ALIASES),
+        ("extensions", entry.extensions.len(), MAX_ALIASES),
+        ("env", entry.env.len(), MAX_VARIABLES),
+        ("zygote", entry.zygote.len(), MAX_VARIABLES),
+        ("preload", entry.preload.len(), MAX_MODULES),
+        ("requires", entry.requires.len(), MAX_REQUIREMENTS),
+        ("network", entry.network.len(), MAX_HOSTS),
+        ("example", entry.example.len(), MAX_EXAMPLE),
+        (
+            "title",
+            entry.title.as_ref().map_or(0, String::len),
+            MAX_TITLE,
+        ),
+    ] {
+        if count > most {
+            return Err(DefinitionError::many(field, count, most));
+        }
+    }
+    Ok(())
+}
+
+fn check_file_names(source: &str, extensions: &[String]) -> Result<(), DefinitionError> {
+    let is_file = !source.is_empty()
+        && source.len() <= MAX_SOURCE
+        && !source.starts_with('-')
+        && !source.contains(['/', '\0'])
+        && !matches!(source, "." | "..");
+    if !is_file {
+        return Err(DefinitionError::of(
+            "source",
+            source,
+            Some(MAX_SOURCE),
+            format!(
+                "source should be a file name of at most {MAX_SOURCE} bytes that does not begin with -"
+            ),
+        ));
+    }
+    for extension in extensions {
+        if !is_name(extension) || extension.starts_with('.') {
+            return Err(DefinitionError::of(
+                "extensions",
+                extension,
+                Some(MAX_NAME),
+                format!(
+                    "\"{}\" is no extension; it should be like py, without the dot",
+                    beginning(extension)
+                ),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Checks the modules of a template. The variables in `zygote` make its interpreter wait.

@@ -27,6 +27,9 @@ use std::sync::{Arc, Mutex};
 
 use quorun_ledger::{Job, JobId, JobState, NodeId, StateHash, Verdict};
 
+/// A process of a node: its id and its incarnation.
+pub(super) type Process = (NodeId, u64);
+
 /// A job with its output.
 pub(super) type Seen = (Job, String);
 
@@ -39,14 +42,14 @@ pub(super) struct History {
     leaders: BTreeMap<u64, NodeId>,
     hashes: BTreeMap<u64, StateHash>,
     /// Highest applied index by node and incarnation.
-    applied: BTreeMap<(NodeId, u64), u64>,
+    applied: BTreeMap<Process, u64>,
     /// Acknowledged jobs by idempotency key.
     pub(super) jobs: BTreeMap<String, JobId>,
     results: BTreeMap<JobId, Outcome>,
-    assigned: BTreeMap<(JobId, u32), (NodeId, u64)>,
+    assigned: BTreeMap<(JobId, u32), Process>,
     /// Highest attempt of each job that a process was notified of.
     newest: BTreeMap<(NodeId, u64, JobId), u32>,
-    executed: BTreeMap<(JobId, u32), (NodeId, u64)>,
+    executed: BTreeMap<(JobId, u32), Process>,
     /// Output of the programs, recorded outside the cluster.
     printed: BTreeMap<(JobId, u32), String>,
     violations: Vec<String>,
@@ -85,7 +88,7 @@ impl History {
     }
 
     /// Records the index up to which a node has applied the log, and the hash of its ledger.
-    pub(super) fn stands(&mut self, process: (NodeId, u64), index: u64, hash: StateHash) {
+    pub(super) fn stands(&mut self, process: Process, index: u64, hash: StateHash) {
         let known = *self.hashes.entry(index).or_insert(hash);
         if known != hash {
             self.wrong(format!(
@@ -153,13 +156,7 @@ impl History {
     }
 
     /// Records that a process was notified of an attempt.
-    pub(super) fn assigned(
-        &mut self,
-        process: (NodeId, u64),
-        job: JobId,
-        attempt: u32,
-        to: (NodeId, u64),
-    ) {
+    pub(super) fn assigned(&mut self, process: Process, job: JobId, attempt: u32, to: Process) {
         let first = *self.assigned.entry((job, attempt)).or_insert(to);
         if first != to {
             self.wrong(format!(
@@ -176,13 +173,7 @@ impl History {
     }
 
     /// Records that a process has executed an attempt completely.
-    pub(super) fn executed(
-        &mut self,
-        process: (NodeId, u64),
-        job: JobId,
-        attempt: u32,
-        printed: String,
-    ) {
+    pub(super) fn executed(&mut self, process: Process, job: JobId, attempt: u32, printed: String) {
         if let Some(first) = self.executed.insert((job, attempt), process) {
             self.wrong(format!(
                 "attempt {attempt} of {job} was executed by {first:?} and by {process:?}"

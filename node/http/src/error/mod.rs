@@ -27,7 +27,8 @@ pub use types::ErrorType;
 const FIELD: usize = 200;
 /// Number of characters that are kept at the beginning and at the end of a long detail. Both parts
 /// are informative when the middle is text from the request.
-const DETAIL: (usize, usize) = (200, 600);
+const DETAIL_BEGINNING: usize = 200;
+const DETAIL_END: usize = 600;
 
 /// Error response.
 #[derive(Debug)]
@@ -121,7 +122,7 @@ impl ApiError {
     fn put(&mut self, name: &str, value: Value) {
         let value = match value {
             Value::String(text) => Value::String(match name {
-                "detail" => without_middle(text, DETAIL),
+                "detail" => without_middle(text, DETAIL_BEGINNING, DETAIL_END),
                 "field" => cut(&text, FIELD).into_owned(),
                 _ => cut(&text, QUOTED).into_owned(),
             }),
@@ -193,7 +194,7 @@ impl ApiError {
 }
 
 /// Removes the middle of a text that is longer than both parts together.
-fn without_middle(text: String, (beginning, end): (usize, usize)) -> String {
+fn without_middle(text: String, beginning: usize, end: usize) -> String {
     let Some(left) = text.chars().count().checked_sub(beginning + end + 1) else {
         return text;
     };
@@ -544,9 +545,9 @@ mod tests {
         assert_eq!(cut("aéb", 3), "aéb");
         assert_eq!(cut("aéb", 2), "aé…");
         for text in ["", "abcde", "ébcdé"] {
-            assert_eq!(without_middle(text.to_owned(), (2, 3)), text);
+            assert_eq!(without_middle(text.to_owned(), 2, 3), text);
         }
-        assert_eq!(without_middle("éàcdefé".to_owned(), (2, 3)), "éà…efé");
+        assert_eq!(without_middle("éàcdefé".to_owned(), 2, 3), "éà…efé");
         let problem = ApiError::invalid(&"f".repeat(1000), "d".repeat(10_000));
         let body = problem.with("value", "v".repeat(1000)).to_json();
         let length = |name: &str| body[name].as_str().map(|text| text.chars().count());
