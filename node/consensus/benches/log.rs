@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tonic::service::Routes;
 
 /// Time limit for a proposal.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn main() {
     divan::main();
@@ -102,7 +102,7 @@ impl Node {
                 spec,
                 key: None,
             };
-            let deadline = Instant::now() + PATIENCE;
+            let deadline = Instant::now() + TIMEOUT;
             let reply = handle.propose(command, deadline.into()).await;
             assert!(matches!(reply, Ok(Reply::Submitted { .. })), "{reply:?}");
         }

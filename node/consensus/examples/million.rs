@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use growth::{Jobs, Load, PATIENCE, Pauses, memory, mib, millis, row, said, size};
+use growth::{Jobs, Load, Pauses, TIMEOUT, logged, memory, mib, millis, row, size};
 use quorun_consensus::Handle;
 
 /// Interval between jobs of the steady load.
@@ -348,12 +348,12 @@ async fn observe_snapshots(
     );
     let since = Instant::now();
     let (from, to) = loop {
-        if let Some(from) = said("snapshot begun", since).first()
-            && let Some(to) = said("snapshot built", *from).first()
+        if let Some(from) = logged("snapshot begun", since).first()
+            && let Some(to) = logged("snapshot built", *from).first()
         {
             break (*from, *to);
         }
-        assert!(since.elapsed() < PATIENCE, "no snapshot is built");
+        assert!(since.elapsed() < TIMEOUT, "no snapshot is built");
         pause().await;
     };
     // Includes the purge of the log that follows the snapshot.
@@ -383,7 +383,7 @@ async fn observe_snapshots(
 
 /// Waits until the log holds nearly the maximum number of entries after the newest snapshot.
 async fn fill_tail(leader: &Handle, data: &Path, snapshot_after: u64) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let last = leader.status().borrow().last_log_index;
         let covered = growth::snapshot_covers();
@@ -433,13 +433,13 @@ async fn restart(settings: &Settings) {
     }
     let load = Load::start(&leader, &jobs, STEADY);
     let checked = loop {
-        let checked = said("the ledger's records are what was written", begin);
-        let gave_way = said("the check of the ledger's records gave way", begin);
+        let checked = logged("the ledger's records are what was written", begin);
+        let gave_way = logged("the check of the ledger's records gave way", begin);
         if checked.len() + gave_way.len() == voters.len() {
             row("- checks that gave way to a snapshot", gave_way.len());
             break checked.into_iter().chain(gave_way).max().unwrap();
         }
-        assert!(begin.elapsed() < PATIENCE, "the check does not end");
+        assert!(begin.elapsed() < TIMEOUT, "the check does not end");
         tokio::time::sleep(Duration::from_millis(5)).await;
     };
     row(
@@ -475,7 +475,7 @@ async fn lead(settings: &Settings) {
     let new = growth::member(settings.new_port());
     leader.add_learner(NEW, new).await.unwrap();
     while leader.behind().get(&NEW).is_none_or(|behind| *behind > 50) {
-        assert!(begin.elapsed() < PATIENCE, "the new node does not catch up");
+        assert!(begin.elapsed() < TIMEOUT, "the new node does not catch up");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let end = Instant::now();
@@ -512,7 +512,7 @@ async fn join(settings: &Settings) {
     let finished = handle.view().counters().unwrap().finished;
     row(
         "- snapshots that were installed",
-        said("snapshot installed", begin).len(),
+        logged("snapshot installed", begin).len(),
     );
     row("- finished jobs that the new node has", finished);
     row("- memory of the new node, highest", mib(memory().1));

@@ -30,7 +30,7 @@ const FRESH: Duration = Duration::from_secs(10);
 /// logs a warning.
 const TOLERATED: Duration = Duration::from_secs(5);
 /// Minimum interval between two such warnings.
-const SAID_EVERY: Duration = Duration::from_secs(60);
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Clock readings that a node has received, and the ledger's time.
 #[derive(Debug)]
@@ -53,11 +53,11 @@ pub struct ClockReport {
 #[derive(Debug, Default)]
 struct State {
     /// Latest clock reading of each peer.
-    heard: BTreeMap<NodeId, Reading>,
+    received: BTreeMap<NodeId, Reading>,
     /// The ledger's time when it was last set.
     ledger: Option<Reading>,
     ahead_ms: i64,
-    said: Option<Instant>,
+    warned: Option<Instant>,
 }
 
 /// A time since the Unix epoch, and the moment at which it was read.
@@ -108,18 +108,18 @@ impl Clocks {
 
     /// Records the clock of a peer. `clock_ms` is 0 if the peer's program version does not report
     /// it.
-    pub(crate) fn heard(&self, node: NodeId, clock_ms: u64) {
+    pub(crate) fn received(&self, node: NodeId, clock_ms: u64) {
         if clock_ms > 0 {
             let reading = Reading {
                 at: Instant::now(),
                 time: Duration::from_millis(clock_ms),
             };
-            self.state.lock().heard.insert(node, reading);
+            self.state.lock().received.insert(node, reading);
         }
     }
 
     /// Records the time of the local ledger, in Unix milliseconds.
-    pub(crate) fn shown(&self, ledger_ms: u64) {
+    pub(crate) fn applied(&self, ledger_ms: u64) {
         let time = Duration::from_millis(ledger_ms);
         let mut state = self.state.lock();
         // Batches that this node wrote itself are applied later, with a time that is already known.
@@ -172,10 +172,10 @@ impl Clocks {
         if own_ahead.abs() <= tolerated && time_ahead <= tolerated {
             return;
         }
-        if state.said.is_some_and(|said| now < said + SAID_EVERY) {
+        if state.warned.is_some_and(|warned| now < warned + WARN_EVERY) {
             return;
         }
-        state.said = Some(now);
+        state.warned = Some(now);
         if own_ahead.abs() > tolerated {
             tracing::warn!(
                 node = self.id,
@@ -209,9 +209,9 @@ impl State {
                 if *voter == id {
                     return Some(own);
                 }
-                let heard = self.heard.get(voter)?;
-                let fresh = now.saturating_duration_since(heard.at) <= FRESH;
-                fresh.then(|| heard.by(now))
+                let received = self.received.get(voter)?;
+                let fresh = now.saturating_duration_since(received.at) <= FRESH;
+                fresh.then(|| received.by(now))
             })
             .collect();
         if known.len() * 2 <= voters.len() {
@@ -253,7 +253,7 @@ mod tests {
         let now = Instant::now();
         let others = others.iter().enumerate();
         let state = State {
-            heard: others
+            received: others
                 .map(|(n, time)| (n as u64 + 2, reading(now, *time)))
                 .collect(),
             ..State::default()
@@ -285,8 +285,8 @@ mod tests {
     fn only_recent_readings_count() {
         let now = Instant::now();
         let mut state = State::default();
-        state.heard.insert(2, reading(now, DAY));
-        state.heard.insert(9, reading(now, DAY + HOUR));
+        state.received.insert(2, reading(now, DAY));
+        state.received.insert(9, reading(now, DAY + HOUR));
         let voters: BTreeSet<_> = (1..=3).collect();
         let late = DAY + 2 * HOUR;
         assert_eq!(state.agreed(1, late, &voters, now), Some(DAY));
@@ -325,15 +325,15 @@ mod tests {
     async fn clocks_catch_up_with_time_ahead() {
         let clocks = Clocks::new(9);
         let voters: BTreeSet<_> = [1, 2].into();
-        clocks.shown(millis(DAY + Duration::from_secs(10)));
+        clocks.applied(millis(DAY + Duration::from_secs(10)));
         let began = Instant::now();
         let mut last = 0;
         let mut met = None;
         for batch in 0..300_000 {
             if batch % 1_000 == 0 {
                 let clock = millis(DAY + began.elapsed());
-                clocks.heard(1, clock);
-                clocks.heard(2, clock);
+                clocks.received(1, clock);
+                clocks.received(2, clock);
             }
             let stamp = clocks.stamp(&voters);
             assert!(stamp >= last, "back from {last} to {stamp}");
@@ -352,21 +352,21 @@ mod tests {
     async fn new_leader_continues_from_ledger_time() {
         let clocks = Clocks::new(1);
         let voters: BTreeSet<_> = (1..=3).collect();
-        clocks.shown(millis(DAY));
+        clocks.applied(millis(DAY));
         tokio::time::advance(Duration::from_secs(7)).await;
         // No peer clocks are known, and this node's own clock is that of the machine.
         assert_eq!(clocks.stamp(&voters), millis(DAY) + 7_000);
-        clocks.shown(millis(DAY) + 7_000);
+        clocks.applied(millis(DAY) + 7_000);
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(clocks.now_ms(&voters), millis(DAY) + 8_000);
         assert_eq!(clocks.report().ledger_ms, millis(DAY) + 7_000);
         for other in [2, 3] {
-            clocks.heard(other, millis(DAY) + 60_000);
+            clocks.received(other, millis(DAY) + 60_000);
         }
         assert_eq!(clocks.stamp(&voters), millis(DAY) + 60_000);
         assert!(clocks.report().ahead_ms > 0);
         // A missing clock is not read as 1970.
-        clocks.heard(2, 0);
+        clocks.received(2, 0);
         assert_eq!(clocks.now_ms(&voters), millis(DAY) + 60_000);
     }
 }

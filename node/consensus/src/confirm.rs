@@ -51,17 +51,19 @@ pub(crate) struct Confirmer {
 impl Confirmer {
     /// Returns an index such that a node that has applied it shows everything that was committed on
     /// any node before the call.
-    pub(crate) async fn read_index(&self, patience: Duration) -> Result<u64, Unconfirmed> {
+    pub(crate) async fn read_index(&self, time_limit: Duration) -> Result<u64, Unconfirmed> {
         #[cfg(feature = "simulation")]
         if crate::simulation::reads_are_unconfirmed() {
-            return self.openrafts_own(ReadPolicy::ReadIndex, patience).await;
+            return self.openrafts_own(ReadPolicy::ReadIndex, time_limit).await;
         }
         let term = match self.raft.as_leader() {
             Ok(leader) => leader.term(),
             Err(forward) => return Err(Unconfirmed::NotLeader(forward.leader_id)),
         };
-        let index = self.openrafts_own(ReadPolicy::LeaseRead, patience).await?;
-        match timeout(patience, self.leads(term)).await {
+        let index = self
+            .openrafts_own(ReadPolicy::LeaseRead, time_limit)
+            .await?;
+        match timeout(time_limit, self.leads(term)).await {
             Ok(true) => Ok(index),
             Ok(false) => Err(Unconfirmed::Unknown(
                 "others have voted in a later term".to_owned(),
@@ -76,9 +78,9 @@ impl Confirmer {
     async fn openrafts_own(
         &self,
         policy: ReadPolicy,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<u64, Unconfirmed> {
-        let option = LinearizerOption::from(policy).with_wait_timeout(patience);
+        let option = LinearizerOption::from(policy).with_wait_timeout(time_limit);
         match self.raft.get_read_linearizer(option).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {

@@ -27,7 +27,7 @@ pub(crate) fn start(
     shutdown: watch::Sender<bool>,
     ended: watch::Receiver<()>,
 ) -> (Handle, mpsc::UnboundedReceiver<Notice>) {
-    let (id, patience) = (options.id, 2 * options.election_max);
+    let (id, time_limit) = (options.id, 2 * options.election_max);
     let appends = Arc::new(Histogram::of_times());
     let metrics = Arc::new(Metrics::new(appends, Arc::new(Clocks::new(id))));
     let (notify, notices) = mpsc::unbounded_channel();
@@ -51,7 +51,7 @@ pub(crate) fn start(
         eligible: watch::Sender::default().subscribe(),
         queue: None,
         metrics: metrics.clone(),
-        patience,
+        time_limit,
     });
     tokio::spawn(proposing);
     let (reader, reading) = read::reader(read::Dependencies {
@@ -59,7 +59,7 @@ pub(crate) fn start(
         confirmer: None,
         peers: peers.clone(),
         status: status.clone(),
-        patience,
+        time_limit,
     });
     tokio::spawn(reading);
     let shared = Arc::new(Shared {

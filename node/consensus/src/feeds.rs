@@ -297,7 +297,7 @@ mod tests {
             attempt: 1,
             node,
         };
-        for (event, is_heard) in [
+        for (event, expected) in [
             (assigned(own, 7), true),
             (revoked(own, 7), true),
             (Event::NodeChanged { node: 7 }, true),
@@ -310,8 +310,8 @@ mod tests {
             (Event::Finished { job: own }, false),
             (Event::NodeChanged { node: 8 }, false),
         ] {
-            let heard = concerns(&event, 7, &HashSet::from([watched]));
-            assert_eq!(heard, is_heard, "{event:?}");
+            let is_concerned = concerns(&event, 7, &HashSet::from([watched]));
+            assert_eq!(is_concerned, expected, "{event:?}");
         }
     }
 }

@@ -163,7 +163,7 @@ impl Handle {
     /// Returns an error if this could not be confirmed by the deadline.
     pub fn linearize(&self, deadline: Instant) -> BoxFuture<'_, Result<(), ReadError>> {
         Box::pin(async move {
-            let shown = async {
+            let caught_up = async {
                 let index = self.shared.reader.read_index().await?;
                 if let Role::Executor(upstream) = &self.shared.role {
                     upstream.advance(index + 1);
@@ -172,8 +172,8 @@ impl Handle {
                 let reached = applied.wait_for(|next| *next > index).await;
                 reached.map(drop).map_err(|_| ReadError::Stopped)
             };
-            let shown = timeout_at(deadline, shown).await;
-            shown.unwrap_or(Err(ReadError::Unavailable))
+            let caught_up = timeout_at(deadline, caught_up).await;
+            caught_up.unwrap_or(Err(ReadError::Unavailable))
         })
     }
 

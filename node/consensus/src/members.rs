@@ -21,7 +21,7 @@ use crate::network::Peers;
 use crate::types::next_index;
 
 /// Time limit for one change. The caller then looks at the current membership again.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Handle {
     /// Adds a node that follows without a vote. Leader only. Returns once the change is committed.
@@ -89,10 +89,7 @@ impl Handle {
 
     async fn change(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), Error> {
         // `true` keeps nodes that lose their vote as learners. They are removed separately.
-        let changed = timeout(
-            PATIENCE,
-            self.shared.raft()?.change_membership(change, true),
-        );
+        let changed = timeout(TIMEOUT, self.shared.raft()?.change_membership(change, true));
         match changed.await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
@@ -101,7 +98,7 @@ impl Handle {
             Ok(Err(RaftError::APIError(error))) => Err(Error::Failed(error.to_string())),
             Ok(Err(RaftError::Fatal(_))) => Err(self.ended()),
             Err(_) => Err(Error::Failed(format!(
-                "the change was not committed within {PATIENCE:?}"
+                "the change was not committed within {TIMEOUT:?}"
             ))),
         }
     }

@@ -65,7 +65,7 @@ impl Metrics {
 
     /// Updates the ledger's counters and time.
     pub(crate) fn show(&self, counters: &Counters) {
-        self.clocks.shown(counters.time_ms);
+        self.clocks.applied(counters.time_ms);
         self.figures.follow(counters);
     }
 }

@@ -55,8 +55,8 @@ pub async fn start(
     extra: impl FnOnce(&Handle) -> Routes + Send + 'static,
     eligible: watch::Receiver<BTreeSet<NodeId>>,
 ) -> Started {
-    let told = start_thread(options, listener, Box::new(extra), eligible)?;
-    told.await.unwrap_or_else(|_| {
+    let starting = start_thread(options, listener, Box::new(extra), eligible)?;
+    starting.await.unwrap_or_else(|_| {
         Err(Error::Failed(
             "consensus has panicked at its start".to_owned(),
         ))
@@ -75,12 +75,12 @@ fn start_thread(
     extra: Services,
     eligible: watch::Receiver<BTreeSet<NodeId>>,
 ) -> Result<oneshot::Receiver<Started>, Error> {
-    let (tell, told) = oneshot::channel();
+    let (reply, starting) = oneshot::channel();
     thread::Builder::new()
         .name(format!("consensus-{}", options.id))
-        .spawn(move || run(options, listener, extra, eligible, tell))
+        .spawn(move || run(options, listener, extra, eligible, reply))
         .map_err(|error| Error::Failed(format!("start a thread: {error}")))?;
-    Ok(told)
+    Ok(starting)
 }
 
 /// Main function of the consensus thread, which owns the runtime.
@@ -89,7 +89,7 @@ fn run(
     listener: std::net::TcpListener,
     extra: Services,
     eligible: watch::Receiver<BTreeSet<NodeId>>,
-    tell: oneshot::Sender<Started>,
+    reply: oneshot::Sender<Started>,
 ) {
     let heartbeat = options.heartbeat;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -102,7 +102,7 @@ fn run(
         Ok(runtime) => runtime,
         Err(error) => {
             // The receiver may be gone.
-            let _ = tell.send(Err(Error::Failed(format!("start threads: {error}"))));
+            let _ = reply.send(Err(Error::Failed(format!("start threads: {error}"))));
             return;
         }
     };
@@ -116,7 +116,7 @@ fn run(
         };
         match launched.await {
             Ok((node, handle, notices)) => {
-                let handed_over = tell.send(Ok((handle, notices)));
+                let handed_over = reply.send(Ok((handle, notices)));
                 if handed_over.is_ok() {
                     node.serve().await
                 } else {
@@ -125,7 +125,7 @@ fn run(
             }
             Err(error) => {
                 // The receiver may be gone.
-                let _ = tell.send(Err(error));
+                let _ = reply.send(Err(error));
                 None
             }
         }
@@ -261,7 +261,7 @@ where
         eligible,
         queue: options.queue,
         metrics: metrics.clone(),
-        patience: 2 * options.election_max,
+        time_limit: 2 * options.election_max,
     });
     tokio::spawn(proposing);
     let confirmer = Confirmer {
@@ -275,7 +275,7 @@ where
         confirmer: Some(confirmer.clone()),
         peers: peers.clone(),
         status: status.clone(),
-        patience: 2 * options.election_max,
+        time_limit: 2 * options.election_max,
     });
     tokio::spawn(reading);
 
@@ -515,7 +515,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     async fn alone(data_dir: &std::path::Path) -> Handle {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -531,7 +531,7 @@ mod tests {
             .unwrap();
         handle.bootstrap().await.unwrap();
         let mut status = handle.status();
-        let leading = tokio::time::timeout(PATIENCE, status.wait_for(|status| status.leading));
+        let leading = tokio::time::timeout(TIMEOUT, status.wait_for(|status| status.leading));
         leading.await.unwrap().unwrap();
         handle
     }
@@ -547,9 +547,9 @@ mod tests {
                 node: 1,
                 draining: true,
             };
-            proposing.propose(drain, Instant::now() + PATIENCE).await
+            proposing.propose(drain, Instant::now() + TIMEOUT).await
         });
-        let error = tokio::time::timeout(PATIENCE, handle.stopped())
+        let error = tokio::time::timeout(TIMEOUT, handle.stopped())
             .await
             .unwrap();
         assert!(matches!(error, Error::Storage(_)), "{error}");

@@ -30,9 +30,9 @@ pub(crate) struct Reader {
 impl Reader {
     /// Returns the index of an entry that includes everything that was committed before the call.
     pub(crate) async fn read_index(&self) -> Result<u64, ReadError> {
-        let (tell, told) = oneshot::channel();
-        self.waiting.send(tell).map_err(|_| ReadError::Stopped)?;
-        told.await.map_err(|_| ReadError::Stopped)
+        let (sender, receiver) = oneshot::channel();
+        self.waiting.send(sender).map_err(|_| ReadError::Stopped)?;
+        receiver.await.map_err(|_| ReadError::Stopped)
     }
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Dependencies {
     pub(crate) peers: Arc<Peers>,
     pub(crate) status: watch::Receiver<Status>,
     /// Time limit for the leader to confirm its leadership.
-    pub(crate) patience: Duration,
+    pub(crate) time_limit: Duration,
 }
 
 /// Creates a reader and the future that drives it.
@@ -96,7 +96,7 @@ impl Dependencies {
 
     async fn ask(&self) -> Answer {
         if let Some(confirmer) = self.confirmer.as_ref().filter(|c| c.raft.is_leader()) {
-            return match confirmer.read_index(self.patience).await {
+            return match confirmer.read_index(self.time_limit).await {
                 Ok(index) => Answer::Index(index),
                 Err(Unconfirmed::NotLeader(_) | Unconfirmed::Unknown(_)) => Answer::Nobody,
                 Err(Unconfirmed::Ended(_)) => Answer::Ended,
@@ -116,10 +116,10 @@ impl Dependencies {
         };
         let mut status = self.status.clone();
         let request = v1::ReadIndexRequest {
-            deadline_ms: u64::try_from(self.patience.as_millis()).unwrap_or(u64::MAX),
+            deadline_ms: u64::try_from(self.time_limit.as_millis()).unwrap_or(u64::MAX),
         };
         let reply = tokio::select! {
-            reply = timeout(self.patience, client.read_index(request)) => reply,
+            reply = timeout(self.time_limit, client.read_index(request)) => reply,
             Ok(_) = status.wait_for(|status| status.leader != Some(leader)) => return Answer::Nobody,
         };
         match reply {

@@ -37,7 +37,7 @@ use crate::state_machine::Raft;
 use crate::types::next_index;
 
 /// Time limit for the answer of one peer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay before silent peers are asked again.
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -139,7 +139,7 @@ impl StartupCheck {
     pub(crate) async fn run(mut self) -> Result<(), Error> {
         self.members.remove(&self.id);
         let exists = *self.formation.borrow() == Formation::Exists;
-        let mut told = None;
+        let mut logged = None;
         loop {
             let asked = self
                 .members
@@ -158,12 +158,12 @@ impl StartupCheck {
             let Formation::WaitsFor(nodes) = formation else {
                 return Ok(());
             };
-            if told.as_ref() != Some(&nodes) {
+            if logged.as_ref() != Some(&nodes) {
                 tracing::info!(
                     ?nodes,
                     "waiting for the answers of these nodes: no cluster is formed before every node of the list has said that it is empty"
                 );
-                told = Some(nodes);
+                logged = Some(nodes);
             }
             tokio::time::sleep(RETRY).await;
         }
@@ -198,7 +198,7 @@ impl StartupCheck {
     async fn ask(&self, id: NodeId, member: &Member) -> Option<(NodeId, RecallReply)> {
         let mut client = self.peers.consensus(id, &member.peer).ok()?;
         let request = RecallRequest { node: self.id };
-        match timeout(PATIENCE, client.recall(request)).await.ok()? {
+        match timeout(TIMEOUT, client.recall(request)).await.ok()? {
             Ok(reply) => Some((id, reply.into_inner())),
             // An older program version does not know this call.
             Err(status) if status.code() == Code::Unimplemented => {

@@ -7,7 +7,7 @@ mod common;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use common::{COMMITTED, Cluster, Link, Node, PATIENCE, complete, job, node_up, soon, submit};
+use common::{COMMITTED, Cluster, Link, Node, TIMEOUT, complete, job, node_up, soon, submit};
 use quorun_consensus::{Error, Notice, ProposeError, ReadError, Secrets};
 use quorun_ledger::{Event, JobState, RULES_FILES, Reply};
 use quorun_proto::v1;
@@ -324,7 +324,7 @@ async fn one_slow_snapshot_suffices_under_load() {
             node.handle.applied().changed().await.unwrap();
         }
     };
-    let written = timeout(3 * PATIENCE, caught_up).await;
+    let written = timeout(3 * TIMEOUT, caught_up).await;
     // Waits for the last reply, so that no proposal is in flight when the ledgers are compared.
     stop.send_replace(true);
     load.await.unwrap();
@@ -344,7 +344,7 @@ async fn events_until(node: &mut Node, last: u64) -> Vec<Event> {
     let mut events = Vec::new();
     let finished = Event::Finished { job: job(last) };
     while events.last() != Some(&finished) {
-        match timeout(PATIENCE, node.notices.recv()).await {
+        match timeout(TIMEOUT, node.notices.recv()).await {
             Ok(Some(Notice::Events(more, _))) => {
                 // The ledger must already show what an event reports.
                 for event in &more {
@@ -395,7 +395,7 @@ async fn eligible_nodes_get_jobs_and_all_nodes_events() {
     let node = cluster.nodes.get_mut(&2).unwrap();
     let mut seen = Vec::new();
     while !seen.contains(&assigned) {
-        match timeout(PATIENCE, node.notices.recv()).await {
+        match timeout(TIMEOUT, node.notices.recv()).await {
             Ok(Some(Notice::Events(more, _))) => seen.extend(more),
             other => panic!("{other:?} behind {seen:?}"),
         }

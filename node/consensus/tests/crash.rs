@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::{CLUSTER, PATIENCE, job, soon, submit};
+use common::{CLUSTER, TIMEOUT, job, soon, submit};
 use quorun_consensus::{Handle, Member, Notice, Options};
 use tokio::sync::watch;
 use tonic::service::Routes;
@@ -112,7 +112,7 @@ fn acknowledged_commands_survive_kill() {
     }
     runtime().block_on(async {
         let (handle, _) = start(dir.path()).await;
-        tokio::time::timeout(PATIENCE, handle.linearize(soon()))
+        tokio::time::timeout(TIMEOUT, handle.linearize(soon()))
             .await
             .unwrap()
             .unwrap();

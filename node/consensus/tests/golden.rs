@@ -24,7 +24,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use common::{CLUSTER, PATIENCE, complete, job, node_up, soon, submit};
+use common::{CLUSTER, TIMEOUT, complete, job, node_up, soon, submit};
 use quorun_consensus::{Handle, Member, Options};
 use quorun_ledger::{Command, JobId, JobState, NodeId, Owner, RULES_FAIR_QUEUE};
 use tokio::sync::watch;
@@ -59,7 +59,7 @@ async fn start(data_dir: &Path) -> (Handle, watch::Sender<BTreeSet<NodeId>>) {
     let started = quorun_consensus::start(options, listener, |_| Routes::default(), eligible).await;
     let (handle, _) = started.unwrap();
     handle.bootstrap().await.unwrap();
-    tokio::time::timeout(PATIENCE, handle.linearize(soon()))
+    tokio::time::timeout(TIMEOUT, handle.linearize(soon()))
         .await
         .unwrap()
         .unwrap();

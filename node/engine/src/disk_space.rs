@@ -111,8 +111,8 @@ enum Source {
 
 impl Guard {
     /// Checks the free space once. [`run`](Self::run) repeats the check.
-    pub fn new(data: &Path, reserve_mib: u64, told_by: Option<&Path>) -> (Self, DiskSpace) {
-        let source = match told_by {
+    pub fn new(data: &Path, reserve_mib: u64, override_file: Option<&Path>) -> (Self, DiskSpace) {
+        let source = match override_file {
             Some(file) => Source::File(file.to_owned()),
             None => Source::FileSystem(data.to_owned()),
         };
@@ -123,7 +123,7 @@ impl Guard {
             low,
             free_mib: Arc::default(),
         };
-        guard.look();
+        guard.measure();
         let space = DiskSpace {
             low: watched,
             free_mib: Arc::clone(&guard.free_mib),
@@ -140,12 +140,12 @@ impl Guard {
             tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             loop {
                 tick.tick().await;
-                self.look();
+                self.measure();
             }
         })
     }
 
-    fn look(&self) {
+    fn measure(&self) {
         let left_mib = match self.source.free_mib() {
             Ok(left) => left,
             Err(error) => {
@@ -202,10 +202,10 @@ mod tests {
         assert_eq!(space.low(), Some(Low { left_mib: 99 }));
         // An unreadable source does not change the result.
         std::fs::write(&file, "").unwrap();
-        guard.look();
+        guard.measure();
         assert_eq!(space.low(), Some(Low { left_mib: 99 }));
         std::fs::write(&file, "100").unwrap();
-        guard.look();
+        guard.measure();
         assert_eq!((space.low(), space.free_mib()), (None, 100));
         std::fs::write(&file, "0").unwrap();
         let (_, off) = Guard::new(folder.path(), 0, Some(&file));
@@ -222,7 +222,7 @@ mod tests {
         assert!(!space.admits(11 << 20));
         assert!(space.admits(1) && space.is_short() && space.low().is_none());
         std::fs::write(&file, "111").unwrap();
-        guard.look();
+        guard.measure();
         assert!(!space.is_short());
     }
 

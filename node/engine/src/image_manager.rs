@@ -4,7 +4,7 @@
 //! change, and periodically. Missing images are pulled if that is allowed, a few at a time. Failed
 //! pulls are retried with increasing pauses.
 //!
-//! The ledger may reference an image by a digest that neither the engine nor a registry has. This
+//! The ledger may reference an image by a digest that neither Docker nor a registry has. This
 //! happens if the image was built on the machine and has been rebuilt since. The image that has the
 //! name now is used instead.
 //!

@@ -67,12 +67,12 @@ impl InputConnection {
             });
             let first = AttachRequest { said: Some(first) };
             let requests = futures::stream::iter([first]).chain(ReceiverStream::new(to_node));
-            let (tell, closed) = watch::channel(None);
+            let (report_end, closed) = watch::channel(None);
             // The task ends after the channel is dropped: no more events are sent, and the node
             // answers.
             tokio::spawn(async move {
                 let answer = client.attach(requests).await;
-                tell.send_replace(Some(match answer {
+                report_end.send_replace(Some(match answer {
                     Ok(_) => Ok(()),
                     Err(status) => Err(status.message().to_owned()),
                 }));

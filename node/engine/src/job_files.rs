@@ -138,7 +138,7 @@ impl ExecutorWithFiles {
             if !found.insert(stored.hash) {
                 continue;
             }
-            let look = async {
+            let check = async {
                 // The ledger keeps the state of a session for as long as its runs.
                 if is_run {
                     self.files.peek(Some(&owner), stored.hash).await?;
@@ -147,7 +147,7 @@ impl ExecutorWithFiles {
                 }
                 self.download(stored.hash).await
             };
-            look.await.map_err(|error| (field, error))?;
+            check.await.map_err(|error| (field, error))?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ mod waiting_for;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures::Stream;
 use futures::future::BoxFuture;

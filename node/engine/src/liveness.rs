@@ -24,12 +24,12 @@ struct State {
     /// term.
     awake: Option<Instant>,
     /// Last report of each node in the current term, with the time of its arrival.
-    heard: BTreeMap<NodeId, (Instant, NodeReport)>,
+    received: BTreeMap<NodeId, (Instant, NodeReport)>,
     /// Time of the last change of each node's record. A node that has just announced itself has one
     /// timeout to report.
     announced: BTreeMap<NodeId, Instant>,
     /// Last answer of the leader, with the time of its arrival. Used by nodes that do not lead.
-    told: Option<(Instant, Vec<PeerReport>)>,
+    from_leader: Option<(Instant, Vec<PeerReport>)>,
 }
 
 /// Liveness of the nodes as this node knows it.
@@ -68,11 +68,11 @@ impl Liveness {
             (true, None) => {
                 state.leading_since = Some(Instant::now());
                 state.awake = state.leading_since;
-                state.heard.clear();
+                state.received.clear();
             }
             (false, Some(_)) => {
                 state.leading_since = None;
-                state.heard.clear();
+                state.received.clear();
             }
             _ => {}
         }
@@ -84,7 +84,7 @@ impl Liveness {
     }
 
     /// Records the leader's report about itself.
-    pub fn heard_self(&self, report: NodeReport) {
+    pub fn received_own(&self, report: NodeReport) {
         {
             let mut state = self.lock();
             let now = Instant::now();
@@ -93,7 +93,7 @@ impl Liveness {
             }
             state.awake = Some(now);
         }
-        self.heard(report);
+        self.received(report);
     }
 
     /// Returns whether this node was suspended, because it has missed its own reports. There are
@@ -104,12 +104,12 @@ impl Liveness {
     }
 
     /// Records a worker's report.
-    pub fn heard(&self, report: NodeReport) {
+    pub fn received(&self, report: NodeReport) {
         let mut state = self.lock();
-        let changed = state.heard.get(&report.id).is_none_or(|(_, old)| {
+        let changed = state.received.get(&report.id).is_none_or(|(_, old)| {
             (old.ready, old.incarnation) != (report.ready, report.incarnation)
         });
-        state.heard.insert(report.id, (Instant::now(), report));
+        state.received.insert(report.id, (Instant::now(), report));
         drop(state);
         if changed {
             self.news.notify_one();
@@ -119,13 +119,13 @@ impl Liveness {
     /// Forgets a node that was removed.
     pub fn forget(&self, node: NodeId) {
         let mut state = self.lock();
-        state.heard.remove(&node);
+        state.received.remove(&node);
         state.announced.remove(&node);
     }
 
     /// Records the leader's answer to this node's report.
-    pub fn told(&self, peers: Vec<PeerReport>) {
-        self.lock().told = Some((Instant::now(), peers));
+    pub fn remember_peers(&self, peers: Vec<PeerReport>) {
+        self.lock().from_leader = Some((Instant::now(), peers));
     }
 
     /// Returns the last reports of some nodes. Only meaningful on the leader.
@@ -145,23 +145,23 @@ impl Liveness {
 
     fn fresh(&self, state: &State) -> bool {
         state
-            .told
+            .from_leader
             .as_ref()
             .is_some_and(|(at, _)| at.elapsed() < self.timeout)
     }
 
     /// Returns whether a node has reported within the timeout. Only meaningful on the leader.
     #[must_use]
-    pub fn is_heard(&self, node: NodeId) -> bool {
+    pub fn reports_recently(&self, node: NodeId) -> bool {
         let state = self.lock();
-        let heard = state.heard.get(&node);
-        state.leading_since.is_some() && heard.is_some_and(|(at, _)| at.elapsed() < self.timeout)
+        let received = state.received.get(&node);
+        state.leading_since.is_some() && received.is_some_and(|(at, _)| at.elapsed() < self.timeout)
     }
 
     /// Returns whether a node has reported at all in the current term. Only meaningful on the leader.
     #[must_use]
     pub fn has_reported(&self, node: NodeId) -> bool {
-        self.lock().heard.contains_key(&node)
+        self.lock().received.contains_key(&node)
     }
 
     /// Returns whether a node has reported that its disk has little free space. Only meaningful on
@@ -169,8 +169,8 @@ impl Liveness {
     #[must_use]
     pub fn disk_low(&self, node: NodeId) -> bool {
         let state = self.lock();
-        let heard = state.heard.get(&node);
-        heard.is_some_and(|(_, report)| report.disk_low)
+        let received = state.received.get(&node);
+        received.is_some_and(|(_, report)| report.disk_low)
     }
 
     /// Returns whether a node has reported that its ledger differs from the others. Only meaningful
@@ -178,8 +178,8 @@ impl Liveness {
     #[must_use]
     pub fn diverged(&self, node: NodeId) -> bool {
         let state = self.lock();
-        let heard = state.heard.get(&node);
-        heard.is_some_and(|(_, report)| report.diverged)
+        let received = state.received.get(&node);
+        received.is_some_and(|(_, report)| report.diverged)
     }
 
     /// Returns whether every node that is not lost runs a program that knows these rules. Always
@@ -191,8 +191,8 @@ impl Liveness {
     pub fn all_know(&self, nodes: &[Node], rules: u32) -> bool {
         let state = self.lock();
         let knows = |node: &Node| {
-            let heard = state.heard.get(&node.id);
-            heard.is_some_and(|(_, report)| {
+            let received = state.received.get(&node.id);
+            received.is_some_and(|(_, report)| {
                 report.incarnation == node.incarnation && report.rules >= rules
             })
         };
@@ -211,8 +211,8 @@ impl Liveness {
         if self.stood_still(state, now) {
             return Some(Duration::ZERO);
         }
-        let heard = state.heard.get(&node).map(|(at, _)| *at);
-        Some(now.saturating_duration_since(heard.map_or(since, |at| at.max(since))))
+        let received = state.received.get(&node).map(|(at, _)| *at);
+        Some(now.saturating_duration_since(received.map_or(since, |at| at.max(since))))
     }
 
     /// Returns for how long this node has led without a pause. Zero if it does not lead.
@@ -237,8 +237,8 @@ impl Liveness {
             return self.reports(&state, |_| true);
         }
         let fresh = self.fresh(&state);
-        let told = state.told.as_ref().map(|(_, peers)| peers.clone());
-        let mut peers = told.unwrap_or_default();
+        let from_leader = state.from_leader.as_ref().map(|(_, peers)| peers.clone());
+        let mut peers = from_leader.unwrap_or_default();
         for peer in &mut peers {
             peer.alive &= fresh;
         }
@@ -255,13 +255,13 @@ impl Liveness {
         let now = Instant::now();
         let mut judgement = Judgement::default();
         for node in nodes.iter().filter(|node| !node.lost) {
-            let heard = state.heard.get(&node.id);
+            let received = state.received.get(&node.id);
             let announced = state.announced.get(&node.id);
             let is_new =
                 announced.is_some_and(|at| now.saturating_duration_since(*at) < self.timeout);
             if self.silence_at(&state, node.id, now)? >= self.timeout && !is_new {
                 judgement.lost.push((node.id, node.incarnation));
-            } else if heard.is_some_and(|(_, r)| r.ready && r.incarnation == node.incarnation) {
+            } else if received.is_some_and(|(_, r)| r.ready && r.incarnation == node.incarnation) {
                 judgement.eligible.insert(node.id);
             }
         }
@@ -270,7 +270,7 @@ impl Liveness {
 
     fn reports(&self, state: &State, is_wanted: impl Fn(NodeId) -> bool) -> Vec<PeerReport> {
         state
-            .heard
+            .received
             .values()
             .filter(|(_, report)| is_wanted(report.id))
             .map(|(at, report)| {
@@ -323,16 +323,16 @@ mod tests {
     #[test]
     fn only_reports_of_the_current_term_count() {
         let liveness = Liveness::new(Duration::from_secs(3600));
-        liveness.heard(report(1, 1, true));
+        liveness.received(report(1, 1, true));
         assert_eq!(liveness.judge(&[node(1)]), None, "does not lead");
         liveness.leading(true);
         let judged = liveness
             .judge(&[node(1), node(2), node(3), node(4)])
             .unwrap();
         assert_eq!(judged, Judgement::default(), "unheard, but not lost yet");
-        liveness.heard(report(1, 1, true));
-        liveness.heard(report(2, 1, false));
-        liveness.heard(report(3, 2, true));
+        liveness.received(report(1, 1, true));
+        liveness.received(report(2, 1, false));
+        liveness.received(report(3, 2, true));
         let judged = liveness
             .judge(&[node(1), node(2), node(3), node(4)])
             .unwrap();
@@ -346,18 +346,18 @@ mod tests {
 
     #[test]
     fn answer_of_a_silent_leader_expires() {
-        let told = vec![PeerReport {
+        let from_leader = vec![PeerReport {
             report: Some(report(1, 1, true)),
             alive: true,
             heard_ms_ago: 0,
         }];
         let liveness = Liveness::new(Duration::from_secs(3600));
         assert!(!liveness.in_touch(), "nobody has said anything yet");
-        liveness.told(told.clone());
+        liveness.remember_peers(from_leader.clone());
         assert!(liveness.in_touch());
         assert!(liveness.peers()[0].alive);
         let forgetful = Liveness::new(Duration::ZERO);
-        forgetful.told(told);
+        forgetful.remember_peers(from_leader);
         assert!(!forgetful.in_touch());
         assert!(!forgetful.peers()[0].alive);
         forgetful.leading(true);
@@ -365,10 +365,10 @@ mod tests {
     }
 
     /// Lets a leader with a timeout of two seconds receive only its own reports for that time.
-    async fn hear_nobody(liveness: &Liveness) {
+    async fn receive_nothing(liveness: &Liveness) {
         for _ in 0..5 {
             tokio::time::advance(Duration::from_millis(400)).await;
-            liveness.heard_self(report(1, 1, true));
+            liveness.received_own(report(1, 1, true));
         }
     }
 
@@ -377,8 +377,8 @@ mod tests {
         let liveness = Liveness::new(Duration::from_secs(2));
         let nodes = [node(1), node(2), node(3)];
         liveness.leading(true);
-        liveness.heard(report(2, 1, true));
-        hear_nobody(&liveness).await;
+        liveness.received(report(2, 1, true));
+        receive_nothing(&liveness).await;
         let judged = liveness.judge(&nodes).unwrap();
         assert_eq!(judged.lost, [(2, 1), (3, 1)]);
         liveness.node_changed(2);
@@ -395,27 +395,27 @@ mod tests {
     #[test]
     fn rules_are_known_once_all_live_nodes_report_them() {
         let liveness = Liveness::new(Duration::from_secs(3600));
-        let hear = |id, incarnation, rules| {
-            liveness.heard(NodeReport {
+        let receive = |id, incarnation, rules| {
+            liveness.received(NodeReport {
                 rules,
                 ..report(id, incarnation, true)
             });
         };
-        hear(1, 1, 1);
+        receive(1, 1, 1);
         assert!(!liveness.all_know(&[node(1)], 1), "does not lead");
         liveness.leading(true);
-        hear(1, 1, 1);
+        receive(1, 1, 1);
         assert!(liveness.all_know(&[node(1)], 1));
         assert!(!liveness.all_know(&[node(1)], 2));
         let mut nodes = [node(1), node(2)];
         assert!(!liveness.all_know(&nodes, 1), "2 was not heard");
-        hear(2, 1, 0);
+        receive(2, 1, 0);
         assert!(!liveness.all_know(&nodes, 1), "2 does not know them");
-        hear(2, 2, 1);
+        receive(2, 2, 1);
         assert!(!liveness.all_know(&nodes, 1), "2 is not announced");
         nodes[1].incarnation = 2;
         assert!(liveness.all_know(&nodes, 1));
-        hear(2, 2, 0);
+        receive(2, 2, 0);
         nodes[1].lost = true;
         assert!(liveness.all_know(&nodes, 1), "2 is lost");
     }
@@ -425,13 +425,13 @@ mod tests {
         let liveness = Liveness::new(Duration::from_secs(2));
         let nodes = [node(1), node(2)];
         liveness.leading(true);
-        liveness.heard_self(report(1, 1, true));
-        liveness.heard(report(2, 1, true));
+        liveness.received_own(report(1, 1, true));
+        liveness.received(report(2, 1, true));
         tokio::time::advance(Duration::from_secs(60)).await;
         assert_eq!(liveness.judge(&nodes).unwrap().lost, [], "it was asleep");
-        liveness.heard_self(report(1, 1, true));
+        liveness.received_own(report(1, 1, true));
         assert_eq!(liveness.judge(&nodes).unwrap().lost, []);
-        hear_nobody(&liveness).await;
+        receive_nothing(&liveness).await;
         assert_eq!(liveness.judge(&nodes).unwrap().lost, [(2, 1)]);
     }
 }

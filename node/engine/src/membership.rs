@@ -268,7 +268,7 @@ impl Membership {
     }
 
     /// Removes what a lost node has left on this node's container engine, once per loss. Every node
-    /// does this, because no node knows which others share its engine.
+    /// does this, because no node knows which others share it.
     fn sweep_if_lost(&self, node: &Node) {
         let Node {
             id,
@@ -290,7 +290,7 @@ impl Membership {
         }
         drop(swept);
         let executor = self.inner.executor.clone();
-        // The engine may be slow, and must not delay the handling of further events.
+        // Docker may be slow, and must not delay the handling of further events.
         tokio::spawn(async move { executor.remove_orphans_of(id, incarnation).await });
     }
 
@@ -394,8 +394,8 @@ impl Membership {
                     Ok(()) = draining.changed() => {}
                     () = disk.changed() => {}
                 }
-                let patience = PEER_DEADLINE.min(self.inner.options.node_timeout / 2);
-                self.report_now(patience).await;
+                let time_limit = PEER_DEADLINE.min(self.inner.options.node_timeout / 2);
+                self.report_now(time_limit).await;
                 if !self.announced() && leader.is_some() {
                     // Announce again, in case the event that made it necessary was missed.
                     self.inner.announce.notify_one();

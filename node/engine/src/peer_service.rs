@@ -33,7 +33,7 @@ use crate::watchers::Watchers;
 use crate::worker::Worker;
 
 /// Time for which a peer's request waits for an attempt that this node does not know yet.
-const WATCH_PATIENCE: Duration = Duration::from_secs(10);
+const WATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The peer service of a node.
 #[derive(Clone)]
@@ -95,7 +95,7 @@ impl PeerService {
                 }
             }
         };
-        tokio::time::timeout(WATCH_PATIENCE, found).await.ok()?
+        tokio::time::timeout(WATCH_TIMEOUT, found).await.ok()?
     }
 }
 
@@ -145,7 +145,7 @@ impl Peer for PeerService {
             // would discard the report when it does.
             self.liveness.leading(true);
             self.consensus.remember(report.id, report.applied_index);
-            self.liveness.heard(report);
+            self.liveness.received(report);
         }
         let is_wanted = |node| !brief || !(is_executor || executors.contains_key(&node));
         let peers = leading.then(|| self.liveness.reports_of(is_wanted));
@@ -253,7 +253,7 @@ impl Peer for PeerService {
         request: Request<Streaming<AttachRequest>>,
     ) -> Result<Response<AttachReply>, Status> {
         let mut requests = request.into_inner();
-        let first = tokio::time::timeout(WATCH_PATIENCE, requests.message())
+        let first = tokio::time::timeout(WATCH_TIMEOUT, requests.message())
             .await
             .map_err(|_| Status::deadline_exceeded("no first message"))??;
         let Some(attach_request::Said::Attempt(to)) = first.and_then(|first| first.said) else {

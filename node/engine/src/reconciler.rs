@@ -243,7 +243,7 @@ impl MembershipReconciler {
         let members = status.voters.union(&status.learners);
         let (mut alive, mut gone) = (BTreeSet::new(), BTreeSet::new());
         for id in members.copied() {
-            if self.liveness.is_heard(id) {
+            if self.liveness.reports_recently(id) {
                 alive.insert(id);
             }
             if self

@@ -81,9 +81,9 @@ mod tests {
         let estimator = RetryEstimator::default();
         let now = Instant::now();
         assert_eq!(estimator.retry_s(0, now), 1);
-        let told: Vec<u64> = (0..200).map(|_| estimator.retry_s(0, now)).collect();
-        assert!(told.is_sorted());
-        assert_eq!((told[0], told[199]), (1, 5), "fifty a second");
+        let waits: Vec<u64> = (0..200).map(|_| estimator.retry_s(0, now)).collect();
+        assert!(waits.is_sorted());
+        assert_eq!((waits[0], waits[199]), (1, 5), "fifty a second");
     }
 
     #[test]

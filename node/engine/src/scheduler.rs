@@ -69,7 +69,7 @@ impl Scheduler {
                     clock.reset();
                     continue;
                 }
-                if let Err(error) = self.look().await {
+                if let Err(error) = self.check().await {
                     warn!(%error, "the scheduler could not read the ledger");
                 }
                 self.watch(&mut clock).await;
@@ -85,7 +85,7 @@ impl Scheduler {
     }
 
     /// Updates the set of eligible nodes and declares silent nodes lost.
-    async fn look(&self) -> Result<(), ledger::ReadFailed> {
+    async fn check(&self) -> Result<(), ledger::ReadFailed> {
         let (nodes, needed) =
             ledger::read(&self.consensus, |view| Ok((view.nodes()?, view.needed()?))).await?;
         let Some(judgement) = self.liveness.judge(&nodes) else {

@@ -108,7 +108,7 @@ impl Config {
     /// # Errors
     /// Returns an error of one line about the first setting that is missing or invalid.
     pub fn new(mut settings: Settings) -> anyhow::Result<Self> {
-        // Scripts pass an empty name for the engine's default.
+        // Scripts pass an empty name for Docker's default.
         settings.runtime = settings.runtime.filter(|name| !name.is_empty());
         ensure!(
             settings.runtime.is_none() || settings.executor == ExecutorKind::Docker,

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 /// Pause between two rounds of requests to the members.
 const RETRY: Duration = Duration::from_millis(500);
 /// Time limit of one request. A member gives up sooner if it reaches no leader.
-const PATIENCE: Duration = Duration::from_secs(25);
+const TIMEOUT: Duration = Duration::from_secs(25);
 /// Time for which a conflict with the former owner of the address is tolerated.
 const FORMER_OWNER: Duration = Duration::from_secs(30);
 
@@ -128,7 +128,7 @@ async fn ask<T>(
             let client = Client::new(url)?;
             let asked = tokio::select! {
                 asked = client.json(method.clone(), path, request) => asked,
-                () = tokio::time::sleep(PATIENCE) => Err(anyhow!("no answer within {PATIENCE:?}")),
+                () = tokio::time::sleep(TIMEOUT) => Err(anyhow!("no answer within {TIMEOUT:?}")),
                 () = stop.cancelled() => bail!("told to end before a place in the cluster was found"),
             };
             match asked {

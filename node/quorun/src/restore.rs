@@ -72,7 +72,7 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
             })
         })
         .map_err(|error| usage(&error))?;
-    let shown = args.source.display().to_string();
+    let displayed = args.source.display().to_string();
     let (source, _stopped) = open(&args.source).map_err(|error| usage(&error))?;
     let new_folder = NewFolder::begin(&config.settings.data).map_err(|error| usage(&error))?;
     let target = RestoreTarget {
@@ -84,7 +84,8 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     };
     let (source, stored_files) = match source {
         Source::Backup(backup) => {
-            let (ledger, files) = files::open(backup).map_err(|error| refused(&shown, error))?;
+            let (ledger, files) =
+                files::open(backup).map_err(|error| refused(&displayed, error))?;
             (Source::Backup(ledger), files)
         }
         Source::Folder { ref path, .. } => {
@@ -94,11 +95,11 @@ pub async fn restore(args: RestoreArgs) -> anyhow::Result<ExitCode> {
     };
     let restored = quorun_storage::restore(source, target)
         .await
-        .map_err(|error| refused(&shown, error))?;
+        .map_err(|error| refused(&displayed, error))?;
     let folder = config.settings.data.join("files");
     let files = files::restore(stored_files, &folder, &restored.files)
         .await
-        .map_err(|error| refused(&shown, error))?;
+        .map_err(|error| refused(&displayed, error))?;
     identity::restored(&new_folder.folder, &config, &restored)?;
     new_folder.keep();
     println!("{}", summary(&config, &restored, files));
@@ -161,23 +162,23 @@ fn open(source: &Path) -> anyhow::Result<(Source, Option<File>)> {
     if source.as_os_str() == "-" {
         return Ok((Source::Backup(Box::new(io::stdin())), None));
     }
-    let shown = source.display();
-    let file = File::open(source).with_context(|| shown.to_string())?;
-    let found = file.metadata().with_context(|| shown.to_string())?;
+    let displayed = source.display();
+    let file = File::open(source).with_context(|| displayed.to_string())?;
+    let found = file.metadata().with_context(|| displayed.to_string())?;
     if !found.is_dir() {
         let backup = BufReader::with_capacity(1 << 20, file);
         return Ok((Source::Backup(Box::new(backup)), None));
     }
     let place = identity::of_folder(source)?.with_context(|| {
-        format!("{shown} is not the data folder of a node: it has no identity.json")
+        format!("{displayed} is not the data folder of a node: it has no identity.json")
     })?;
     let lock = match File::open(source.join(identity::LOCK)) {
         Ok(lock) => Some(lock),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        Err(error) => return Err(error).with_context(|| shown.to_string()),
+        Err(error) => return Err(error).with_context(|| displayed.to_string()),
     };
     if lock.as_ref().is_some_and(|lock| lock.try_lock().is_err()) {
-        bail!("{shown} is in use by a node that runs; stop it, or use quorun cluster backup");
+        bail!("{displayed} is in use by a node that runs; stop it, or use quorun cluster backup");
     }
     let folder = Source::Folder {
         path: source.to_owned(),
@@ -198,12 +199,12 @@ struct NewFolder {
 impl NewFolder {
     fn begin(path: &Path) -> anyhow::Result<Self> {
         let existed = path.exists();
-        let shown = path.display();
+        let displayed = path.display();
         if existed {
-            let found = contents(path).with_context(|| shown.to_string())?;
+            let found = contents(path).with_context(|| displayed.to_string())?;
             ensure!(
                 found.is_empty() || identity::is_incomplete(path),
-                "the data folder {shown} is not empty; restore into an empty one (--data)"
+                "the data folder {displayed} is not empty; restore into an empty one (--data)"
             );
         }
         let new = Self {
@@ -213,7 +214,7 @@ impl NewFolder {
             kept: false,
         };
         // What an interrupted restore has left.
-        new.empty().with_context(|| shown.to_string())?;
+        new.empty().with_context(|| displayed.to_string())?;
         identity::restoring(&new.folder)?;
         Ok(new)
     }

@@ -268,8 +268,8 @@ mod tests {
             (&["--slots=0"], "'0' for '--slots"),
             (&["--tokens=/is/not/there"], "/is/not/there"),
         ] {
-            let said = check(wrong).unwrap_err();
-            assert!(said.contains(words), "{said}");
+            let message = check(wrong).unwrap_err();
+            assert!(message.contains(words), "{message}");
         }
     }
 }

@@ -22,7 +22,7 @@ use quorun_text::document::text_of;
 
 use crate::usage::of_clap;
 
-/// Policy for images that the engine does not have.
+/// Policy for images that Docker does not have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum PullPolicy {
     /// The operator provides all images

@@ -83,8 +83,14 @@ mod tests {
     fn usage_error_is_one_line() {
         use clap::Parser as _;
         let error = Cli::try_parse_from(["quorun", "jobs", "--limit", "x"]).unwrap_err();
-        let said = of_clap(&error).to_string();
-        assert!(said.starts_with("invalid value 'x' for '--limit"), "{said}");
-        assert!(!said.contains('\n') && !said.contains("Usage"), "{said}");
+        let message = of_clap(&error).to_string();
+        assert!(
+            message.starts_with("invalid value 'x' for '--limit"),
+            "{message}"
+        );
+        assert!(
+            !message.contains('\n') && !message.contains("Usage"),
+            "{message}"
+        );
     }
 }

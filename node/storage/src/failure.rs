@@ -32,17 +32,17 @@ mod tests {
     /// A failing store reports more than once, and receivers read the channel again.
     #[tokio::test]
     async fn failure_can_be_received_again() {
-        let (tell, mut failure) = watch::channel(None);
-        tell.send_replace(Some("the disk".to_owned()));
-        let heard = wait(&mut failure).await;
-        let (done, told) = std::sync::mpsc::channel();
+        let (sender, mut failure) = watch::channel(None);
+        sender.send_replace(Some("the disk".to_owned()));
+        let received = wait(&mut failure).await;
+        let (done, sent) = std::sync::mpsc::channel();
         std::thread::spawn(move || {
-            tell.send_replace(Some("the disk, again".to_owned()));
+            sender.send_replace(Some("the disk, again".to_owned()));
             done.send(()).unwrap();
         });
-        let told = told.recv_timeout(Duration::from_secs(20));
-        assert!(told.is_ok(), "the sender waits for whoever has heard it");
-        assert_eq!(heard.as_deref(), Some("the disk"));
+        let sent = sent.recv_timeout(Duration::from_secs(20));
+        assert!(sent.is_ok(), "the sender waits for whoever has heard it");
+        assert_eq!(received.as_deref(), Some("the disk"));
         assert_eq!(failure.borrow().as_deref(), Some("the disk, again"));
     }
 }

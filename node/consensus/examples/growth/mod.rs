@@ -27,7 +27,7 @@ use tracing_subscriber::fmt::MakeWriter;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Time limit after which the program gives up.
-pub const PATIENCE: Duration = Duration::from_secs(300);
+pub const TIMEOUT: Duration = Duration::from_secs(300);
 /// Id of the node that all jobs are assigned to.
 pub const WORKER: NodeId = 1;
 
@@ -70,7 +70,7 @@ pub fn log() {
 }
 
 /// Returns the times at which a log line contained `what`, starting at `since`.
-pub fn said(what: &str, since: Instant) -> Vec<Instant> {
+pub fn logged(what: &str, since: Instant) -> Vec<Instant> {
     let marks = MARKS.lock().unwrap_or_else(PoisonError::into_inner);
     marks
         .iter()
@@ -138,7 +138,7 @@ pub async fn node(
 
 /// Waits until one of the nodes leads and accepts proposals.
 pub async fn led(handles: &[Handle]) -> Handle {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let leading = handles.iter().find(|handle| {
             let status = handle.status();
@@ -157,7 +157,7 @@ pub async fn led(handles: &[Handle]) -> Handle {
 /// Returns `None` if consensus has ended.
 pub async fn propose(handle: &Handle, command: Command) -> Option<Reply> {
     loop {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         match handle.propose(command.clone(), deadline.into()).await {
             Ok(reply) => return Some(reply),
             Err(ProposeError::Stopped) => return None,

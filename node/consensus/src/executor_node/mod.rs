@@ -7,7 +7,7 @@
 //!
 //! - No read shows an older ledger than an earlier read or event did, whichever member answers it.
 //! - Events that may have been missed between two feeds are followed by [`Notice::Resumed`].
-//! - The node leaves an upstream that has not kept up with the leader for [`PATIENCE`].
+//! - The node leaves an upstream that has not kept up with the leader for [`TIMEOUT`].
 //! - It returns to the member that its id names once that one answers.
 
 mod records;
@@ -34,12 +34,12 @@ use crate::state_machine::Notice;
 use crate::status::Status;
 
 /// Time in which an upstream must show what the leader has applied.
-const PATIENCE: Duration = TICK.saturating_mul(3);
+const TIMEOUT: Duration = TICK.saturating_mul(3);
 /// Maximum interval between two reports of an executor node, whose answers show whether its upstream
 /// keeps up.
 pub const EXECUTOR_REPORTS_EVERY: Duration = TICK;
 /// Time in which an executor node learns of a new leader, although two members hang.
-pub const EXECUTOR_FINDS_LEADER: Duration = PATIENCE.saturating_mul(2);
+pub const EXECUTOR_FINDS_LEADER: Duration = TIMEOUT.saturating_mul(2);
 /// Interval at which a node that follows a substitute asks whether its own member is back.
 const RETURN_EVERY: Duration = Duration::from_secs(30);
 /// Pause before another member is asked for a feed.
@@ -209,10 +209,10 @@ impl Follower {
             unwatch: Vec::new(),
         });
         let call = client.follow(UnboundedReceiverStream::new(outgoing));
-        let opened = timeout(PATIENCE, call).await.map_err(|_| "no answer")?;
+        let opened = timeout(TIMEOUT, call).await.map_err(|_| "no answer")?;
         let mut feed = opened.map_err(|e| e.message().to_owned())?.into_inner();
         let mut leader_index = self.upstream.leader_index.subscribe();
-        let mut deadline = Instant::now() + PATIENCE;
+        let mut deadline = Instant::now() + TIMEOUT;
         let (status, peers) = (self.parts.status.subscribe(), self.parts.peers.clone());
         let mut better = pin!(better_upstream(self.parts.id, node, status, peers));
         // Position of the feed, and an index of the leader that it has yet to pass.
@@ -244,7 +244,7 @@ impl Follower {
                 }
             }
             if awaited.take_if(|index| next > Some(*index)).is_some() {
-                deadline = Instant::now() + PATIENCE;
+                deadline = Instant::now() + TIMEOUT;
                 self.failed.clear();
             }
         }

@@ -114,14 +114,14 @@ impl Store for Records {
 
 /// Reads from the upstream, and blocks the thread meanwhile.
 fn read(upstream: &Arc<Upstream>, wanted: Wanted) -> Result<v1::ReadRecordsReply, StoreError> {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let own = upstream.clone();
     upstream.runtime.spawn(async move {
         // The caller waits.
-        let _ = tell.send(timeout(DEADLINE, ask(&own, wanted)).await);
+        let _ = sender.send(timeout(DEADLINE, ask(&own, wanted)).await);
     });
     let failed = |reason: &str| Err(StoreError::Io(reason.to_owned()));
-    match told.blocking_recv() {
+    match receiver.blocking_recv() {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(_)) => failed("this executor node reaches no member of the cluster"),
         Err(_) => failed("consensus has ended"),

@@ -38,10 +38,10 @@ use crate::types::{Snapshot, TypeConfig, Vote};
 
 pub(super) const CONNECT: Duration = Duration::from_millis(500);
 const PING_EVERY: Duration = Duration::from_secs(1);
-const PING_PATIENCE: Duration = Duration::from_secs(2);
+const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for pings on a connection for snapshots or files. There, pings wait behind up to
 /// [`STREAM_WINDOW`] bytes of data, which takes long on a slow link.
-const BULK_PING_PATIENCE: Duration = Duration::from_secs(30);
+const BULK_PING_TIMEOUT: Duration = Duration::from_secs(30);
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
 /// Size of a snapshot chunk in bytes.
@@ -174,9 +174,9 @@ impl Peers {
 }
 
 fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<Endpoint, Error> {
-    let patience = match purpose {
-        Purpose::Consensus | Purpose::Peer | Purpose::Ledger => PING_PATIENCE,
-        Purpose::Snapshot | Purpose::Files => BULK_PING_PATIENCE,
+    let time_limit = match purpose {
+        Purpose::Consensus | Purpose::Peer | Purpose::Ledger => PING_TIMEOUT,
+        Purpose::Snapshot | Purpose::Files => BULK_PING_TIMEOUT,
     };
     // The host name is resolved for each new connection, because a container may return with a new
     // address.
@@ -187,7 +187,7 @@ fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<En
                 .connect_timeout(CONNECT)
                 .tcp_nodelay(true)
                 .http2_keep_alive_interval(PING_EVERY)
-                .keep_alive_timeout(patience)
+                .keep_alive_timeout(time_limit)
                 .keep_alive_while_idle(true)
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
@@ -322,13 +322,13 @@ impl Connection {
             pre_vote,
             leadership_transfer: request.leadership_transfer,
         };
-        let patience = option.soft_ttl();
-        let reply = tokio::time::timeout(patience, client.vote(request))
+        let time_limit = option.soft_ttl();
+        let reply = tokio::time::timeout(time_limit, client.vote(request))
             .await
-            .map_err(|_| self.timeout(RPCTypes::Vote, patience))?
+            .map_err(|_| self.timeout(RPCTypes::Vote, time_limit))?
             .map_err(|status| unreachable_peer(&status))?
             .into_inner();
-        self.clocks.heard(self.target, reply.clock_ms);
+        self.clocks.received(self.target, reply.clock_ms);
         let vote = conversions::vote_from_proto(reply.vote)
             .map_err(|error| unreachable_peer(&error.into()))?;
         Ok(VoteResponse::new(
@@ -446,10 +446,10 @@ impl NetTransferLeader<TypeConfig> for Connection {
                 .copied()
                 .map(conversions::log_id_to_proto),
         };
-        let patience = option.soft_ttl();
-        let reply = tokio::time::timeout(patience, client.transfer_leader(request))
+        let time_limit = option.soft_ttl();
+        let reply = tokio::time::timeout(time_limit, client.transfer_leader(request))
             .await
-            .map_err(|_| self.timeout(RPCTypes::TransferLeader, patience))?
+            .map_err(|_| self.timeout(RPCTypes::TransferLeader, time_limit))?
             .map_err(|status| unreachable_peer(&status))?
             .into_inner();
         conversions::transfer_reply_from_proto(reply)

@@ -63,9 +63,9 @@ fn uncertain(mut proposals: Vec<Proposal>, asked: NodeId) -> AttemptResult {
 }
 
 /// Returns the latest deadline, after which no proposal waits for a reply.
-fn last_deadline(proposals: &[Proposal], patience: Duration) -> Instant {
+fn last_deadline(proposals: &[Proposal], time_limit: Duration) -> Instant {
     let last = proposals.iter().map(|proposal| proposal.deadline).max();
-    last.unwrap_or_else(|| Instant::now() + patience)
+    last.unwrap_or_else(|| Instant::now() + time_limit)
 }
 
 /// Writes a batch to this node's log, on the condition that this node still leads in `term`.
@@ -77,7 +77,7 @@ pub(super) async fn write(
     slot: OwnedSemaphorePermit,
 ) -> AttemptResult {
     let asked = parts.id;
-    let deadline = last_deadline(&proposals, parts.patience);
+    let deadline = last_deadline(&proposals, parts.time_limit);
     let eligible = parts.eligible.borrow().clone();
     let commands = commands(&proposals);
     let metrics = &parts.metrics;
@@ -115,7 +115,7 @@ pub(super) async fn write(
         }
         written
     };
-    let written = timeout_at(deadline, hold(written, slot, parts.patience)).await;
+    let written = timeout_at(deadline, hold(written, slot, parts.time_limit)).await;
     match written {
         Ok(Ok(Ok(response))) => {
             let Replies(replies) = response.data;
@@ -131,12 +131,12 @@ pub(super) async fn write(
     }
 }
 
-/// Waits for the result. Releases the slot after `patience`, even if the result is still pending.
-async fn hold<F: Future>(result: F, slot: OwnedSemaphorePermit, patience: Duration) -> F::Output {
+/// Waits for the result. Releases the slot after `time_limit`, even if the result is still pending.
+async fn hold<F: Future>(result: F, slot: OwnedSemaphorePermit, time_limit: Duration) -> F::Output {
     tokio::pin!(result);
     tokio::select! {
         result = &mut result => return result,
-        () = tokio::time::sleep(patience) => drop(slot),
+        () = tokio::time::sleep(time_limit) => drop(slot),
     }
     result.await
 }
@@ -161,7 +161,7 @@ pub(super) async fn forward(
     let Some(client) = client else {
         return AttemptResult::Again { proposals, asked };
     };
-    let deadline = last_deadline(&proposals, parts.patience);
+    let deadline = last_deadline(&proposals, parts.time_limit);
     let left = deadline.saturating_duration_since(Instant::now());
     let request = v1::ProposeRequest {
         commands: commands(&proposals),
@@ -178,7 +178,7 @@ pub(super) async fn forward(
     let called = hold(
         timeout_at(deadline, forwarder.propose(leader, client, request)),
         slot,
-        parts.patience,
+        parts.time_limit,
     );
     let called = tokio::select! {
         called = called => called,

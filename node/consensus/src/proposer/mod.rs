@@ -183,7 +183,7 @@ pub(crate) struct Dependencies {
     pub(crate) queue: Option<QueueBound>,
     pub(crate) metrics: Arc<Metrics>,
     /// Time after which a pending batch no longer occupies one of the [`IN_FLIGHT`] slots.
-    pub(crate) patience: Duration,
+    pub(crate) time_limit: Duration,
 }
 
 /// Creates a proposer and the future that drives it.
@@ -358,7 +358,7 @@ impl Loop {
                 self.scheduling = false;
                 if parts.metrics.figures.is_new() {
                     // Any of the batches in flight may become the first one.
-                    let deadline = Instant::now() + parts.patience;
+                    let deadline = Instant::now() + parts.time_limit;
                     proposals.insert(0, Proposal::first(deadline));
                 }
                 self.attempts

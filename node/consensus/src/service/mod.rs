@@ -304,8 +304,8 @@ impl v1::consensus_server::Consensus for Service {
         request: Request<v1::ReadIndexRequest>,
     ) -> Result<Response<v1::ReadIndexReply>, Status> {
         use v1::read_index_reply::Result as Outcome;
-        let patience = Duration::from_millis(request.into_inner().deadline_ms).min(MAX_DEADLINE);
-        let result = match self.confirmer.read_index(patience).await {
+        let time_limit = Duration::from_millis(request.into_inner().deadline_ms).min(MAX_DEADLINE);
+        let result = match self.confirmer.read_index(time_limit).await {
             Ok(index) => Outcome::Index(index),
             Err(Unconfirmed::NotLeader(leader)) => Outcome::NotLeader(v1::NotLeader {
                 leader: leader.unwrap_or(0),

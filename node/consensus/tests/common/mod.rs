@@ -24,12 +24,12 @@ use tonic::service::Routes;
 use tonic::{Request, Response};
 
 /// Time limit for any single step, sufficient even on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub const CLUSTER: ClusterId = ClusterId([0xc1; 16]);
 
 pub fn soon() -> Instant {
-    Instant::now() + PATIENCE
+    Instant::now() + TIMEOUT
 }
 
 /// Returns a job id that encodes a number.
@@ -114,7 +114,7 @@ impl Node {
 
     /// Polls the status until the condition holds, because not every change is announced.
     pub async fn until(&self, what: &str, mut condition: impl FnMut(&Status) -> bool) -> Status {
-        let waited = tokio::time::timeout(PATIENCE, async {
+        let waited = tokio::time::timeout(TIMEOUT, async {
             loop {
                 let status = self.status();
                 if condition(&status) {

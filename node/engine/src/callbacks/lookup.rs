@@ -25,7 +25,7 @@ const AT_ONCE: usize = 64;
 const OF_OWNER: u32 = 8;
 const OF_NAME: u32 = 2;
 /// Time for which the caller waits for an answer after the lookup has started.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reasons why a lookup returns no address.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +54,7 @@ pub struct Lookups {
 struct Inner {
     allow_private: bool,
     find: Box<Find>,
-    patience: Duration,
+    time_limit: Duration,
     all: Arc<Semaphore>,
     owners: KeyedSemaphore<Owner>,
     names: KeyedSemaphore<(Owner, String)>,
@@ -74,13 +74,13 @@ impl Lookups {
             let addresses = (name, 0).to_socket_addrs()?;
             Ok(addresses.collect())
         };
-        Self::with(Box::new(find), PATIENCE, allow_private, metrics)
+        Self::with(Box::new(find), TIMEOUT, allow_private, metrics)
     }
 
     /// Creates lookups with another resolver and another time limit.
     pub(crate) fn with(
         find: Box<Find>,
-        patience: Duration,
+        time_limit: Duration,
         allow_private: bool,
         metrics: CallbackMetrics,
     ) -> Self {
@@ -88,7 +88,7 @@ impl Lookups {
             inner: Arc::new(Inner {
                 allow_private,
                 find,
-                patience,
+                time_limit,
                 all: Arc::new(Semaphore::new(AT_ONCE)),
                 owners: KeyedSemaphore::new(OF_OWNER),
                 names: KeyedSemaphore::new(OF_NAME),
@@ -116,7 +116,7 @@ impl Lookups {
         let of_all = Arc::clone(&inner.all).acquire_owned().await;
         let (answer, answered) = oneshot::channel();
         let thread = std::thread::Builder::new().name("look-up".to_owned());
-        let look = {
+        let resolve = {
             let (inner, name) = (Arc::clone(inner), name.to_owned());
             let counted = inner.metrics.lookup_thread();
             move || {
@@ -126,9 +126,9 @@ impl Lookups {
                 let _ = answer.send(found);
             }
         };
-        let began = thread.spawn(look).map(drop);
+        let began = thread.spawn(resolve).map(drop);
         let found = match began {
-            Ok(()) => tokio::time::timeout(inner.patience, answered).await,
+            Ok(()) => tokio::time::timeout(inner.time_limit, answered).await,
             Err(error) => Ok(Ok(Err(error))),
         };
         let (ended, found) = match found {
@@ -143,7 +143,7 @@ impl Lookups {
             }
             Err(_) => (
                 LookupResult::Slow,
-                Err(NotFound::Slow(name.to_owned(), inner.patience)),
+                Err(NotFound::Slow(name.to_owned(), inner.time_limit)),
             ),
         };
         inner.metrics.looked_up(ended);
@@ -216,7 +216,7 @@ mod tests {
             _ => Err(io::Error::other("the servers know nothing")),
         };
         let metrics = CallbackMetrics::default();
-        let public = Lookups::with(Box::new(find), PATIENCE, false, metrics.clone());
+        let public = Lookups::with(Box::new(find), TIMEOUT, false, metrics.clone());
         assert_eq!(
             public.find(&None, "both").await.unwrap(),
             addresses(&["8.8.8.8"])
@@ -233,7 +233,7 @@ mod tests {
             let error = public.find(&None, name).await.unwrap_err().to_string();
             assert!(error.starts_with(says), "{error}");
         }
-        let all = Lookups::with(Box::new(find), PATIENCE, true, metrics.clone());
+        let all = Lookups::with(Box::new(find), TIMEOUT, true, metrics.clone());
         let found = all.find(&None, "private").await.unwrap();
         assert_eq!(found, addresses(&["127.0.0.1", "::1"]));
         let counted: Vec<_> = metrics.lookups().collect();

@@ -394,9 +394,9 @@ mod tests {
             Ok(vec![std::net::SocketAddr::from(([8, 8, 8, 8], 0))])
         };
         // No lookup in this test reaches this time limit.
-        let patience = Duration::from_secs(3600);
+        let time_limit = Duration::from_secs(3600);
         let metrics = CallbackMetrics::default();
-        let lookups = lookup::Lookups::with(Box::new(find), patience, false, metrics.clone());
+        let lookups = lookup::Lookups::with(Box::new(find), time_limit, false, metrics.clone());
         let roots = Arc::new(rustls::RootCertStore::empty());
         let sender = Sender::with(lookups, roots).unwrap();
         let memory = Arc::new(MemoryLimit::new());

@@ -296,15 +296,15 @@ mod tests {
         for number in 0..1_000 {
             queue.push(job(20_000 + number), None, format!("slow{number}"));
         }
-        let mut told = HashSet::new();
+        let mut hosts_reached = HashSet::new();
         for _ in 0..16 {
             let now = queue.next();
-            told.extend(now.iter().map(|delivery| delivery.host.clone()));
+            hosts_reached.extend(now.iter().map(|delivery| delivery.host.clone()));
             for delivery in &now {
                 queue.finish(delivery);
             }
         }
-        assert_eq!(told.len(), 1_001);
+        assert_eq!(hosts_reached.len(), 1_001);
         for number in 0..2 * MAX_WAITING {
             queue.push(job(100_000 + number), None, format!("other{number}"));
         }

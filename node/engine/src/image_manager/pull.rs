@@ -9,7 +9,7 @@ use tracing::{debug, info, warn};
 use super::{ImageManager, Target, shortened};
 
 /// Time limit of one pull.
-const PULL_PATIENCE: Duration = Duration::from_secs(30 * 60);
+const PULL_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// First and longest pause after a failed pull of an image.
 const FIRST_PULL_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PULL_PAUSE: Duration = Duration::from_secs(600);
@@ -64,9 +64,9 @@ impl ImageManager {
                 }
                 pulled
             };
-            let result = match tokio::time::timeout(PULL_PATIENCE, pulled).await {
+            let result = match tokio::time::timeout(PULL_TIMEOUT, pulled).await {
                 Ok(result) => result,
-                Err(_) => Err(format!("the pull took longer than {PULL_PATIENCE:?}")),
+                Err(_) => Err(format!("the pull took longer than {PULL_TIMEOUT:?}")),
             };
             let mut has_another = false;
             if let Some(state) = inner.states().get_mut(&image) {

@@ -50,7 +50,7 @@ pub(super) fn waiting_for(needs: &str, nodes: &[Node]) -> Option<String> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Busy,
-    /// The node has a free slot, but its disk is full, its engine is down, or it does not report.
+    /// The node has a free slot, but its disk is full, its Docker is down, or it does not report.
     Closed,
     Drained,
     Lost,
@@ -162,29 +162,29 @@ mod tests {
             ),
             ("zig@3", "a node that can run zig, which no node can"),
         ] {
-            let said = waiting_for(needs, &nodes);
-            assert_eq!(said.as_deref(), Some(expected), "{needs}");
+            let reason_for = waiting_for(needs, &nodes);
+            assert_eq!(reason_for.as_deref(), Some(expected), "{needs}");
         }
     }
 
     #[test]
     fn names_state_of_suitable_nodes() {
         let mut nodes: Vec<Node> = (1..=9).map(|id| node(id, &["gpu"])).collect();
-        let said = |nodes: &[Node], needs| waiting_for(needs, nodes);
-        assert_eq!(said(&nodes, "python"), None, "it waits for its turn");
-        let text = said(&nodes, "python gpu").unwrap();
+        let reason_for = |nodes: &[Node], needs| waiting_for(needs, nodes);
+        assert_eq!(reason_for(&nodes, "python"), None, "it waits for its turn");
+        let text = reason_for(&nodes, "python gpu").unwrap();
         assert_eq!(text, "a node with gpu: 9 nodes are busy");
         nodes.truncate(5);
         nodes[1].draining = true;
         nodes[2].lost = true;
         nodes[3].lost = true;
         nodes[4].busy = 0;
-        let text = said(&nodes, "zig@2 gpu").unwrap();
+        let text = reason_for(&nodes, "zig@2 gpu").unwrap();
         assert_eq!(
             text,
             "a node with gpu: node 1 is busy, node 5 takes no jobs at the moment, node 2 is drained, nodes 3 and 4 are lost"
         );
-        let text = said(&nodes[1..3], "zig@2").unwrap();
+        let text = reason_for(&nodes[1..3], "zig@2").unwrap();
         assert_eq!(
             text,
             "a node that can run zig: node 2 is drained, node 3 is lost"

@@ -16,13 +16,13 @@ const ALL_REPORTS: Duration = Duration::from_millis(500);
 /// Maximum time for which a client waits until enough nodes have reported.
 const MAX_WAIT_FOR_REPORTS: Duration = Duration::from_secs(10);
 /// Interval at which the reports are checked meanwhile.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Membership {
     /// Sends one report to the current leader.
-    pub fn report_now(&self, patience: Duration) -> BoxFuture<'_, ()> {
+    pub fn report_now(&self, time_limit: Duration) -> BoxFuture<'_, ()> {
         // Answers with all reports would cost the leader the square of the number of nodes.
-        Box::pin(async move { drop(self.send_report(patience, true).await) })
+        Box::pin(async move { drop(self.send_report(time_limit, true).await) })
     }
 
     /// Returns what the leader knows of every node, executor nodes included.
@@ -43,18 +43,18 @@ impl Membership {
         let timeout = self.inner.options.node_timeout;
         let deadline = Instant::now() + (2 * timeout).min(MAX_WAIT_FOR_REPORTS);
         loop {
-            let heard = self.peers().await.into_iter().filter(|peer| peer.alive);
-            let others = heard.filter_map(|peer| Some(peer.report?.id));
+            let alive_peers = self.peers().await.into_iter().filter(|peer| peer.alive);
+            let others = alive_peers.filter_map(|peer| Some(peer.report?.id));
             let alive = others.chain([self.id()]).collect();
             if enough(&alive) || Instant::now() >= deadline {
                 return alive;
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns the reports in the answer, if another node leads and has answered.
-    async fn send_report(&self, patience: Duration, brief: bool) -> Option<Vec<PeerReport>> {
+    async fn send_report(&self, time_limit: Duration, brief: bool) -> Option<Vec<PeerReport>> {
         let inner = &self.inner;
         let report = self.own_report();
         let mut status = inner.consensus.status();
@@ -63,7 +63,7 @@ impl Membership {
             (status.leading, status.leader, status.executors.clone())
         };
         if leading {
-            inner.liveness.heard_self(report);
+            inner.liveness.received_own(report);
             let members = inner.liveness.reports_of(|id| !executors.contains_key(&id));
             inner.agreement.compare(&members);
             return None;
@@ -74,7 +74,7 @@ impl Membership {
             brief,
         };
         let answered = tokio::select! {
-            answered = tokio::time::timeout(patience, client.heartbeat(request)) => answered,
+            answered = tokio::time::timeout(time_limit, client.heartbeat(request)) => answered,
             // The old leader may be cut off, and the new one must receive a report in time.
             Ok(_) = status.wait_for(|now| now.leader.is_some() && now.leader != leader) => return None,
         };
@@ -102,7 +102,7 @@ impl Membership {
             inner.consensus.remember(known.id, known.applied_index);
         }
         inner.agreement.compare(&reply.peers);
-        inner.liveness.told(reply.peers.clone());
+        inner.liveness.remember_peers(reply.peers.clone());
         Some(reply.peers)
     }
 }

@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn wrong_sources_are_explained() {
-        for (text, said) in [
+        for (text, expected) in [
             ("index.example", "with http:// or https://"),
             ("gem=https://index.example", "pip or npm"),
             (
@@ -172,7 +172,10 @@ mod tests {
             ("pip=https://me:hidden@index.example", "--network-secrets"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.contains(said) && !error.contains("hidden"), "{error}");
+            assert!(
+                error.contains(expected) && !error.contains("hidden"),
+                "{error}"
+            );
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use super::*;
 
 /// Time limit, far longer than any step of a test takes.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A server on loopback, whose name is `index.example`, and the proxy of a job that may reach it.
 struct Case {
@@ -48,7 +48,7 @@ impl Case {
             Ok(vec!["127.0.0.1:0".parse().unwrap()])
         };
         let metrics = CallbackMetrics::default();
-        let lookups = Lookups::with(Box::new(find), PATIENCE, true, metrics);
+        let lookups = Lookups::with(Box::new(find), TIMEOUT, true, metrics);
         let spec = JobSpec {
             network: self.hosts.clone(),
             ..JobSpec::default()
@@ -64,7 +64,7 @@ impl Case {
         program.write_all(request.as_bytes()).await.unwrap();
         let mut answer = String::new();
         let read = program.read_to_string(&mut answer);
-        timeout(PATIENCE, read).await.unwrap().unwrap();
+        timeout(TIMEOUT, read).await.unwrap().unwrap();
         task.await.unwrap();
         answer
     }
@@ -153,7 +153,7 @@ async fn tunnel_carries_any_bytes() {
     program.read_to_end(&mut rest).await.unwrap();
     assert_eq!(rest, b"later");
     drop(program);
-    timeout(PATIENCE, task).await.unwrap().unwrap();
+    timeout(TIMEOUT, task).await.unwrap().unwrap();
     let entry = &job.connections()[0];
     assert_eq!((entry.sent, entry.received, entry.count), (2, 5, 1));
 }
@@ -264,7 +264,7 @@ async fn bytes_of_job_are_limited() {
             received.fetch_add(length, Ordering::Relaxed);
         }
     };
-    timeout(PATIENCE, async { tokio::join!(endless, read) })
+    timeout(TIMEOUT, async { tokio::join!(endless, read) })
         .await
         .unwrap();
     task.await.unwrap();

@@ -182,10 +182,10 @@ impl Client {
             // The node that receives a submission generates the id. The client does so here.
             let id = JobId::new(Uuid::from_u128(self.rng.random()));
             // Some clients stop waiting before the node does.
-            let patience = Duration::from_millis(self.rng.random_range(200..3_000));
+            let time_limit = Duration::from_millis(self.rng.random_range(200..3_000));
             let (reply, replied) = oneshot::channel();
             self.nodes[node].ask(request(id, reply));
-            if let Ok(Ok(answer)) = tokio::time::timeout(patience, replied).await {
+            if let Ok(Ok(answer)) = tokio::time::timeout(time_limit, replied).await {
                 return answer;
             }
             self.pause(10..200).await;

@@ -31,7 +31,7 @@ use super::node::{Node, PORT};
 /// acknowledgements on their way.
 const LATENCY: Duration = Duration::from_millis(120);
 /// Time limit of each step, in simulated time. No step takes that long.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Time for which the first leader only receives the old acknowledgements. A read waits longer than
 /// that.
 const ALONE: Duration = Duration::from_millis(500);
@@ -61,7 +61,7 @@ impl Scenario<'_> {
 
     /// Runs the simulation until `found` returns a value.
     fn until<T>(&mut self, what: &str, mut found: impl FnMut(&[Rc<Node>]) -> Option<T>) -> T {
-        let deadline = self.sim.elapsed() + PATIENCE;
+        let deadline = self.sim.elapsed() + TIMEOUT;
         loop {
             if let Some(found) = found(&self.nodes) {
                 return found;

@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tracing::warn;
 
 /// Interval between two checks of the files.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Metadata that shows whether a file was written or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,12 +44,12 @@ pub async fn whenever_changed(files: Vec<PathBuf>, mut read: impl FnMut()) {
     };
     let mut known = stamps(&files);
     loop {
-        let told = tokio::select! {
-            told = async { hangup.as_mut()?.recv().await }, if hangup.is_some() => told.is_some(),
-            () = tokio::time::sleep(LOOK) => false,
+        let signalled = tokio::select! {
+            signalled = async { hangup.as_mut()?.recv().await }, if hangup.is_some() => signalled.is_some(),
+            () = tokio::time::sleep(POLL_INTERVAL) => false,
         };
         let now = stamps(&files);
-        if told || now != known {
+        if signalled || now != known {
             known = now;
             read();
         }
@@ -74,13 +74,13 @@ mod tests {
         let watching = tokio::spawn(whenever_changed(files, move || {
             counter.fetch_add(1, Ordering::Relaxed);
         }));
-        tokio::time::sleep(10 * LOOK).await;
+        tokio::time::sleep(10 * POLL_INTERVAL).await;
         assert_eq!(reads.load(Ordering::Relaxed), 0);
         std::fs::write(&b, "new").unwrap();
-        tokio::time::sleep(10 * LOOK).await;
+        tokio::time::sleep(10 * POLL_INTERVAL).await;
         assert_eq!(reads.load(Ordering::Relaxed), 1);
         std::fs::rename(&b, &a).unwrap();
-        tokio::time::sleep(10 * LOOK).await;
+        tokio::time::sleep(10 * POLL_INTERVAL).await;
         assert_eq!(reads.load(Ordering::Relaxed), 2);
         watching.abort();
     }

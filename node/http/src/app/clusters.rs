@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn wrong_lists_are_explained() {
-        for (list, said) in [
+        for (list, expected) in [
             ("a=host:1", "NAME=http://"),
             ("b=http://b", "lacks this cluster"),
         ] {
@@ -199,7 +199,7 @@ mod tests {
                 Federation::parse(list, "a")
                     .unwrap_err()
                     .to_string()
-                    .contains(said)
+                    .contains(expected)
             );
         }
     }

@@ -56,45 +56,45 @@ pub struct NeededRole(pub Role);
 
 /// Returns the authorization that a call needs, by its method and its matched route.
 fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requirement {
-    let looks = matches!(*method, Method::GET | Method::HEAD);
+    let reads = matches!(*method, Method::GET | Method::HEAD);
     let role = match route {
         // The pages on which users enter their token.
-        Some("/docs/{file}" | "/console/{file}") if looks => return Requirement::Nothing,
+        Some("/docs/{file}" | "/console/{file}") if reads => return Requirement::Nothing,
         // Errors link to these pages, so a client without a valid token must be able to read them.
-        Some("/errors" | "/errors/{type}") if looks => return Requirement::Nothing,
+        Some("/errors" | "/errors/{type}") if reads => return Requirement::Nothing,
         Some("/" | "/healthz" | "/readyz" | "/openapi.json" | "/docs") => {
             return Requirement::Nothing;
         }
         Some("/metrics") if open_metrics => return Requirement::Nothing,
-        Some("/metrics" | "/v1/languages" | "/v1/cluster" | "/v1/queue") if looks => Role::Read,
-        Some("/v1/cluster/history" | "/v1/token") if looks => Role::Read,
+        Some("/metrics" | "/v1/languages" | "/v1/cluster" | "/v1/queue") if reads => Role::Read,
+        Some("/v1/cluster/history" | "/v1/token") if reads => Role::Read,
         Some("/lang/{language}") => Role::Submit,
-        Some("/v1/jobs") if looks => Role::Read,
+        Some("/v1/jobs") if reads => Role::Read,
         Some("/v1/jobs") => Role::Submit,
         // The handlers check each job that these requests name.
         Some("/v1/jobs/wait") => Role::Read,
         // The handlers look only for files of the caller's owner.
-        Some("/v1/files" | "/v1/files/{sha256}") if looks => Role::Read,
+        Some("/v1/files" | "/v1/files/{sha256}") if reads => Role::Read,
         Some("/v1/files" | "/v1/files/{sha256}") => Role::Submit,
         // The handlers look only for problems that the caller reaches.
-        Some("/v1/problems" | "/v1/problems/{name}") if looks => Role::Read,
+        Some("/v1/problems" | "/v1/problems/{name}") if reads => Role::Read,
         Some("/v1/problems/{name}") => Role::Submit,
         // The handlers look only for rejudgings and jobs of the caller's owner.
-        Some("/v1/rejudgings" | "/v1/rejudgings/{id}" | "/v1/rejudgings/{id}/jobs") if looks => {
+        Some("/v1/rejudgings" | "/v1/rejudgings/{id}" | "/v1/rejudgings/{id}/jobs") if reads => {
             Role::Read
         }
         Some("/v1/rejudgings" | "/v1/rejudgings/{id}" | "/v1/rejudgings/{id}/apply") => {
             Role::Submit
         }
         Some("/v1/jobs/batch" | "/v1/jobs/cancel") => Role::Submit,
-        Some("/v1/languages/{name}") if looks => Role::Read,
+        Some("/v1/languages/{name}") if reads => Role::Read,
         // Attaching can send input to the program.
         Some("/v1/jobs/{id}/attach") => Role::Submit,
         // The handlers look only for sessions that the caller reaches.
-        Some(route) if route.starts_with("/v1/sessions") && looks => Role::Read,
+        Some(route) if route.starts_with("/v1/sessions") && reads => Role::Read,
         Some(route) if route.starts_with("/v1/sessions") => Role::Submit,
         // `only_own_jobs` checks the job that these paths name.
-        Some(route) if is_job_route(route) && looks => Role::Read,
+        Some(route) if is_job_route(route) && reads => Role::Read,
         Some(route) if is_job_route(route) => Role::Submit,
         // Every token may learn that a path does not exist.
         None => Role::Read,

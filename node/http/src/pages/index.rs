@@ -176,11 +176,11 @@ mod tests {
 
     #[test]
     fn text_and_json_list_the_same_pages() {
-        let said = text("http://host:1");
+        let output = text("http://host:1");
         let json = serde_json::to_value(INDEX).unwrap();
         for value in json.as_object().unwrap().values() {
-            assert!(said.contains(value.as_str().unwrap()), "{value}");
+            assert!(output.contains(value.as_str().unwrap()), "{value}");
         }
-        assert!(said.contains(" http://host:1/lang/python\n"));
+        assert!(output.contains(" http://host:1/lang/python\n"));
     }
 }

@@ -79,7 +79,7 @@ const RESET_STREAMS: usize = 64;
 const FAULTY_STREAMS: usize = 256;
 /// Interval of HTTP/2 pings, and maximum time for the client to respond to one.
 const PING_EVERY: Duration = Duration::from_secs(20);
-const PING_PATIENCE: Duration = Duration::from_secs(20);
+const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// HTTP server for clients.
 pub struct Server {
@@ -151,7 +151,7 @@ fn builder(idle: Duration) -> Builder<TokioExecutor> {
         .max_pending_accept_reset_streams(RESET_STREAMS)
         .max_local_error_reset_streams(FAULTY_STREAMS)
         .keep_alive_interval(PING_EVERY)
-        .keep_alive_timeout(PING_PATIENCE);
+        .keep_alive_timeout(PING_TIMEOUT);
     builder
 }
 

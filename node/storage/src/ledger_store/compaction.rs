@@ -74,8 +74,8 @@ impl LedgerStore {
             .spawn(move || {
                 loop {
                     store.inner.compact_again.store(false, Ordering::Release);
-                    let looked = catch_unwind(AssertUnwindSafe(|| store.compact_all()));
-                    if looked.is_err() {
+                    let compacted = catch_unwind(AssertUnwindSafe(|| store.compact_all()));
+                    if compacted.is_err() {
                         store.failed("the merging of the ledger's runs has panicked".to_owned());
                     }
                     store.inner.compacting.store(false, Ordering::Release);
@@ -207,10 +207,10 @@ impl LedgerStore {
         let expected = old.iter().map(|table| table.pairs()).sum();
         let mut writer = SsTableWriter::create(&path, expected)?;
         let mut merged = SsTables::merged(old)?;
-        let mut looked_at = 0_u64;
+        let mut visited = 0_u64;
         while let Some((key, value)) = merged.next()? {
-            looked_at += 1;
-            if looked_at.is_multiple_of(1024) && self.compaction_must_yield() {
+            visited += 1;
+            if visited.is_multiple_of(1024) && self.compaction_must_yield() {
                 return Ok(None);
             }
             if !(oldest && value_chunks::is_tombstone(&value)) {

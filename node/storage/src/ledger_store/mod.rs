@@ -242,9 +242,9 @@ impl LedgerStore {
         let _ended = (self.inner.flushing.lock(), self.inner.compactions.lock());
     }
 
-    /// Calls `look` with the layers. Returns `None` if the ledger is closed.
-    fn layers_of<T>(&self, look: impl FnOnce(&Layers) -> T) -> Option<T> {
-        self.inner.current.read().layers.as_ref().map(look)
+    /// Calls `read_layers` with the layers. Returns `None` if the ledger is closed.
+    fn layers_of<T>(&self, read_layers: impl FnOnce(&Layers) -> T) -> Option<T> {
+        self.inner.current.read().layers.as_ref().map(read_layers)
     }
 
     /// Returns whether entries are being applied at this moment. A read would have to wait for

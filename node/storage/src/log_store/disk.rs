@@ -23,7 +23,7 @@ const SEGMENT: usize = 2 << 20;
 /// Interval at which sled flushes and collects garbage on its own, in milliseconds.
 const FLUSH_EVERY: u64 = 500;
 /// Maximum time to wait for the lock of a database that was closed a moment ago.
-const LOCK_PATIENCE: Duration = Duration::from_secs(5);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An open database. Cheap to clone.
 #[derive(Clone)]
@@ -155,7 +155,7 @@ impl Disk {
             File::open(path.join("db"))?.sync_data()?;
         }
         settle_page_tables(path)?;
-        let deadline = Instant::now() + LOCK_PATIENCE;
+        let deadline = Instant::now() + LOCK_TIMEOUT;
         let db = loop {
             match open_sled(path) {
                 Err(error) if is_locked(&error) && Instant::now() < deadline => {

@@ -300,11 +300,12 @@ impl LogStore {
             let mut inner = self.shared.inner.lock();
             inner.latest_term = inner.latest_term.max(vote.term);
         }
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         // The caller may have stopped waiting.
-        let done = Box::new(move |result| drop(tell.send(result)));
+        let done = Box::new(move |result| drop(sender.send(result)));
         self.hand_over(Op::Change(Change::Vote(vote), Some(done)))?;
-        told.await
+        receiver
+            .await
             .map_err(|_| io::Error::other("the log is closed"))?
     }
 

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::APPEND_PATIENCE;
+use super::APPEND_TIMEOUT;
 use crate::conversions;
 use crate::network::client::{Connection, ConsensusClient, RaftRpcError, unreachable_peer};
 use crate::types::TypeConfig;
@@ -26,18 +26,18 @@ pub(crate) struct HeartbeatStream {
 }
 
 impl HeartbeatStream {
-    /// Opens a stream with its first request. The peer must accept the call within `patience`.
+    /// Opens a stream with its first request. The peer must accept the call within `time_limit`.
     async fn open(
         mut client: ConsensusClient,
         first: v1::AppendRequest,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Self, NoReply> {
         let (requests, outgoing) = mpsc::channel(1);
         let first = futures::stream::once(std::future::ready(first));
         let call = client.stream_append(first.chain(ReceiverStream::new(outgoing)));
-        let replies = tokio::time::timeout(patience, call)
+        let replies = tokio::time::timeout(time_limit, call)
             .await
-            .map_err(|_| NoReply::Timeout(patience))??
+            .map_err(|_| NoReply::Timeout(time_limit))??
             .into_inner();
         Ok(Self { requests, replies })
     }
@@ -49,9 +49,9 @@ impl HeartbeatStream {
     }
 
     async fn reply(&mut self) -> Result<v1::AppendReply, NoReply> {
-        tokio::time::timeout(APPEND_PATIENCE, self.replies.message())
+        tokio::time::timeout(APPEND_TIMEOUT, self.replies.message())
             .await
-            .map_err(|_| NoReply::Timeout(APPEND_PATIENCE))??
+            .map_err(|_| NoReply::Timeout(APPEND_TIMEOUT))??
             .ok_or_else(NoReply::ended)
     }
 }
@@ -81,17 +81,17 @@ impl Connection {
     pub(super) async fn append_one(
         &mut self,
         request: &AppendEntriesRequest<TypeConfig>,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<StreamAppendResult<TypeConfig>, RaftRpcError> {
         let rpc_error = |this: &Self, why| match why {
-            NoReply::Timeout(patience) => this.timeout(RPCTypes::AppendEntries, patience),
+            NoReply::Timeout(time_limit) => this.timeout(RPCTypes::AppendEntries, time_limit),
             NoReply::Broken(status) => unreachable_peer(&status),
         };
         let message = conversions::append_request_to_proto(request);
         let (stream, reply) = match self.append_on_open_stream(&message).await {
             Ok(Some(answered)) => answered,
             Ok(None) => {
-                let mut stream = HeartbeatStream::open(self.client()?, message, patience)
+                let mut stream = HeartbeatStream::open(self.client()?, message, time_limit)
                     .await
                     .map_err(|why| rpc_error(self, why))?;
                 let reply = stream.reply().await.map_err(|why| rpc_error(self, why))?;
@@ -99,7 +99,7 @@ impl Connection {
             }
             Err(why) => return Err(rpc_error(self, why)),
         };
-        self.clocks.heard(self.target, reply.clock_ms);
+        self.clocks.received(self.target, reply.clock_ms);
         let result = conversions::append_reply_from_proto(reply)
             .map_err(|error| unreachable_peer(&error.into()))?;
         // The peer ends the stream after a refusal.

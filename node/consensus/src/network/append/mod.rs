@@ -29,7 +29,7 @@ use crate::conversions;
 use crate::types::{LogId, TypeConfig};
 
 /// Time limit for a follower to answer an append. It allows for slow disks.
-const APPEND_PATIENCE: Duration = Duration::from_secs(2);
+const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Request stream that ends when its [`CancelOnDrop`] is dropped.
 ///
@@ -120,10 +120,10 @@ struct Replies<S> {
 
 impl<S> Replies<S> {
     /// Returns the next reply. Waits without a limit while no reply is due, and for at most
-    /// [`APPEND_PATIENCE`] otherwise.
+    /// [`APPEND_TIMEOUT`] otherwise.
     async fn next(&mut self) -> Option<Result<StreamAppendResult<TypeConfig>, Option<Status>>> {
         self.requests.as_ref()?;
-        let deadline = tokio::time::sleep(APPEND_PATIENCE);
+        let deadline = tokio::time::sleep(APPEND_TIMEOUT);
         tokio::pin!(deadline);
         loop {
             let outstanding = self.due.count.load(Ordering::Acquire) > self.received;
@@ -132,7 +132,7 @@ impl<S> Replies<S> {
                     self.received += 1;
                     let result = match reply {
                         Ok(Some(reply)) => {
-                            self.clocks.heard(self.from, reply.clock_ms);
+                            self.clocks.received(self.from, reply.clock_ms);
                             conversions::append_reply_from_proto(reply).map_err(|error| Some(error.into()))
                         }
                         Ok(None) => return None,
@@ -148,7 +148,7 @@ impl<S> Replies<S> {
                     return Some(Err(None));
                 }
                 () = self.due.more.notified(), if !outstanding => {
-                    deadline.as_mut().reset(tokio::time::Instant::now() + APPEND_PATIENCE);
+                    deadline.as_mut().reset(tokio::time::Instant::now() + APPEND_TIMEOUT);
                 }
             }
         }
@@ -175,10 +175,10 @@ impl NetStreamAppend<TypeConfig> for Connection {
                 let nothing: BoxStream<'s, _> = Box::pin(futures::stream::empty());
                 return Ok(nothing);
             };
-            let patience = option.soft_ttl().max(CONNECT);
+            let time_limit = option.soft_ttl().max(CONNECT);
             let second = input.next().now_or_never();
             if let Some(None) = second {
-                let result = self.append_one(&first, patience).await?;
+                let result = self.append_one(&first, time_limit).await?;
                 let result: BoxStream<'s, _> =
                     Box::pin(futures::stream::once(std::future::ready(Ok(result))));
                 return Ok(result);
@@ -193,9 +193,9 @@ impl NetStreamAppend<TypeConfig> for Connection {
                 last_sent: None,
             };
             let requests = input.map(move |request| messages.encode(&request));
-            let replies = tokio::time::timeout(patience, client.stream_append(requests))
+            let replies = tokio::time::timeout(time_limit, client.stream_append(requests))
                 .await
-                .map_err(|_| self.timeout(RPCTypes::AppendEntries, patience))?
+                .map_err(|_| self.timeout(RPCTypes::AppendEntries, time_limit))?
                 .map_err(|status| unreachable_peer(&status))?;
             let supports_quiet = replies.metadata().contains_key(QUIET_KEY);
             due.supports_quiet.store(supports_quiet, Ordering::Release);
@@ -211,7 +211,7 @@ impl NetStreamAppend<TypeConfig> for Connection {
             let results = futures::stream::unfold(replies, move |mut replies| async move {
                 let result = replies.next().await?.map_err(|status| match status {
                     Some(status) => unreachable_peer(&status),
-                    None => this.timeout(RPCTypes::AppendEntries, APPEND_PATIENCE),
+                    None => this.timeout(RPCTypes::AppendEntries, APPEND_TIMEOUT),
                 });
                 Some((result, replies))
             });

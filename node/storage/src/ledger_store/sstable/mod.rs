@@ -71,9 +71,9 @@ struct Summary {
 
 /// Returns the offset of the index, or `None` if the trailer is damaged.
 fn parse_trailer(trailer: &[u8; TRAILER as usize]) -> Option<u64> {
-    let (said, crc) = trailer.split_last_chunk::<4>()?;
-    let (index_at, end) = said.split_first_chunk::<8>()?;
-    let whole = end == END_MAGIC && crc32fast::hash(said).to_be_bytes() == *crc;
+    let (checked, crc) = trailer.split_last_chunk::<4>()?;
+    let (index_at, end) = checked.split_first_chunk::<8>()?;
+    let whole = end == END_MAGIC && crc32fast::hash(checked).to_be_bytes() == *crc;
     whole.then(|| u64::from_be_bytes(*index_at))
 }
 

@@ -50,9 +50,12 @@ fn vote(term: u64, node: NodeId) -> Vote {
 
 /// Appends entries and returns when they are on disk.
 async fn try_append(log: &LogStore, entries: Vec<Entry>) -> io::Result<()> {
-    let (tell, told) = oneshot::channel();
-    log.append(entries, Box::new(move |result| tell.send(result).unwrap()))?;
-    told.await.unwrap()
+    let (sender, receiver) = oneshot::channel();
+    log.append(
+        entries,
+        Box::new(move |result| sender.send(result).unwrap()),
+    )?;
+    receiver.await.unwrap()
 }
 
 async fn append(log: &LogStore, entries: Vec<Entry>) {

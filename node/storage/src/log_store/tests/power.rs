@@ -37,8 +37,8 @@ fn random(below: u64) -> u64 {
 async fn live(log: &LogStore, mut content: Content, term: u64) -> Vec<Content> {
     let mut possible = vec![content.clone()];
     for _ in 0..random(60) {
-        let (tell, told) = oneshot::channel();
-        let done: Done = Box::new(move |result| drop(tell.send(result)));
+        let (sender, receiver) = oneshot::channel();
+        let done: Done = Box::new(move |result| drop(sender.send(result)));
         let mut done = Some(done);
         let next = next_index(content.last().as_ref());
         let held = content.entries.len() as u64;
@@ -73,7 +73,7 @@ async fn live(log: &LogStore, mut content: Content, term: u64) -> Vec<Content> {
         possible.push(content.clone());
         drop(done); // nobody is told about the other changes
         if random(3) == 0
-            && let Ok(result) = told.await
+            && let Ok(result) = receiver.await
         {
             result.unwrap();
             possible.drain(..possible.len() - 1);
