@@ -183,7 +183,8 @@ impl Rejudgings {
         id: RejudgingId,
         only: Option<&'a str>,
         only_changed: bool,
-        (behind, limit): (Option<JobId>, usize),
+        behind: Option<JobId>,
+        limit: usize,
     ) -> BoxFuture<'a, Result<RejudgedPage, Error>> {
         Box::pin(async move {
             self.get(id, only).await?;

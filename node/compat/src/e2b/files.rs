@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::body::Body;
-use axum::extract::{Path, Query};
+use axum::extract::{FromRef as _, Path, Query};
 use axum::response::IntoResponse;
 use http::{HeaderMap, StatusCode, header};
 use quorun_api::bounded::BoundedVec;
@@ -16,7 +16,7 @@ use super::{Answer, Failure, inside};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
-use quorun_http::v1::files::receive;
+use quorun_http::v1::files::{Uploads, receive};
 use quorun_http::v1::sessions;
 use quorun_http::v1::sessions::Guest;
 use quorun_http::v1::sessions::archive::Entry;
@@ -141,9 +141,10 @@ pub async fn write(
 /// Stores a file, which may be too large for the memory.
 async fn store(guest: &Guest, headers: &HeaderMap, mut body: Body) -> Result<FileHash, Failure> {
     let (app, owner) = (&guest.app, guest.principal().owner_name().to_owned());
-    let received = receive(app, (guest.client, &owner), None, headers, &mut body).await?;
-    app.files.add(&owner, received).await?;
-    Ok(received.0)
+    let uploads = Uploads::from_ref(app);
+    let (hash, size) = receive(&uploads, guest.client, &owner, None, headers, &mut body).await?;
+    app.files.add(&owner, hash, size).await?;
+    Ok(hash)
 }
 
 /// Returns the last part of a path.

@@ -215,9 +215,10 @@ impl Files {
     pub fn add<'a>(
         &'a self,
         owner: &'a str,
-        file: (FileHash, u64),
+        hash: FileHash,
+        size: u64,
     ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
-        self.add_named(owner, file, None)
+        self.add_named(owner, hash, size, None)
     }
 
     /// Like [`add`](Self::add), and gives the file a name by which the owner finds it.
@@ -227,12 +228,13 @@ impl Files {
     pub fn add_named<'a>(
         &'a self,
         owner: &'a str,
-        (hash, size): (FileHash, u64),
+        hash: FileHash,
+        size: u64,
         name: Option<String>,
     ) -> BoxFuture<'a, Result<(StoredFile, bool), Error>> {
         Box::pin(async move {
             let inner = &self.inner;
-            self.check_room(owner, (hash, size)).await?;
+            self.check_room(owner, hash, size).await?;
             self.replicate(hash).await?;
             let command = Command::StoreFile {
                 owner: owner.to_owned(),
@@ -270,7 +272,7 @@ impl Files {
             quota.check(content.len() as u64)?;
             upload.write(content).await?;
             let (hash, size) = upload.finish(None).await?;
-            self.add_named(owner, (hash, size), name).await?;
+            self.add_named(owner, hash, size, name).await?;
             Ok(hash)
         })
     }
@@ -300,7 +302,7 @@ impl Files {
 
     /// Checks whether an owner has room for a file that is on this node's disk. Until the ledger has
     /// a record of it, the content may be removed.
-    async fn check_room(&self, owner: &str, (hash, size): (FileHash, u64)) -> Result<(), Error> {
+    async fn check_room(&self, owner: &str, hash: FileHash, size: u64) -> Result<(), Error> {
         self.inner.changed().insert(hash);
         self.inner.quota(owner, Some(hash)).await?.check(size)
     }

@@ -137,10 +137,10 @@ impl NewFile for NewOutput {
     fn finish(self: Box<Self>) -> BoxFuture<'static, Result<FileHash, String>> {
         Box::pin(async move {
             let finish = async {
-                let file = self.upload.finish(None).await?;
+                let (hash, size) = self.upload.finish(None).await?;
                 // An owner who has this very file needs no room for it.
-                self.files.check_room(&self.owner, file).await?;
-                Ok::<_, Error>(file.0)
+                self.files.check_room(&self.owner, hash, size).await?;
+                Ok::<_, Error>(hash)
             };
             finish.await.map_err(|error| error.to_string())
         })

@@ -26,7 +26,7 @@ impl Files {
                     let size = self.peek(None, hash).await?.file.size;
                     // As after an upload, this node must have the content.
                     let _content = self.open(hash).await?;
-                    self.add(owner, (hash, size)).await?;
+                    self.add(owner, hash, size).await?;
                 }
                 Ok(())
             });

@@ -54,7 +54,7 @@ impl Problems {
             quota.check(encoded.len() as u64)?;
             upload.write(encoded.into()).await?;
             let (hash, size) = upload.finish(None).await?;
-            self.files.add(owner, (hash, size)).await?;
+            self.files.add(owner, hash, size).await?;
             let mut files: Vec<FileHash> = manifest.stored_files().map(|file| file.hash).collect();
             files.sort_unstable();
             files.dedup();

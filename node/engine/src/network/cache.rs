@@ -75,9 +75,9 @@ impl CachedFile {
     }
 
     async fn store(self, upload: Upload) -> Result<(), Error> {
-        let file = upload.finish(None).await?;
+        let (hash, size) = upload.finish(None).await?;
         self.files
-            .add_named(OWNER, file, Some(self.name))
+            .add_named(OWNER, hash, size, Some(self.name))
             .await
             .map(drop)
     }

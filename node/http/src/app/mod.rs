@@ -9,7 +9,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use axum::extract::FromRef as _;
-use quorun_consensus::{ClusterId, Handle};
+use quorun_consensus::Handle;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
 use quorun_engine::files::{Files, Problems};
@@ -42,8 +42,6 @@ pub struct App(Arc<AppState>);
 pub struct Options {
     /// Id of this node.
     pub id: NodeId,
-    /// Cluster that this node belongs to.
-    pub cluster: ClusterId,
     /// Access rules.
     pub access: Access,
     /// Upper bounds of what a submission may request.

@@ -149,7 +149,7 @@ pub async fn jobs(
         None => None,
         Some(text) => JobId::from_slice(&cursor::read_position(text, &filter)?),
     };
-    let page = rejudgings.jobs(id, caller.only(), only_changed, (behind, limit));
+    let page = rejudgings.jobs(id, caller.only(), only_changed, behind, limit);
     let page = page.await?;
     let jobs = page.jobs.into_iter().map(|(old, job)| api::RejudgedJob {
         after: judgement(job.job, job.after.as_ref()),

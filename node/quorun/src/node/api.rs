@@ -71,7 +71,6 @@ fn cluster(config: &Config, base: &Base, services: &Services) -> Cluster {
 fn options(config: &Config) -> http::Options {
     http::Options {
         id: config.id,
-        cluster: config.cluster,
         access: config.access.clone(),
         ceilings: config.ceilings,
         sessions_per_owner: config.settings.sessions_per_owner,

@@ -9,14 +9,15 @@ use std::io;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{ConnectInfo, Path, State};
+use axum::extract::{ConnectInfo, FromRef, Path, State};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use quorun_api::file::{FileList, StoredFile, describe_users};
-use quorun_engine::admission::{Client, Resource};
-use quorun_engine::files::{Content, OwnedFile};
+use quorun_engine::admission::{AdmissionControl, Client, Resource};
+use quorun_engine::files::{Content, Files, OwnedFile};
+use quorun_engine::metrics::Metrics;
 use quorun_ledger::view::FileUsers;
 use quorun_ledger::{self as ledger, FileFilter, FileHash};
 use utoipa::ToSchema;
@@ -48,6 +49,24 @@ const NEEDED_BY: HeaderName = HeaderName::from_static("quorun-needed-by");
 #[expect(dead_code, reason = "it describes bodies, and is never made")]
 struct FileContent(Bytes);
 
+/// Services that an upload uses.
+#[derive(Clone)]
+pub struct Uploads {
+    files: Files,
+    admission: AdmissionControl,
+    metrics: Metrics,
+}
+
+impl FromRef<App> for Uploads {
+    fn from_ref(app: &App) -> Self {
+        Self {
+            files: app.files.clone(),
+            admission: app.admission.clone(),
+            metrics: app.metrics.clone(),
+        }
+    }
+}
+
 /// Store a file under its SHA-256
 #[utoipa::path(
     put, path = "/v1/files/{sha256}", operation_id = "put_file", tag = "files",
@@ -63,7 +82,7 @@ struct FileContent(Bytes);
     ]))),
 )]
 pub async fn put(
-    State(app): State<App>,
+    State(uploads): State<Uploads>,
     ConnectInfo(client): ConnectInfo<Client>,
     Extension(caller): Extension<Caller>,
     hash: Result<Path<String>, PathRejection>,
@@ -76,7 +95,7 @@ pub async fn put(
         ApiError::no_such("sha256", &hash, should)
     });
     match expected {
-        Ok(expected) => store(&app, (client, &caller), Some(expected), &headers, body).await,
+        Ok(expected) => store(&uploads, client, &caller, Some(expected), &headers, body).await,
         Err(problem) => Err(body::reject(problem, &headers, body).await),
     }
 }
@@ -97,58 +116,61 @@ pub async fn put(
     ]))),
 )]
 pub async fn add(
-    State(app): State<App>,
+    State(uploads): State<Uploads>,
     ConnectInfo(client): ConnectInfo<Client>,
     Extension(caller): Extension<Caller>,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    store(&app, (client, &caller), None, &headers, body).await
+    store(&uploads, client, &caller, None, &headers, body).await
 }
 
 async fn store(
-    app: &App,
-    (client, caller): (Client, &Caller),
+    uploads: &Uploads,
+    client: Client,
+    caller: &Caller,
     expected: Option<FileHash>,
     headers: &HeaderMap,
     mut body: Body,
 ) -> Result<Response, ApiError> {
     let owner = caller.owner().map(|owner| owner.name).unwrap_or_default();
-    let received = receive(app, (client, &owner), expected, headers, &mut body).await;
-    let received = match received {
+    let received = receive(uploads, client, &owner, expected, headers, &mut body).await;
+    let (hash, size) = match received {
         Ok(received) => received,
         Err(problem) => return Err(body::reject(problem, headers, body).await),
     };
-    let (file, created) = app.files.add(&owner, received).await?;
-    let (hash, _) = received;
+    let (file, created) = uploads.files.add(&owner, hash, size).await?;
     let status = if created {
         StatusCode::CREATED
     } else {
         StatusCode::OK
     };
     let location = [(header::LOCATION, format!("/v1/files/{hash}"))];
-    let users = app.files.users(owner.clone(), hash).await?;
+    let users = uploads.files.users(owner.clone(), hash).await?;
     Ok((status, location, Json(show(owner, hash, &file, &users))).into_response())
 }
 
 /// Writes a body to this node's disk. Returns its hash and its size.
 pub async fn receive(
-    app: &App,
-    (client, owner): (Client, &str),
+    uploads: &Uploads,
+    client: Client,
+    owner: &str,
     expected: Option<FileHash>,
     headers: &HeaderMap,
     body: &mut Body,
 ) -> Result<(FileHash, u64), ApiError> {
-    let limit = app.files.limits().file_bytes;
+    let limit = uploads.files.limits().file_bytes;
     let too_large = || ApiError::too_large("body", limit).set_by("--max-stored-file-mb");
     let length = body::length(headers);
     if let Some(length) = length.filter(|length| *length > limit) {
         return Err(too_large().with("value", length));
     }
     body::check_encoding(headers)?;
-    let memory = app.admission.acquire(client, Resource::BodyBytes, MEMORY);
-    let _memory = memory.inspect_err(|full| app.metrics.refused(full))?;
-    let (mut upload, quota) = app.files.upload(owner, expected).await?;
+    let memory = uploads
+        .admission
+        .acquire(client, Resource::BodyBytes, MEMORY);
+    let _memory = memory.inspect_err(|full| uploads.metrics.refused(full))?;
+    let (mut upload, quota) = uploads.files.upload(owner, expected).await?;
     quota.check(length.unwrap_or(0))?;
     let mut size = 0;
     while let Some(piece) = body::next_piece(body).await? {
@@ -184,15 +206,15 @@ pub async fn receive(
     extensions(("x-problems" = json!(["unknown-file", "no-such-range", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
 )]
 pub async fn get(
-    State(app): State<App>,
+    State(files): State<Files>,
     Extension(caller): Extension<Caller>,
     hash: Result<Path<String>, PathRejection>,
     method: Method,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let hash = file_hash(hash)?;
-    let OwnedFile { owner, file, .. } = app.files.visible_to(&caller.principal(), hash).await?;
-    let users = app.files.users(owner, hash).await?;
+    let OwnedFile { owner, file, .. } = files.visible_to(&caller.principal(), hash).await?;
+    let users = files.users(owner, hash).await?;
     let tag = format!("\"{hash}\"");
     let about = [
         (header::ETAG, tag.clone()),
@@ -221,7 +243,7 @@ pub async fn get(
         }
     };
     // A record without content, as after a restore, is no file.
-    let content = app.files.open(hash).await?;
+    let content = files.open(hash).await?;
     let content = if method == Method::HEAD {
         Body::empty()
     } else {
@@ -271,13 +293,13 @@ async fn next(
     extensions(("x-problems" = json!(["unknown-file", "file-needed", "no-quorum", "unconfirmed", "node-failing"]))),
 )]
 pub async fn remove(
-    State(app): State<App>,
+    State(files): State<Files>,
     Extension(caller): Extension<Caller>,
     hash: Result<Path<String>, PathRejection>,
 ) -> Result<StatusCode, ApiError> {
     let hash = file_hash(hash)?;
     let only = caller.only().map(ToOwned::to_owned);
-    match app.files.remove(only, hash).await {
+    match files.remove(only, hash).await {
         Ok(()) => Ok(StatusCode::NO_CONTENT),
         Err(quorun_engine::files::Error::Needed { hash, owner, users }) => {
             Err(users::needed(hash, &owner, &users))
@@ -303,7 +325,7 @@ pub async fn remove(
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
 pub async fn list(
-    State(app): State<App>,
+    State(files): State<Files>,
     Extension(caller): Extension<Caller>,
     query: RawQuery,
 ) -> Result<Json<FileList>, ApiError> {
@@ -316,7 +338,7 @@ pub async fn list(
         None => None,
         Some(text) => Some(cursor::read_position(text, &filter)?),
     };
-    let page = app.files.list(filter.clone(), behind, limit, stale).await?;
+    let page = files.list(filter.clone(), behind, limit, stale).await?;
     let files = page.files.into_iter();
     Ok(Json(FileList {
         files: files
