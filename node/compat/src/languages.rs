@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use quorun_engine::language_registry::{RegisteredLanguage, Snapshot};
+use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
 use quorun_ledger::Commands;
 use serde::Deserialize;
 

@@ -8,13 +8,16 @@
 //! Every admitted amount is held by a guard that releases it on drop. Nothing waits here. A request
 //! that does not fit is rejected immediately, while there is still capacity to send the response.
 
+pub mod disk_space;
+pub mod retry_after;
+
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::retry_after::RetryEstimator;
+use crate::admission::retry_after::RetryEstimator;
 
 /// Limits of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

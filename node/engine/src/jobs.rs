@@ -8,7 +8,9 @@ pub mod follow;
 mod purge;
 mod runs;
 mod submit;
+pub mod throughput;
 mod waiting_for;
+pub mod watchers;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -22,18 +24,18 @@ use quorun_ledger::{
     Rejection, Reply,
 };
 
-use crate::disk_space::DiskSpace;
-use crate::input_channel::InputChannels;
-use crate::input_connection::{ConnectionLost, InputConnection};
-use crate::language_registry::LanguageRegistry;
+use crate::admission::disk_space::DiskSpace;
+use crate::admission::retry_after::RetryEstimator;
+use crate::jobs::throughput::Throughput;
+use crate::jobs::watchers::{Watch, Watchers};
+use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
 use crate::limits::MIN_RETENTION;
 use crate::metrics::Metrics;
-use crate::output_log::OutputLogs;
-use crate::retry_after::RetryEstimator;
-use crate::stream_cursor::StreamCursor;
-use crate::throughput::Throughput;
-use crate::watchers::{Watch, Watchers};
+use crate::streams::cursor::StreamCursor;
+use crate::streams::input_channel::InputChannels;
+use crate::streams::input_connection::{ConnectionLost, InputConnection};
+use crate::streams::output_log::OutputLogs;
 
 use details::failed_to_compile;
 use follow::{FollowUntil, StreamEvent};
@@ -234,7 +236,8 @@ impl Jobs {
                 && local.as_ref().is_some_and(|Details { job, .. }| {
                     job.state == JobState::Finished && job.problem.is_none()
                 })
-                && !ledger::look(&self.inner.consensus, move |view| view.is_rejudged(job)).await?;
+                && !ledger::read_few(&self.inner.consensus, move |view| view.is_rejudged(job))
+                    .await?;
             let mut details = match local {
                 Some(details) if stale || is_final => details,
                 None if stale => return Err(Error::NotFound(job)),
@@ -273,14 +276,14 @@ impl Jobs {
         sees: impl Fn(&Job) -> bool + Send + 'a,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            let look = || ledger::look(&self.inner.consensus, move |view| view.job(job));
-            if look().await?.is_some_and(|job| sees(&job)) {
+            let read_job = || ledger::read_few(&self.inner.consensus, move |view| view.job(job));
+            if read_job().await?.is_some_and(|job| sees(&job)) {
                 return Ok(());
             }
             if !stale {
                 self.inner.linearize().await?;
             }
-            let seen = look().await?.is_some_and(|job| sees(&job));
+            let seen = read_job().await?.is_some_and(|job| sees(&job));
             seen.then_some(()).ok_or(Error::NotFound(job))
         })
     }
@@ -435,7 +438,7 @@ impl Inner {
     /// Returns the queue position and expected wait of a queued job. Returns `None` if it is no
     /// longer queued.
     async fn waits(&self, job: Job) -> Result<Option<QueueWait>, Error> {
-        let found = ledger::look(&self.consensus, move |view| {
+        let found = ledger::read_few(&self.consensus, move |view| {
             let waiting_for = waiting_for::waiting_for(&job.needs(), &view.nodes()?);
             let position = view.queue_position(&job)?;
             Ok(position.map(|position| (position, waiting_for)))
@@ -454,7 +457,7 @@ impl Inner {
     }
 
     async fn local(&self, id: JobId) -> Result<Option<Details>, Error> {
-        let details = ledger::look(&self.consensus, move |view| {
+        let details = ledger::read_few(&self.consensus, move |view| {
             let Some(job) = view.job(id)? else {
                 return Ok(None);
             };

@@ -45,7 +45,7 @@ pub enum ReadFailed {
 ///
 /// # Errors
 /// Returns an error if the store fails, or the node shuts down.
-pub async fn look<T, F>(consensus: &Handle, question: F) -> Result<T, ReadFailed>
+pub async fn read_few<T, F>(consensus: &Handle, question: F) -> Result<T, ReadFailed>
 where
     F: FnOnce(&View<Records>) -> Result<T, StoreError> + Send + 'static,
     T: Send + 'static,
@@ -92,7 +92,7 @@ pub fn has_rules(consensus: &Handle, rules: u32) -> BoxFuture<'_, Result<bool, R
         let began = Instant::now();
         let mut all_announced = None;
         let mut applied = consensus.applied();
-        while look(consensus, View::counters).await?.rules < rules {
+        while read_few(consensus, View::counters).await?.rules < rules {
             let nodes = read(consensus, View::nodes).await?;
             let members = consensus.status().borrow().members.clone();
             let is_announced = |id: &NodeId| nodes.iter().any(|node| node.id == *id);

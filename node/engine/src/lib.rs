@@ -1,58 +1,59 @@
-//! The parts of a node that deal with jobs, independent of how clients reach it.
+//! The services of a node: all rules that need I/O, independent of how clients reach the node.
 //!
-//! - `submission` validates the drafts of jobs and problems. It describes the whole way of a job.
-//! - `jobs` proposes submissions to the consensus and waits for the ledger.
-//! - `files` stores files and keeps copies of them on the nodes.
-//! - `scheduler` runs on the leader and decides which nodes may be given work.
-//! - `job_files` brings the files of a job to the node that executes it.
+//! Services that the APIs call:
+//!
+//! - `submission` validates the draft of a job, whichever API has built it.
+//! - `jobs` submits, finds, follows and cancels jobs.
+//! - `files` stores files, and keeps copies of them on the nodes.
+//! - `problems` keeps the problems that submissions are judged by.
+//! - `rejudgings` judges finished jobs again.
+//! - `languages` has the definitions of the languages and their images.
+//! - `cluster` has the members and settings, and the loops of the leader that manage the nodes.
+//! - `monitoring` exports the metrics, and keeps the recent history.
+//!
+//! Work that the ledger or another node asks for:
+//!
+//! - `worker` executes the attempts that are assigned to this node.
 //! - `network` is the proxy through which jobs reach allowed hosts.
-//! - `worker` executes the attempts that the ledger assigns to this node.
-//! - `membership` announces this node and reports its health.
-//! - `rejudgings` judges finished jobs again; its loop runs on the leader.
-//! - `reconciler` runs on the leader and decides which nodes belong to the cluster and which of
-//!   them vote.
+//! - `callbacks` delivers the results of jobs to the URLs that they name.
+//! - `peer_service` answers the requests of other nodes outside the Raft log.
+//!
+//! Parts that the others share:
+//!
+//! - `ledger` reads this node's copy of the ledger, and proposes commands.
+//! - `caller` says who makes a request, and what it may see.
+//! - `admission` limits what this node handles at one time.
+//! - `limits` has the bounds on requests and settings, and `hosts` the patterns of allowed hosts.
+//! - `streams` carries the output and input of running programs.
+//! - `metrics` counts events, and `traces` records spans.
+//! - `wording` has phrases that errors share.
+//! - `clock` reads the time, and `keyed_semaphore` limits concurrent work by key.
+//!
+//! The tests in `simulation` run clusters on a simulated network.
 
 pub mod admission;
-pub mod agreement;
 pub mod callbacks;
 pub mod caller;
 pub mod clock;
 pub mod cluster;
-pub mod disk_space;
 pub mod files;
-pub mod history;
 pub mod hosts;
-pub mod image_manager;
-pub mod image_name;
-pub mod input_channel;
-pub mod input_connection;
-pub mod job_files;
 pub mod jobs;
 mod keyed_semaphore;
-pub mod language_registry;
 pub mod languages;
 pub mod ledger;
 pub mod limits;
-pub mod liveness;
-pub mod membership;
 pub mod metrics;
 pub mod monitoring;
 pub mod network;
-pub mod output_log;
 pub mod peer_service;
-pub mod process;
-pub mod reconciler;
+pub mod problems;
 pub mod rejudgings;
-pub mod retry_after;
-pub mod scheduler;
-pub mod settings;
 #[cfg(test)]
 mod simulation;
-pub mod stream_cursor;
+pub mod streams;
 pub mod submission;
-pub mod throughput;
 pub mod traces;
-pub mod watchers;
 pub mod wording;
 pub mod worker;
 

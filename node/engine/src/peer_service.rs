@@ -20,16 +20,16 @@ use quorun_proto::v1::{
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::cluster::liveness::Liveness;
 use crate::files::FilesService;
-use crate::image_manager::ImageManager;
-use crate::input_channel::InputChannels;
-use crate::input_connection;
 use crate::jobs::RunSubmitter as _;
+use crate::jobs::watchers::Watchers;
+use crate::languages::images::ImageManager;
 use crate::ledger;
-use crate::liveness::Liveness;
-use crate::output_log::OutputLogs;
-use crate::stream_cursor::Position;
-use crate::watchers::Watchers;
+use crate::streams::cursor::Position;
+use crate::streams::input_channel::InputChannels;
+use crate::streams::input_connection;
+use crate::streams::output_log::OutputLogs;
 use crate::worker::Worker;
 
 /// Time for which a peer's request waits for an attempt that this node does not know yet.

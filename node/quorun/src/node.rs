@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow};
 use quorun_api::cluster::Admission;
 use quorun_consensus::Handle;
-use quorun_engine::membership::Membership;
+use quorun_engine::cluster::membership::Membership;
 use quorun_engine::worker::Worker;
 use quorun_http::access::config::is_loopback;
 use quorun_http::middleware::audit;

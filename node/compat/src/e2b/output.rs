@@ -7,10 +7,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use quorun_engine::admission::Permit;
-use quorun_engine::input_connection::InputConnection;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Details, Error};
-use quorun_engine::stream_cursor::StreamCursor;
+use quorun_engine::streams::cursor::StreamCursor;
+use quorun_engine::streams::input_connection::InputConnection;
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, JobState, NodeId};
 

@@ -9,7 +9,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use quorun_engine::clock::now_ms;
 use quorun_engine::jobs::Jobs;
-use quorun_engine::language_registry::LanguageRegistry;
+use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_ledger::Job;
 use serde_json::{Map, Value, json};
 

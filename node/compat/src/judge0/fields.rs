@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use http::StatusCode;
 use quorun_engine::files::Files;
 use quorun_engine::jobs::{Details, Jobs};
-use quorun_engine::language_registry::LanguageRegistry;
+use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_ledger::{Content, Job, JobSpec, JobState, Outcome, Output, Verdict};
 use serde_json::{Map, Value, json};
 

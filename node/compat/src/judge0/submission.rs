@@ -3,7 +3,7 @@
 use std::io::{Cursor, Read as _};
 
 use quorun_api::submission::MAX_FILES;
-use quorun_engine::language_registry::{RegisteredLanguage, Snapshot};
+use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
 use quorun_engine::submission::{Data, Draft, DraftFile, DraftJudging, DraftTest};
 use quorun_ledger::{Callback, CallbackFormat, Commands, Limits};
 use serde_json::{Map, Value};

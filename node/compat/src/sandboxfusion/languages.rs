@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use quorun_engine::language_registry::{RegisteredLanguage, Snapshot};
+use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
 use quorun_ledger::{Commands, Language};
 use serde::Deserialize;
 

@@ -22,7 +22,7 @@ use quorun_api::submission::LimitsRequest;
 use quorun_engine::admission::{AdmissionControl, Permit, Resource};
 use quorun_engine::files::Files;
 use quorun_engine::jobs::Details;
-use quorun_engine::language_registry::Snapshot;
+use quorun_engine::languages::registry::Snapshot;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_executor::kernel::{self, REQUEST, RESULT};

@@ -13,10 +13,10 @@ use tonic::Code;
 use tracing::info;
 
 use super::{Cluster, Error, Inner};
+use crate::cluster::reconciler::has_majority;
 use crate::jobs;
 use crate::ledger::{self, DEADLINE, catch_up, propose};
 use crate::limits::split_host_port;
-use crate::reconciler::has_majority;
 
 /// Maximum time for which a removal waits until the node has left the Raft group.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);

@@ -1,8 +1,21 @@
 //! The cluster as a whole: its nodes, its leader and its settings.
+//!
+//! - [`Cluster`] answers operators: it shows the state (`overview`), and changes `members` and
+//!   `settings` through the ledger.
+//! - On every node, `membership` announces the node and reports its health, and `agreement` notices
+//!   if its ledger differs from the others. `liveness` keeps what the nodes have reported.
+//! - On the leader, `scheduler` decides which nodes may be given work, and `reconciler` which of
+//!   them belong to the Raft group and vote.
 
+pub mod agreement;
 mod error;
+pub mod liveness;
 mod members;
+pub mod membership;
 mod overview;
+pub mod reconciler;
+pub mod scheduler;
+pub mod settings;
 
 use std::sync::Arc;
 
@@ -10,10 +23,10 @@ use futures::future::BoxFuture;
 use quorun_consensus::{ClusterId, Handle};
 use quorun_ledger::{Command, Reply};
 
+use crate::cluster::liveness::Liveness;
+use crate::cluster::membership::Membership;
+use crate::cluster::settings::{ClusterSettings, NewSettings};
 use crate::ledger::{catch_up, propose};
-use crate::liveness::Liveness;
-use crate::membership::Membership;
-use crate::settings::{ClusterSettings, NewSettings};
 
 pub use error::Error;
 pub use members::{Candidate, Removal};

@@ -131,7 +131,7 @@ impl Cluster {
                 ));
             }
             let id = inner.membership.id();
-            let own = ledger::look(&inner.consensus, move |view| view.node(id));
+            let own = ledger::read_few(&inner.consensus, move |view| view.node(id));
             // Without a leader, an executor node may wait in vain.
             let can_read = !inner.consensus.is_executor() || inner.liveness.in_touch();
             if can_read && matches!(own.await, Ok(Some(own)) if own.draining) {
@@ -149,7 +149,7 @@ impl Cluster {
     /// Returns the advertised HTTP addresses of the nodes, or none if the ledger cannot be read.
     pub fn http_addresses(&self) -> BoxFuture<'_, Vec<String>> {
         Box::pin(async move {
-            let nodes = ledger::look(&self.inner.consensus, |view| view.nodes()).await;
+            let nodes = ledger::read_few(&self.inner.consensus, |view| view.nodes()).await;
             let nodes = nodes.unwrap_or_default().into_iter();
             nodes.map(|node| node.http).collect()
         })

@@ -52,7 +52,7 @@ impl Files {
             None => false,
         };
         if !is_stored {
-            let named = ledger::look(&self.inner.consensus, move |view| view.has_file(hash));
+            let named = ledger::read_few(&self.inner.consensus, move |view| view.has_file(hash));
             if !named.await? {
                 return Ok(false);
             }

@@ -367,11 +367,11 @@ impl Files {
     /// nothing is left to be done.
     async fn settle(&self, hash: FileHash) -> Result<bool, Error> {
         let inner = &self.inner;
-        let named = ledger::look(&inner.consensus, move |view| view.has_file(hash));
+        let named = ledger::read_few(&inner.consensus, move |view| view.has_file(hash));
         if !named.await? {
             // This node's ledger may be behind.
             inner.linearize().await?;
-            let named = ledger::look(&inner.consensus, move |view| view.has_file(hash));
+            let named = ledger::read_few(&inner.consensus, move |view| view.has_file(hash));
             return Ok(named.await? || inner.store.remove(hash, UNNAMED).await?);
         }
         if !inner.store.has(hash) {

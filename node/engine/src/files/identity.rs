@@ -25,7 +25,7 @@ impl Files {
             if !stale {
                 self.inner.linearize().await?;
             }
-            let read = ledger::look(&self.inner.consensus, |view| {
+            let read = ledger::read_few(&self.inner.consensus, |view| {
                 Ok((view.identity()?, view.all_files()?.files > 0))
             });
             Ok(read.await?)
@@ -49,7 +49,7 @@ impl Files {
         let consensus = &self.inner.consensus;
         let mut status = consensus.status();
         while status.wait_for(|now| now.leading).await.is_ok() {
-            let read = ledger::look(consensus, |view| {
+            let read = ledger::read_few(consensus, |view| {
                 Ok((view.identity()?, view.counters()?.rules))
             });
             match read.await {

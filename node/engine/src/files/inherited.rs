@@ -1,11 +1,11 @@
-//! Files and problems of a caller, including those that it [inherits](Principal::inherits) from the
+//! Files of a caller, including those that it [inherits](Principal::inherits) from the
 //! time before the cluster had tokens. Its own come first. A job can use only what its owner has, so
-//! the first job that needs an inherited file or problem gives the owner a copy.
+//! the first job that needs an inherited file gives the owner a copy.
 
 use futures::future::BoxFuture;
-use quorun_ledger::{FileHash, Problem};
+use quorun_ledger::FileHash;
 
-use super::{Error, Files, OwnedFile, Problems};
+use super::{Error, Files, OwnedFile};
 use crate::caller::Principal;
 
 impl Files {
@@ -58,36 +58,5 @@ impl Files {
                 found => Ok(found),
             }
         })
-    }
-}
-
-impl Problems {
-    /// Returns a problem that the caller wants to read or remove, with its owner.
-    ///
-    /// # Errors
-    /// Returns an error if the caller has no such problem, or the cluster cannot be reached.
-    pub fn visible_to<'a>(
-        &'a self,
-        caller: &'a Principal,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<(String, Problem), Error>> {
-        Box::pin(async move {
-            let owner = caller.owner_name();
-            match self.get(owner, name).await {
-                Err(Error::NoProblem(_)) if caller.inherits() => {
-                    Ok((String::new(), self.get("", name).await?))
-                }
-                found => Ok((owner.to_owned(), found?)),
-            }
-        })
-    }
-
-    /// Returns a problem for a job of the caller.
-    pub(crate) async fn usable_by(&self, caller: &Principal, name: &str) -> Result<Problem, Error> {
-        let owner = caller.owner_name();
-        match self.get(owner, name).await {
-            Err(Error::NoProblem(_)) if caller.inherits() => self.inherit(owner, name).await,
-            found => found,
-        }
     }
 }

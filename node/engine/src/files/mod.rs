@@ -1,20 +1,36 @@
-//! Files that clients store.
+//! Stored files: bytes that are too large for the Raft log, named by their SHA-256.
 //!
-//! The ledger has a record of each file, with its hash and its owner. The bytes are on the disks of
-//! the nodes, unless the cluster has an object storage (`objects`):
+//! The ledger has a *record* for each file and owner. The *content* is on the disks of the nodes,
+//! or in an object storage. Everything here serves one rule: **the content is safe before its record
+//! exists, and stays until the last record is gone.** So a job that names a hash can run on any node.
 //!
-//! - An upload is accepted once a majority of the voters has the bytes on disk, like a log entry.
-//!   The other voters copy them soon after.
-//! - Every member keeps every file, and gets a vote only when it has them. An executor node keeps
-//!   those that it has used, as a `cache`.
-//! - Each node removes files that no record names.
+//! # The way of a file
 //!
-//! `copies` and `voting` implement this. `outputs` stores the output files of jobs, and `backup`
-//! collects what a backup contains. `service` answers the other nodes. `problems` keeps the problems
-//! that refer to files. `outage` lets jobs wait while the storage fails.
-//! `removal` protects the files that are needed, and `owners` passes files and problems on to other
-//! owners. `content` reads a file, `sweep` removes objects, and `identity` tells the cluster's
-//! object storage from that of another one.
+//! 1. **Upload.** [`Files::upload`] checks the disk and the owner's [`Quota`]. The API writes the
+//!    body in pieces to this node's folder (the crate `quorun-files`), which computes the hash and a
+//!    checksum for each block. The file is never in memory as a whole.
+//! 2. **Copies.** [`Files::add`] asks the voters to fetch the file from this node, and waits for a
+//!    majority, as for a log entry (`copies`; `service` answers the other nodes). With an object
+//!    storage it waits for the storage instead (`objects`).
+//! 3. **Record.** Only then does it propose `StoreFile`. The ledger enforces the quota, and the
+//!    client gets its answer when the command is committed. If the node dies before that, the copies
+//!    have no record, and each node removes its own after ten minutes.
+//! 4. **Spread.** Each node sees the record in its ledger. A member fetches what it lacks, and gets
+//!    a vote only when it has all files (`voting`), so every majority keeps a copy. On an executor
+//!    node, and on all nodes with an object storage, the disk is only a `cache`.
+//! 5. **Use.** A job holds hashes. The executing node opens them (`content`), copying first what it
+//!    lacks, and `worker::job_files` streams them into the sandbox. Each read verifies the
+//!    checksums, and a damaged copy is replaced. While the storage fails, jobs wait without a slot
+//!    (`outage`). A job uses only files of its owner; `owners` and `inherited` pass files on.
+//! 6. **Outputs.** Large output files of a job take steps 1 and 2 on the executing node. Their
+//!    records are committed with the result, so an attempt that does not count leaves none
+//!    (`outputs`).
+//! 7. **End.** A record expires some time after its last use, or a client removes it (`removal`),
+//!    unless a job, session, problem or rejudging needs it. When no record names a content, each
+//!    node removes its copy, and the leader removes the object (`sweep`).
+//!
+//! `backup` collects what a backup contains, and `identity` tells the cluster's object storage from
+//! that of another one.
 
 mod backup;
 mod cache;
@@ -27,7 +43,6 @@ mod objects;
 mod outage;
 mod outputs;
 mod owners;
-mod problems;
 mod removal;
 mod service;
 mod sweep;
@@ -47,7 +62,7 @@ use quorun_ledger::{
 use tokio::sync::Notify;
 use tracing::{debug, info};
 
-use crate::disk_space::DiskSpace;
+use crate::admission::disk_space::DiskSpace;
 use crate::jobs::{self, DEADLINE};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
@@ -59,7 +74,6 @@ pub use error::Error;
 pub use objects::Objects;
 pub use outage::StorageWatch;
 pub use outputs::Outputs;
-pub use problems::Problems;
 pub use service::FilesService;
 
 /// Bounds on the files of clients.
@@ -79,13 +93,13 @@ pub struct FileLimits {
 /// The cluster's files, accessed through this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Files {
-    inner: Arc<Inner>,
+    pub(crate) inner: Arc<Inner>,
 }
 
-struct Inner {
+pub(crate) struct Inner {
     node: NodeId,
     store: FileStore,
-    consensus: Handle,
+    pub(crate) consensus: Handle,
     disk: DiskSpace,
     limits: FileLimits,
     /// Files whose records or copies may have changed.
@@ -401,7 +415,7 @@ impl Files {
 impl Inner {
     /// Returns whether all nodes know files.
     async fn are_known(&self) -> Result<bool, Error> {
-        let counters = ledger::look(&self.consensus, |view| view.counters()).await?;
+        let counters = ledger::read_few(&self.consensus, |view| view.counters()).await?;
         Ok(counters.rules >= RULES_FILES)
     }
 
@@ -413,7 +427,7 @@ impl Inner {
     /// a copy in vain.
     async fn quota(&self, owner: &str, hash: Option<FileHash>) -> Result<Quota, Error> {
         let owner = owner.to_owned();
-        let (known, bytes) = ledger::look(&self.consensus, move |view| {
+        let (known, bytes) = ledger::read_few(&self.consensus, move |view| {
             let known = match hash {
                 Some(hash) => view.file(&owner, hash)?.is_some(),
                 None => false,
@@ -429,19 +443,19 @@ impl Inner {
         })
     }
 
-    async fn find(
+    pub(crate) async fn find(
         &self,
         only: Option<&str>,
         hash: FileHash,
     ) -> Result<Option<(String, StoredFile)>, Error> {
         let only = only.map(ToOwned::to_owned);
-        let found = ledger::look(&self.consensus, move |view| {
+        let found = ledger::read_few(&self.consensus, move |view| {
             view.find_file(only.as_deref(), hash)
         });
         Ok(found.await?)
     }
 
-    async fn propose(&self, command: Command) -> Result<Reply, Error> {
+    pub(crate) async fn propose(&self, command: Command) -> Result<Reply, Error> {
         let deadline = Instant::now() + DEADLINE;
         let proposed = self.consensus.propose(command, deadline.into()).await;
         proposed.map_err(|error| match error {
@@ -451,7 +465,7 @@ impl Inner {
         })
     }
 
-    async fn linearize(&self) -> Result<(), Error> {
+    pub(crate) async fn linearize(&self) -> Result<(), Error> {
         let deadline = Instant::now() + DEADLINE;
         let linearized = self.consensus.linearize(deadline.into()).await;
         linearized.map_err(|error| match error {

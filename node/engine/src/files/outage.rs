@@ -130,7 +130,7 @@ impl StorageWatch {
         let (mut pause, mut before, mut since) = (PROBE_AFTER, u64::MAX, Instant::now());
         while status.wait_for(|now| now.leading).await.is_ok() {
             sleep(pause).await;
-            let counters = ledger::look(&inner.consensus, View::counters).await;
+            let counters = ledger::read_few(&inner.consensus, View::counters).await;
             let deferred = counters.map_or(0, |counters| counters.deferred);
             if deferred == 0 {
                 (pause, before, since) = (PROBE_AFTER, u64::MAX, Instant::now());

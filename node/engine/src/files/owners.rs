@@ -1,10 +1,10 @@
-//! Copies of files and problems for other owners. A job can use only those of its own owner.
+//! Copies of files for other owners. A job can use only those of its own owner.
 
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use quorun_ledger::{FileHash, Problem};
+use quorun_ledger::FileHash;
 
-use super::{Error, Files, Problems};
+use super::{Error, Files};
 
 /// Number of files that are copied at the same time.
 const AT_ONCE: usize = 8;
@@ -31,31 +31,6 @@ impl Files {
                 Ok(())
             });
             copies.buffer_unordered(AT_ONCE).try_collect().await
-        })
-    }
-}
-
-impl Problems {
-    /// Gives an owner a copy of the problem that has this name and no owner.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such problem, and the errors of [`store`](Self::store).
-    pub fn inherit<'a>(
-        &'a self,
-        owner: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Problem, Error>> {
-        Box::pin(async move {
-            let content = self.get("", name).await?.content;
-            let manifest = self.manifest(content.manifest).await?;
-            self.files.share_with(owner, content.files).await?;
-            match self.get(owner, name).await {
-                Err(Error::NoProblem(_)) => {
-                    Ok(self.store(owner, name, content.title, &manifest).await?.0)
-                }
-                // The owner has stored one while the files were copied.
-                own => own,
-            }
         })
     }
 }

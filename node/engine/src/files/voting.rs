@@ -39,7 +39,7 @@ impl Files {
         members: BTreeSet<NodeId>,
         alive: &BTreeSet<NodeId>,
     ) -> Result<BTreeSet<NodeId>, ledger::ReadFailed> {
-        let files = ledger::look(&self.inner.consensus, |view| view.all_files()).await?;
+        let files = ledger::read_few(&self.inner.consensus, |view| view.all_files()).await?;
         if files.files == 0 || self.inner.objects.is_some() {
             return Ok(BTreeSet::new());
         }

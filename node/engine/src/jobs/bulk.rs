@@ -15,8 +15,8 @@ use quorun_ledger::{
 use tracing::info;
 
 use super::{Accepted, Error, Jobs, SubmissionPermit};
+use crate::jobs::throughput::Rates;
 use crate::ledger;
-use crate::throughput::Rates;
 
 /// Maximum number of commands that one request proposes concurrently.
 const AT_ONCE: usize = 64;

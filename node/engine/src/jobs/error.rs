@@ -4,7 +4,7 @@ use quorun_consensus::ProposeError;
 use quorun_ledger::{JobId, Owner, Rejection};
 
 use super::DEADLINE;
-use crate::disk_space::Low;
+use crate::admission::disk_space::Low;
 use crate::ledger::{ReadFailed, Unavailable};
 use crate::metrics::Failure;
 

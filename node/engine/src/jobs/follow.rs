@@ -6,7 +6,7 @@
 //!
 //! Delivered output belongs to one attempt. If another attempt replaces it, the follower says so
 //! and delivers the output of the new attempt from its beginning. Every event comes with a stream
-//! position (see [`stream_cursor`]), so that the client can continue from there on any node.
+//! position (see [`cursor`]), so that the client can continue from there on any node.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -20,8 +20,8 @@ use quorun_proto::v1::{Stream as WireStream, WatchRequest, watch_reply::Event};
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::stream_cursor::{self, Position, Replaced, StreamCursor};
-use crate::watchers::Watch;
+use crate::jobs::watchers::Watch;
+use crate::streams::cursor::{self, Position, Replaced, StreamCursor};
 
 use super::{Details, Error, Jobs, stream_of};
 
@@ -250,7 +250,7 @@ impl Follower {
             return Err(Error::NotFound(self.job));
         };
         let job = &details.job;
-        let attempt = stream_cursor::current_attempt(job.state, job.attempt);
+        let attempt = cursor::current_attempt(job.state, job.attempt);
         if attempt != self.cursor.position().attempt {
             self.log = None;
         }

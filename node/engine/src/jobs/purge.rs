@@ -16,7 +16,7 @@ impl Jobs {
         Box::pin(async move {
             let inner = &self.inner;
             inner.linearize().await?;
-            let (there, rules) = ledger::look(&inner.consensus, move |view| {
+            let (there, rules) = ledger::read_few(&inner.consensus, move |view| {
                 Ok((view.job(job)?.is_some(), view.counters()?.rules))
             })
             .await?;

@@ -11,8 +11,8 @@ use quorun_proto::v1::{SubmitRunReply, SubmitRunRequest};
 use tokio::time::{Instant, timeout_at};
 
 use super::{Error, Inner};
+use crate::jobs::watchers::Watch;
 use crate::ledger;
-use crate::watchers::Watch;
 
 /// Time after which this node proposes the run itself, because the other one may have failed. The
 /// ledger accepts a job once, whoever proposes it.
@@ -111,7 +111,7 @@ impl Inner {
     async fn shown(&self, job: JobId, watch: &mut Watch) -> Option<Reply> {
         loop {
             watch.changed().await;
-            let found = ledger::look(&self.consensus, move |view| view.job(job));
+            let found = ledger::read_few(&self.consensus, move |view| view.job(job));
             if found.await.ok()?.is_some() {
                 return Some(Reply::Submitted { job, joined: false });
             }

@@ -13,10 +13,10 @@ use tracing::info;
 
 use super::{Error, Inner, Jobs, early_node, key_of_item};
 use crate::admission::Permit;
-use crate::language_registry::Refused;
+use crate::jobs::watchers::Watch;
+use crate::languages::registry::Refused;
 use crate::ledger;
 use crate::traces::{self, Context};
-use crate::watchers::Watch;
 
 /// A submission that was accepted.
 #[derive(Debug)]
@@ -188,7 +188,8 @@ impl Inner {
             && (owner.max_jobs.is_some() || owner.queue_percent.is_some())
         {
             let name = owner.name.clone();
-            let load = ledger::look(&self.consensus, move |view| view.owner_load(&name)).await?;
+            let load =
+                ledger::read_few(&self.consensus, move |view| view.owner_load(&name)).await?;
             rejection = owner.refuses(&load, bytes, Some(self.queue));
         }
         let Some(rejection) = rejection else {

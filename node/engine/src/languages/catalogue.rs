@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
 use super::Error;
-use crate::image_manager::{FAILED, ImageManager, PRESENT};
-use crate::language_registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
+use crate::languages::images::{FAILED, ImageManager, PRESENT};
+use crate::languages::registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
 
 /// Maximum time for a node to report the state of its languages.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,8 +9,8 @@ use tracing::info;
 
 use super::catalogue::{Age, Catalogue, LanguageStatus, NoReport, Reports, find, named};
 use super::{Definition, DefinitionError, Error, PartialStepLimits, check_maximum, define};
-use crate::image_name;
-use crate::language_registry::{RegisteredLanguage, Snapshot};
+use crate::languages::image_name;
+use crate::languages::registry::{RegisteredLanguage, Snapshot};
 use crate::ledger::{self, catch_up, propose};
 
 /// Maximum time for a registry to report the digest of an image.

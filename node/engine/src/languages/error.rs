@@ -7,7 +7,7 @@ use quorun_consensus::ProposeError;
 use quorun_ledger::{NodeId, Rejection, Reply};
 use serde_json::Value;
 
-use crate::language_registry::Snapshot;
+use crate::languages::registry::Snapshot;
 use crate::ledger::{ReadFailed, Unavailable};
 
 /// Reasons why a request about a language fails.

@@ -10,10 +10,10 @@ use quorun_executor::Executor;
 
 use super::scrape::{LedgerFigures, Scrape};
 use crate::admission::AdmissionControl;
+use crate::cluster::membership::Membership;
 use crate::files::Files;
 use crate::jobs::Error;
 use crate::ledger::{self, ReadFailed};
-use crate::membership::Membership;
 use crate::metrics::Metrics;
 
 /// Maximum number of pending callbacks that are counted. Each scrape counts them again.

@@ -1,6 +1,9 @@
-//! What a node shows to those who watch it.
+//! What a node shows to those who watch it: the [`Exporter`] of its metrics, the usage of its
+//! `process`, and the recent `history` of the cluster.
 
 mod exporter;
+pub mod history;
+pub mod process;
 mod scrape;
 
 pub use exporter::Exporter;

@@ -14,7 +14,7 @@ use quorun_ledger::{FileTotals, Node, NodeId};
 use crate::admission::{AdmissionControl, Resource};
 use crate::files::FileFigures;
 use crate::metrics::Metrics;
-use crate::process::{self, Process};
+use crate::monitoring::process::{self, Process};
 
 /// State of a node at one scrape.
 #[derive(Debug)]

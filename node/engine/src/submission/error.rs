@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::language_registry::Snapshot;
+use crate::languages::registry::Snapshot;
 use crate::wording::{nearest, quoted};
 use crate::{files, jobs, languages};
 

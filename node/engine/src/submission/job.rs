@@ -9,8 +9,9 @@ use super::error::Invalid;
 use super::judging::Judging;
 use super::rules::{Rules, not_printable, word, words};
 use super::{callback, interactive};
+use crate::callbacks;
+use crate::languages::registry;
 use crate::limits::MIN_RETENTION;
-use crate::{callbacks, language_registry};
 
 /// Number of attempts before a job ends with `internal_error`.
 const MAX_ATTEMPTS: u32 = 3;
@@ -73,7 +74,7 @@ impl Rules<'_> {
         let network = self.network(&draft.network, language, is_problem)?;
         Ok(JobSpec {
             language: language.name.clone(),
-            definition: language_registry::pinned(known),
+            definition: registry::pinned(known),
             files,
             entrypoint,
             stdin,

@@ -36,14 +36,14 @@
 //!    when another job ends. The client has its answer, or waits for the job's end.
 //!
 //! 6. **Execution** ([`crate::worker`], `quorun_executor`, the warden). The worker of that node
-//!    finds the attempt in its copy of the ledger. [`crate::job_files`] adds the test cases of the
+//!    finds the attempt in its copy of the ledger. [`crate::worker::job_files`] adds the test cases of the
 //!    problem and fetches stored files. The executor compiles the program, runs it in a sandbox
 //!    once or for each test case, and judges the output. Live output goes to the clients that
 //!    [follow](crate::jobs::follow) the job, and not through the log.
 //!
 //! 7. **Result.** The worker proposes the outcome. The ledger accepts it only from the current
 //!    attempt, so a node that was given up cannot overwrite the result of its successor. Each node
-//!    wakes its [waiting clients](crate::watchers), and the leader sends the
+//!    wakes its [waiting clients](crate::jobs::watchers), and the leader sends the
 //!    [callback](crate::callbacks). The job expires after its retention time.
 //!
 //! A problem takes steps 2 and 3 as a [`ProblemDraft`], and becomes a manifest in the file store.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorun_ledger::{Content, Language, Manifest};
 
 use super::error::Invalid;
-use crate::language_registry::{RegisteredLanguage, Snapshot};
+use crate::languages::registry::{RegisteredLanguage, Snapshot};
 use crate::limits::Ceilings;
 use crate::network;
 

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use crate::language_registry::LanguageRegistry;
+use crate::languages::registry::LanguageRegistry;
 use crate::limits::Ceilings;
 use crate::network;
 use quorun_ledger::{Limits, QueueBound};

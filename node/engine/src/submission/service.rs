@@ -13,12 +13,13 @@ use super::error::{Error, Invalid, InvalidKind};
 use super::rules::{NamedProblems, Rules};
 use super::spill;
 use crate::caller::Principal;
-use crate::files::{self, Files, Problems};
+use crate::cluster::settings::ClusterSettings;
+use crate::files::{self, Files};
 use crate::jobs::{self, Accepted, Jobs, SubmissionPermit};
-use crate::language_registry::LanguageRegistry;
 use crate::languages::Catalogue;
+use crate::languages::registry::LanguageRegistry;
 use crate::limits::Ceilings;
-use crate::settings::ClusterSettings;
+use crate::problems::Problems;
 use crate::{ledger, network};
 
 /// Maximum size of an expected output, in bytes. It is compared in memory.
@@ -231,7 +232,7 @@ impl Submissions {
         Box::pin(async move {
             if spec.output_order {
                 // A result without the order is better than none during an upgrade.
-                let counters = ledger::look(&self.inner.consensus, View::counters).await;
+                let counters = ledger::read_few(&self.inner.consensus, View::counters).await;
                 spec.output_order = counters.map_err(jobs::Error::from)?.rules >= RULES_FILES;
             }
             let found = self.find_files(caller, spec.stored_files_mut()).await;

@@ -14,7 +14,7 @@ use tracing::warn;
 use super::{Inner, REPORT_DEADLINE, Worker};
 use crate::ledger;
 use crate::metrics::Abort;
-use crate::output_log::Attempt;
+use crate::streams::output_log::Attempt;
 
 /// Interval between two comparisons.
 const AUDIT_EVERY: Duration = Duration::from_secs(10);

@@ -179,7 +179,7 @@ impl Inner {
     /// Returns the ledger's rejection of a run whose place another one has taken.
     async fn overtaken(&self, run: &Submission) -> Option<Rejection> {
         let (job, after) = (run.id, run.spec.session.as_ref()?.after?);
-        let is_taken = ledger::look(&self.consensus, move |view| {
+        let is_taken = ledger::read_few(&self.consensus, move |view| {
             let is_followed = view.job(after)?.is_some_and(|job| !job.is_last_run());
             Ok(is_followed && view.job(job)?.is_none())
         });
@@ -190,7 +190,7 @@ impl Inner {
     /// Waits until this node's ledger has a job.
     async fn shown(&self, job: JobId) {
         let mut applied = self.consensus.applied();
-        let look = || ledger::look(&self.consensus, move |view| view.job(job));
+        let look = || ledger::read_few(&self.consensus, move |view| view.job(job));
         while matches!(look().await, Ok(None)) && applied.changed().await.is_ok() {}
     }
 
@@ -214,7 +214,7 @@ impl Inner {
         if !is_able {
             return None;
         }
-        let record = ledger::look(&self.consensus, move |view| view.node(node));
+        let record = ledger::read_few(&self.consensus, move |view| view.node(node));
         let mut record = record.await.ok()??;
         // The node that has sent the run may have proposed it meanwhile. Its attempt has then
         // begun, or will find this run.

@@ -12,7 +12,7 @@ use tracing::warn;
 use super::{Controls, Inner, NotRun, Report};
 use crate::files;
 use crate::metrics::Abort;
-use crate::output_log::Attempt;
+use crate::streams::output_log::Attempt;
 use crate::traces::Context;
 
 impl From<NotRun> for Report {

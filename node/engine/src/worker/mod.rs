@@ -11,6 +11,7 @@
 mod audit;
 mod early;
 mod execution;
+pub mod job_files;
 mod storing;
 
 use std::collections::HashMap;
@@ -30,14 +31,14 @@ use tracing::{Instrument, debug, info, info_span, warn};
 
 use self::early::{Early, EarlyRuns};
 use self::storing::WaitingResults;
+use crate::cluster::membership::Membership;
 use crate::files;
-use crate::image_manager::ImageManager;
-use crate::input_channel::InputChannels;
-use crate::language_registry::LanguageRegistry;
+use crate::languages::images::ImageManager;
+use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
-use crate::membership::Membership;
 use crate::metrics::Metrics;
-use crate::output_log::{Attempt, OutputLogs};
+use crate::streams::input_channel::InputChannels;
+use crate::streams::output_log::{Attempt, OutputLogs};
 use crate::traces::{Context, Span};
 
 /// Time limit of one proposal of a report. After it the report is proposed again.
@@ -379,7 +380,7 @@ impl Inner {
     ) {
         debug!("attempt started");
         let (node, is_member) = (self.node, !self.consensus.is_executor());
-        let found = ledger::look(&self.consensus, move |view| {
+        let found = ledger::read_few(&self.consensus, move |view| {
             let spec = view.spec(job)?;
             // The entry that assigns an early run may contain its result.
             let is_run = spec.as_ref().is_none_or(|spec| spec.session.is_some());
@@ -492,7 +493,7 @@ impl Inner {
     /// Records how long a traced job has waited, and begins the span of its attempt.
     async fn trace(&self, job: JobId, spec: &JobSpec) -> Option<Span> {
         let request = Context::parse(spec.trace.as_ref()?)?;
-        let record = ledger::look(&self.consensus, move |view| view.job(job))
+        let record = ledger::read_few(&self.consensus, move |view| view.job(job))
             .await
             .ok()??;
         request.span("wait").began -=

@@ -12,7 +12,7 @@ use tracing::warn;
 
 use super::{Inner, SHUTTING_DOWN};
 use crate::files::{self, Files};
-use crate::output_log::Attempt;
+use crate::streams::output_log::Attempt;
 use crate::{jobs, ledger};
 
 /// Time for which an attempt keeps its slot while its output files are being stored.
@@ -56,7 +56,7 @@ pub(super) fn has_stored_files(result: &JobResult) -> bool {
 impl Inner {
     /// Returns whether the ledger lets jobs wait for the storage.
     pub(super) async fn can_wait_for_storage(&self) -> bool {
-        let counters = ledger::look(&self.consensus, View::counters).await;
+        let counters = ledger::read_few(&self.consensus, View::counters).await;
         counters.is_ok_and(|counters| counters.rules >= RULES_KEEPING)
     }
 

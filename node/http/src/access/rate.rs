@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorun_engine::retry_after::seconds;
+use quorun_engine::admission::retry_after::seconds;
 
 /// Parameters of a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

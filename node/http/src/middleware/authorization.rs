@@ -21,7 +21,7 @@ use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use quorun_engine::jobs::Jobs;
 
-use quorun_engine::retry_after::seconds;
+use quorun_engine::admission::retry_after::seconds;
 
 use super::siblings::FromSibling;
 use super::token_protocol;

@@ -44,7 +44,7 @@ pub async fn trace(
         request.headers_mut().insert(TRACEPARENT, own);
     }
     // Older nodes would lose the context in a submission.
-    let counters = ledger::look(&consensus, View::counters).await;
+    let counters = ledger::read_few(&consensus, View::counters).await;
     let response = if counters.is_ok_and(|counters| counters.rules >= RULES_FILES) {
         REQUEST.scope(span.context, next.run(request)).await
     } else {

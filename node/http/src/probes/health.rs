@@ -6,7 +6,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
 use quorun_engine::cluster::Cluster;
-use quorun_engine::membership::Membership;
+use quorun_engine::cluster::membership::Membership;
 use serde::Serialize;
 use utoipa::ToSchema;
 

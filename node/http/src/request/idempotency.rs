@@ -1,7 +1,7 @@
 //! Idempotency keys: a retry with the same key and the same request does not run a job twice.
 
 use http::HeaderMap;
-use quorun_engine::language_registry::Snapshot;
+use quorun_engine::languages::registry::Snapshot;
 use quorun_ledger::IdempotencyKey;
 use serde_json::Value;
 

@@ -26,7 +26,7 @@ pub fn state(
     closing: &CancellationToken,
 ) -> App {
     let mut bounds = config.bounds;
-    bounds.connections = quorun_engine::process::room_for(bounds.connections);
+    bounds.connections = quorun_engine::monitoring::process::room_for(bounds.connections);
     let admission = AdmissionControl::new(bounds);
     let exporter = Exporter {
         metrics: services.metrics.clone(),

@@ -4,9 +4,9 @@ use std::time::Instant;
 
 use quorun_consensus::{Handle, Notice};
 use quorun_engine::clock::now_ms;
+use quorun_engine::jobs::throughput::Counted;
+use quorun_engine::jobs::watchers::Watchers;
 use quorun_engine::ledger::ReadFailed;
-use quorun_engine::throughput::Counted;
-use quorun_engine::watchers::Watchers;
 use quorun_ledger::Event;
 use tracing::{debug, info, warn};
 

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use quorun_api::cluster::{History, HistoryMinute};
 use quorun_engine::clock::now_ms;
-use quorun_engine::history;
+use quorun_engine::monitoring::history;
 
 use crate::render::json::Json;
 use crate::render::values::time;

@@ -9,8 +9,8 @@ use quorun_api::cluster::{
     Admission, Admitted, ClusterSettings, Drain, Drained, EffectiveSettings, Leader, MoveLeader,
     Removed, Settings,
 };
+use quorun_engine::cluster::settings::NewSettings;
 use quorun_engine::cluster::{Candidate, Cluster};
-use quorun_engine::settings::NewSettings;
 use quorun_ledger::NodeId;
 use serde::de::DeserializeOwned;
 

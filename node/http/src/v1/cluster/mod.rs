@@ -17,7 +17,8 @@ use crate::error::ApiError;
 use crate::render::json::Json;
 
 // The command line knows the engine's limit through the API's crate.
-const _: () = assert!(quorun_api::cluster::MAX_VOTERS == quorun_engine::reconciler::MAX_VOTERS);
+const _: () =
+    assert!(quorun_api::cluster::MAX_VOTERS == quorun_engine::cluster::reconciler::MAX_VOTERS);
 
 /// Get the state of the cluster
 #[utoipa::path(

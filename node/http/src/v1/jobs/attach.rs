@@ -37,11 +37,11 @@ use quorun_api::attach::{
 use quorun_api::event::StateEvent;
 use quorun_api::job::Job;
 use quorun_api::words::SessionState;
-use quorun_engine::input_channel::InputEvent;
-use quorun_engine::input_connection::ConnectionLost;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Error, Jobs};
-use quorun_engine::stream_cursor::StreamCursor;
+use quorun_engine::streams::cursor::StreamCursor;
+use quorun_engine::streams::input_channel::InputEvent;
+use quorun_engine::streams::input_connection::ConnectionLost;
 use quorun_engine::submission::terminal_size;
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, JobState, NodeId, Verdict};

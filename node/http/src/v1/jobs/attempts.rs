@@ -3,8 +3,8 @@
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use quorun_api::job::{Attempt, Attempts};
-use quorun_engine::history::{History, LostAttempt};
 use quorun_engine::jobs::Jobs;
+use quorun_engine::monitoring::history::{History, LostAttempt};
 use quorun_ledger::{Job, JobState};
 
 use crate::error::ApiError;

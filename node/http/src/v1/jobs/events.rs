@@ -27,7 +27,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use quorun_api::event::{OutputEvent, ReplacedEvent, ShownEvent, StateEvent};
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Error, Jobs};
-use quorun_engine::stream_cursor::{Position, StreamCursor};
+use quorun_engine::streams::cursor::{Position, StreamCursor};
 use quorun_ledger::JobState;
 
 use crate::error::ApiError;

@@ -2,9 +2,9 @@
 
 use axum::extract::FromRef;
 use quorun_api::job::Job;
-use quorun_engine::files::Problems;
 use quorun_engine::jobs::{Details, Jobs};
-use quorun_engine::language_registry::LanguageRegistry;
+use quorun_engine::languages::registry::LanguageRegistry;
+use quorun_engine::problems::Problems;
 use quorun_ledger as ledger;
 use serde_json::json;
 

@@ -213,7 +213,7 @@ mod tests {
             let last = events::read(Query::try_from_uri(&query)).map(|query| query.last_event_id(&headers));
             if let Ok(last) = &last {
                 // Any event id, valid or not, must give a position to start the stream from.
-                let _ = quorun_engine::stream_cursor::StreamCursor::from_id(last.as_deref());
+                let _ = quorun_engine::streams::cursor::StreamCursor::from_id(last.as_deref());
             }
             let read = [
                 submission(&query),

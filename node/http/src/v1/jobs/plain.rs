@@ -16,7 +16,7 @@ use quorun_api::words;
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
-use quorun_engine::stream_cursor::StreamCursor;
+use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, Submissions, empty_source};
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, Outcome, Output, Verdict};

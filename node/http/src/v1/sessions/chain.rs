@@ -72,7 +72,7 @@ pub async fn look<T: Send + 'static>(
     question: impl FnOnce(&View<Records>, Option<&str>) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, ApiError> {
     let owner = guest.caller.owner().map(|owner| owner.name);
-    let read = ledger::look(&guest.app.consensus, move |view| {
+    let read = ledger::read_few(&guest.app.consensus, move |view| {
         question(view, owner.as_deref())
     });
     Ok(read.await.map_err(Error::from)?)

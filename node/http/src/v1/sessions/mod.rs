@@ -20,8 +20,8 @@ use http::{HeaderMap, StatusCode, header};
 use quorun_api::session::{
     PointRequest, RewindRequest, RunRequest, Session, SessionList, SessionRequest, SessionRun,
 };
-use quorun_engine::input_channel::InputEvent;
 use quorun_engine::jobs::{Details, Error};
+use quorun_engine::streams::input_channel::InputEvent;
 use quorun_ledger::{IdempotencyKey, JobId, JobState, SourceFile, Verdict};
 use serde_json::json;
 use uuid::uuid;

@@ -13,7 +13,7 @@ pub async fn check(app: &App, owner: &str, after: Option<JobId>) -> Result<Optio
     let limit = app.files.limits().owner_bytes;
     let read = async || {
         let owner = owner.to_owned();
-        let read = ledger::look(&app.consensus, move |view| {
+        let read = ledger::read_few(&app.consensus, move |view| {
             let mut bytes = view.bytes_of(&owner)?;
             if let Some(after) = after.filter(|_| bytes > limit) {
                 bytes = bytes.saturating_sub(view.job(after)?.map_or(0, |run| run.quota_bytes()));

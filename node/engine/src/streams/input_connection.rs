@@ -9,7 +9,7 @@ use quorun_proto::v1::{AttachRequest, AttachTo, Blank, TerminalSize, attach_requ
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::input_channel::{ClientEnd, InputChannels, InputEvent};
+use crate::streams::input_channel::{ClientEnd, InputChannels, InputEvent};
 
 /// Maximum number of input events that are buffered for another node.
 const BUFFERED_EVENTS: usize = 4;

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use quorun_executor::{OutputLog, OutputReader};
 use quorun_ledger::JobId;
 
-use crate::stream_cursor::Position;
+use crate::streams::cursor::Position;
 
 /// An attempt at a job: the job's id and the attempt's number.
 pub type Attempt = (JobId, u32);

@@ -1,6 +1,8 @@
 //! Problems that submissions are judged by. Their records are in the ledger, their manifests and
 //! test data are stored files.
 
+mod inherited;
+
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::BytesMut;
@@ -11,7 +13,7 @@ use quorun_ledger::{
     Rejection, Reply, StoredContent,
 };
 
-use super::{Error, Files};
+use crate::files::{Error, Files};
 use crate::ledger;
 
 /// Number of manifests that a node keeps in memory.
@@ -20,7 +22,7 @@ const KEPT: usize = 32;
 /// The cluster's problems, accessed through this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Problems {
-    pub(super) files: Files,
+    files: Files,
     manifests: Arc<Mutex<Manifests>>,
 }
 
@@ -116,7 +118,8 @@ impl Problems {
             // A submission must be judged by the version that was stored before it.
             inner.linearize().await?;
             let (owner, wanted) = (owner.to_owned(), name.to_owned());
-            let found = ledger::look(&inner.consensus, move |view| view.problem(&owner, &wanted));
+            let found =
+                ledger::read_few(&inner.consensus, move |view| view.problem(&owner, &wanted));
             found
                 .await?
                 .ok_or_else(|| Error::NoProblem(name.to_owned()))
@@ -219,6 +222,29 @@ impl Problems {
                 view.problems(owner.as_deref(), behind, limit)
             });
             Ok(page.await?)
+        })
+    }
+
+    /// Gives an owner a copy of the problem that has this name and no owner.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such problem, and the errors of [`store`](Self::store).
+    pub fn inherit<'a>(
+        &'a self,
+        owner: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Problem, Error>> {
+        Box::pin(async move {
+            let content = self.get("", name).await?.content;
+            let manifest = self.manifest(content.manifest).await?;
+            self.files.share_with(owner, content.files).await?;
+            match self.get(owner, name).await {
+                Err(Error::NoProblem(_)) => {
+                    Ok(self.store(owner, name, content.title, &manifest).await?.0)
+                }
+                // The owner has stored one while the files were copied.
+                own => own,
+            }
         })
     }
 }

@@ -18,10 +18,10 @@ use tokio::sync::{Notify, watch};
 use tonic::Code;
 use tracing::{debug, error, info, warn};
 
-use crate::agreement::Agreement;
-use crate::disk_space::DiskSpace;
+use crate::admission::disk_space::DiskSpace;
+use crate::cluster::agreement::Agreement;
+use crate::cluster::liveness::Liveness;
 use crate::ledger;
-use crate::liveness::Liveness;
 
 /// Time limit of one proposal of an announcement. After it the announcement is proposed again.
 const ANNOUNCE_DEADLINE: Duration = Duration::from_secs(5);

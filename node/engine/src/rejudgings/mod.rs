@@ -17,7 +17,8 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use self::selection::{Batch, OpenJobs, select};
-use crate::files::{self, Problems};
+use crate::files::{self};
+use crate::problems::Problems;
 use crate::submission::Submissions;
 use crate::{jobs, ledger};
 
@@ -124,7 +125,7 @@ impl Rejudgings {
     ) -> BoxFuture<'a, Result<Rejudging, Error>> {
         Box::pin(async move {
             self.linearize().await?;
-            let found = ledger::look(&self.consensus, move |view| view.rejudging(id)).await?;
+            let found = ledger::read_few(&self.consensus, move |view| view.rejudging(id)).await?;
             found
                 .filter(|found| is_visible(found, only))
                 .ok_or(Error::NotFound(id))

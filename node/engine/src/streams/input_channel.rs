@@ -15,7 +15,7 @@ use quorun_executor::Interaction;
 use quorun_ledger::Terminal;
 use tokio::sync::{mpsc, watch};
 
-use crate::output_log::Attempt;
+use crate::streams::output_log::Attempt;
 
 /// Time for which an interactive program waits for a client. The program starts without one after
 /// this time, and its stdin is closed if no client has been attached for as long.

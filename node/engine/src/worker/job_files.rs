@@ -12,8 +12,9 @@ use quorun_executor::{
 use quorun_ledger::{FileHash, JobId, JobResult, JobSpec, Verdict};
 use tokio_util::sync::CancellationToken;
 
-use crate::files::{Content, Error, Files, Problems, StorageWatch};
+use crate::files::{Content, Error, Files, StorageWatch};
 use crate::network::{JobNetwork, Proxy};
+use crate::problems::Problems;
 use crate::worker::{JobExecutor, NotRun};
 
 /// Executor whose jobs can refer to stored files and have a network.

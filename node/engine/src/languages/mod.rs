@@ -1,10 +1,17 @@
-//! Language definitions, and the file that contains them.
+//! Languages: their definitions, their images, and changes to them while the cluster runs.
+//!
+//! This module reads a node's file of languages, and `definition` and `limits` validate each entry.
+//! The `registry` combines the file with the entries of the ledger. `images` finds out which of them
+//! this node can run. The [`Catalogue`] shows their state on all nodes, and lets admins `change` them.
 
 mod catalogue;
 mod change;
 mod definition;
 mod error;
+mod image_name;
+pub mod images;
 mod limits;
+pub mod registry;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,9 +30,9 @@ pub use error::{DefinitionError, Error};
 pub use limits::{PartialLimits, PartialStepLimits, check_maximum};
 
 /// Language file of the standard image.
-const BUILT_IN: &str = include_str!("../../../sandbox/image/languages.toml");
+const BUILT_IN: &str = include_str!("../../../../sandbox/image/languages.toml");
 /// Language file of the extra images, which not every cluster has.
-const EXTRA: &str = include_str!("../../../sandbox/extra/languages.toml");
+const EXTRA: &str = include_str!("../../../../sandbox/extra/languages.toml");
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -28,7 +28,7 @@ use quorun_proto::v1::LanguageReport;
 use tokio::sync::{Notify, Semaphore, watch};
 use tracing::{debug, warn};
 
-use crate::language_registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
+use crate::languages::registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
 use crate::ledger;
 
 /// Interval between two checks, unless something changes.

@@ -15,10 +15,10 @@ use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use crate::clock::ClockGuard;
+use crate::cluster::liveness::Liveness;
+use crate::cluster::settings::ClusterSettings;
 use crate::ledger;
 use crate::limits::MIN_RETENTION;
-use crate::liveness::Liveness;
-use crate::settings::ClusterSettings;
 
 /// Time limit of a proposal by the scheduler.
 const DEADLINE: Duration = Duration::from_secs(2);

@@ -7,7 +7,7 @@ use quorun_executor::Presence;
 use quorun_ledger::Language;
 
 use super::{ImageManager, Inner};
-use crate::language_registry::RegisteredLanguage;
+use crate::languages::registry::RegisteredLanguage;
 
 impl ImageManager {
     /// Determines the unknown versions of all languages in a separate task, one after the other.

@@ -177,7 +177,7 @@ async fn sample(
     consensus: Handle,
 ) {
     while let Some(id) = finished.recv().await {
-        match ledger::look(&consensus, move |view| view.job(id)).await {
+        match ledger::read_few(&consensus, move |view| view.job(id)).await {
             Ok(Some(job)) => {
                 let ended_ms = job.finished_ms.unwrap_or(job.submitted_ms);
                 // A run of a session may begin before its submission.

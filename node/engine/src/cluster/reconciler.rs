@@ -21,11 +21,11 @@ use quorun_consensus::{Handle, Member, Status};
 use quorun_ledger::NodeId;
 use tracing::{debug, info, warn};
 
+use crate::cluster::liveness::Liveness;
+use crate::cluster::membership::Membership;
+use crate::cluster::settings::ClusterSettings;
 use crate::files::Files;
 use crate::ledger;
-use crate::liveness::Liveness;
-use crate::membership::Membership;
-use crate::settings::ClusterSettings;
 
 /// Maximum number of voters. More of them would make every write slower without making the cluster
 /// safer.
