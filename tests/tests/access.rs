@@ -328,7 +328,6 @@ async fn scheduling_is_fair_between_owners() {
     let admin = tokens.draw("root", "admin", &[]);
     let plan = tokens.plan().nodes(1).slots(1).bearing(&admin);
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     let [many, few] = [many, few].map(|token| cluster.any().bearing(&token));
     let recorder = ExecutionRecorder::new();
     let first = many.submit(&recorder.gated("first")).await;
@@ -366,7 +365,6 @@ async fn owner_or_admin_removes_finished_job() {
     let read = tokens.draw("a", "read", &[]);
     let admin = tokens.draw("root", "admin", &[]);
     let cluster = Cluster::start(tokens.plan().bearing(&admin)).await;
-    cluster.last_rules().await;
     let [a, b, read] = [a, b, read].map(|token| cluster.client(2).bearing(&token));
     let recorder = ExecutionRecorder::new();
     let running = a.submit(&recorder.gated("running")).await;

@@ -226,7 +226,6 @@ async fn cluster_recovers_from_one_folder() {
 #[test]
 async fn files_and_problems_survive_with_the_jobs_that_need_them() {
     let mut cluster = Cluster::of_processes().await;
-    cluster.last_rules().await;
     let folder = folder();
     let numbers = "7 ".repeat(1_000_000).into_bytes();
     let files = [content(1, 700_000), Vec::new(), numbers];
@@ -280,7 +279,6 @@ async fn files_and_problems_survive_with_the_jobs_that_need_them() {
 #[test]
 async fn file_that_is_lost_is_named_and_left_out_on_demand() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
     let folder = folder();
     let (kept, lost) = (content(1, 1_000), content(2, 300_000));
     for file in [&kept, &lost] {
@@ -333,7 +331,6 @@ async fn object_storage_keeps_the_files_unless_the_backup_shall_have_them() {
     let store = format!("--file-store=file://{}", text(storage.path()));
     let plan = Plan::new(Executor::Process).nodes(1).arg(store);
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     let file = content(3, 400_000);
     put(cluster.any(), &file).await.expect(201);
     let folder = folder();
@@ -387,7 +384,6 @@ async fn damaged_backup_is_refused_and_leaves_nothing() {
         .any()
         .run(&json!({ "language": "bash", "source": "echo one" }))
         .await;
-    cluster.last_rules().await;
     let stored = content(4, 600_000);
     put(cluster.any(), &stored).await.expect(201);
     let stored = sha256(&stored);

@@ -42,7 +42,6 @@ const VERDICTS: [(Program, [&str; 9]); 10] = [
 #[test]
 async fn every_pair_ends_with_its_verdict() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1).slots(4)).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let mut jobs = Vec::new();
     for (program, verdicts) in VERDICTS {

@@ -449,7 +449,6 @@ async fn public_sdk_survives_death_of_node() {
         tokens.draw("admin", "admin", &[]),
     );
     let mut cluster = Cluster::start(tokens.plan().bearing(&admin)).await;
-    cluster.last_rules().await;
     let leader = cluster.leader().await;
     // The first node of the script runs no jobs, so its connection outlives the node of the cell.
     let first = cluster

@@ -38,12 +38,6 @@ pub async fn has(client: &Client, content: &[u8]) {
     assert!(answer.body == content, "{} has other bytes", client.url());
 }
 
-async fn cluster(plan: Plan) -> Cluster {
-    let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
-    cluster
-}
-
 fn plan() -> Plan {
     Plan::new(Executor::Process)
 }
@@ -78,7 +72,7 @@ fn copy(cluster: &mut Cluster, node: u64, content: &[u8]) -> PathBuf {
 
 #[test]
 async fn upload_through_one_node_is_served_by_all() {
-    let cluster = cluster(plan()).await;
+    let cluster = Cluster::start(plan()).await;
     let whole = content(1, 3_000_000);
     let stored = put(cluster.client(1), &whole).await;
     assert_eq!(stored.header("location"), path(&whole));
@@ -161,7 +155,7 @@ async fn upload_through_one_node_is_served_by_all() {
 
 #[test]
 async fn wrong_uploads_leave_nothing() {
-    let mut cluster = cluster(plan().arg("--max-stored-file-mb=1")).await;
+    let mut cluster = Cluster::start(plan().arg("--max-stored-file-mb=1")).await;
     let client = cluster.client(1);
     let whole = content(2, 1_000_000);
     let send = async |path: &str, body: Vec<u8>| {
@@ -217,7 +211,7 @@ async fn wrong_uploads_leave_nothing() {
 
 #[test]
 async fn same_file_is_uploaded_through_all_nodes_at_once() {
-    let cluster = cluster(plan()).await;
+    let cluster = Cluster::start(plan()).await;
     let whole = content(4, 2_000_000);
     let uploads = cluster.clients().into_iter().cycle().take(9);
     let answers = futures::future::join_all(uploads.map(|client| put(client, &whole))).await;
@@ -232,7 +226,7 @@ async fn same_file_is_uploaded_through_all_nodes_at_once() {
 
 #[test]
 async fn files_survive_lost_nodes_and_reach_new_ones() {
-    let mut cluster = cluster(plan()).await;
+    let mut cluster = Cluster::start(plan()).await;
     let files: Vec<_> = (10..20).map(|seed| content(seed, 200_000)).collect();
     for (n, file) in files.iter().enumerate() {
         let through = u64::try_from(n % 3).expect("small") + 1;
@@ -272,7 +266,7 @@ async fn files_survive_lost_nodes_and_reach_new_ones() {
 
 #[test]
 async fn node_gets_its_vote_with_all_files() {
-    let mut cluster = cluster(plan()).await;
+    let mut cluster = Cluster::start(plan()).await;
     // A learner without room for files.
     let folder = tempfile::tempdir().expect("a folder");
     let free = folder.path().join("free");
@@ -326,7 +320,7 @@ async fn node_gets_its_vote_with_all_files() {
 
 #[test]
 async fn damaged_copies_are_replaced() {
-    let mut cluster = cluster(plan()).await;
+    let mut cluster = Cluster::start(plan()).await;
     let read = content(30, 1_000_000);
     let unread = content(31, 1_000_000);
     for file in [&read, &unread] {
@@ -368,7 +362,7 @@ async fn damaged_copies_are_replaced() {
 
 #[test]
 async fn lost_content_is_unavailable_until_it_is_stored_again() {
-    let mut cluster = cluster(plan().nodes(1)).await;
+    let mut cluster = Cluster::start(plan().nodes(1)).await;
     let file = content(70, 100_000);
     put(cluster.client(1), &file).await.expect(201);
     let lost = copy(&mut cluster, 1, &file);
@@ -390,7 +384,7 @@ async fn owners_have_their_own_files_and_a_quota() {
     let bob = tokens.draw("bob", "submit", &[]);
     let reader = tokens.draw("ada", "read", &[]);
     let plan = tokens.plan().arg("--files-per-owner-mb=1").bearing(&admin);
-    let cluster = cluster(plan).await;
+    let cluster = Cluster::start(plan).await;
     let node = cluster.client(1);
     let (ada, bob, reader) = (
         node.bearing(&ada),
@@ -439,7 +433,7 @@ async fn jobs_refer_to_stored_files() {
     let admin = tokens.draw("root", "admin", &[]);
     let ada = tokens.draw("ada", "submit", &[]);
     let bob = tokens.draw("bob", "submit", &[]);
-    let cluster = cluster(tokens.plan().slots(1).bearing(&admin)).await;
+    let cluster = Cluster::start(tokens.plan().slots(1).bearing(&admin)).await;
     let ada: Vec<_> = cluster
         .clients()
         .iter()
@@ -526,7 +520,7 @@ async fn jobs_refer_to_stored_files() {
 
 #[test]
 async fn uploads_need_room_on_a_majority() {
-    let mut cluster = cluster(plan()).await;
+    let mut cluster = Cluster::start(plan()).await;
     let folder = tempfile::tempdir().expect("a folder");
     for id in [1, 2] {
         let free = folder.path().join(id.to_string());
@@ -573,7 +567,7 @@ async fn uploads_need_room_on_a_majority() {
 
 #[test]
 async fn command_line_stores_and_returns_files() {
-    let cluster = cluster(plan()).await;
+    let cluster = Cluster::start(plan()).await;
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("data.bin");
     let whole = content(60, 2_500_000);

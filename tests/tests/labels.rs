@@ -36,9 +36,7 @@ async fn ran_on(client: &Client, id: &str) -> Value {
 /// Starts a node with the label `memory=8g`.
 async fn small_node() -> Cluster {
     let plan = Plan::new(Executor::Process).nodes(1);
-    let cluster = Cluster::start(plan.arg("--label=memory=8g")).await;
-    cluster.last_rules().await;
-    cluster
+    Cluster::start(plan.arg("--label=memory=8g")).await
 }
 
 /// Adds a node with the labels `gpu` and `memory=64g`, whose id is 2.

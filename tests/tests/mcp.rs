@@ -230,7 +230,6 @@ async fn calls_run_side_by_side_and_can_be_cancelled() {
 #[test]
 async fn call_survives_loss_of_its_node() {
     let mut cluster = Cluster::start(Plan::new(Executor::Process)).await;
-    cluster.last_rules().await;
     let urls = [2, 1, 3].map(|id| cluster.client(id).url().to_owned());
     let urls = urls.each_ref().map(String::as_str);
     for is_killed in [true, false] {

@@ -18,12 +18,6 @@ fn plan() -> Plan {
     Plan::new(Executor::Process)
 }
 
-async fn cluster(plan: Plan) -> Cluster {
-    let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
-    cluster
-}
-
 /// Returns the contents of a file's objects.
 fn objects(s3: &S3, file: &[u8]) -> Vec<(std::path::PathBuf, Vec<u8>)> {
     let folder = s3.path(PREFIX).join(sha256(file));
@@ -60,7 +54,7 @@ async fn bucket_has_the_files_and_nodes_have_caches() {
         std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
         std::fs::write(path, "of others").expect("an object");
     }
-    let mut cluster = cluster(s3.used_by(plan())).await;
+    let mut cluster = Cluster::start(s3.used_by(plan())).await;
     let (large, small) = (content(1, 12_000_000), content(2, 1_000));
     for file in [&large, &small, &Vec::new()] {
         put(cluster.client(1), file).await.expect(201);
@@ -106,7 +100,7 @@ async fn bucket_has_the_files_and_nodes_have_caches() {
 async fn uploads_fail_with_the_storage_and_jobs_go_on() {
     let s3 = S3::start().await;
     let plan = s3.used_by(plan()).env("AWS_TIMEOUT", "2s");
-    let mut cluster = cluster(plan).await;
+    let mut cluster = Cluster::start(plan).await;
     let (before, file) = (content(10, 200_000), content(11, 300_000));
     put(cluster.client(1), &before).await.expect(201);
     for (fault, cause) in [
@@ -145,7 +139,7 @@ async fn uploads_fail_with_the_storage_and_jobs_go_on() {
 #[test]
 async fn missing_and_wrong_bytes_are_errors_that_name_the_file() {
     let s3 = S3::start().await;
-    let mut cluster = cluster(s3.used_by(plan().nodes(1))).await;
+    let mut cluster = Cluster::start(s3.used_by(plan().nodes(1))).await;
     let (missing, wrong) = (content(20, 300_000), content(21, 6_000_000));
     for file in [&missing, &wrong] {
         put(cluster.client(1), file).await.expect(201);
@@ -181,7 +175,7 @@ async fn missing_and_wrong_bytes_are_errors_that_name_the_file() {
 #[test]
 async fn files_from_before_the_storage_move_into_it() {
     let s3 = S3::start().await;
-    let mut cluster = cluster(plan()).await;
+    let mut cluster = Cluster::start(plan()).await;
     let old: Vec<_> = (30..36).map(|seed| content(seed, 300_000)).collect();
     for file in &old {
         put(cluster.client(1), file).await.expect(201);
@@ -243,7 +237,7 @@ async fn files_from_before_the_storage_move_into_it() {
 #[test]
 async fn cache_is_bounded() {
     let s3 = S3::start().await;
-    let cluster = cluster(s3.used_by(plan().nodes(1)).arg("--file-cache-mb=1")).await;
+    let cluster = Cluster::start(s3.used_by(plan().nodes(1)).arg("--file-cache-mb=1")).await;
     let files: Vec<_> = (40..48).map(|seed| content(seed, 300_000)).collect();
     for file in &files {
         put(cluster.client(1), file).await.expect(201);

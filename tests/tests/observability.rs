@@ -76,7 +76,6 @@ async fn trace_follows_job_to_another_node() {
             .arg("--trace-percent=0"),
     )
     .await;
-    cluster.last_rules().await;
     let client = cluster.client(1);
     client
         .post_json("/v1/cluster/nodes/1/drain", &json!({ "draining": true }))

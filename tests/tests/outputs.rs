@@ -5,12 +5,6 @@ use serde_json::{Value, json};
 
 use crate::files::{content, path, put, sha256};
 
-async fn cluster(plan: Plan) -> Cluster {
-    let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
-    cluster
-}
-
 /// Returns a job that leaves a file of `size` bytes and a small one.
 fn job(size: usize) -> Value {
     let source = format!("head -c {size} /dev/zero > large; printf small > small");
@@ -25,7 +19,7 @@ fn stored(answer: &Answer) -> Vec<String> {
 
 #[test]
 async fn large_output_is_stored_and_its_beginning_comes_with_the_result() {
-    let mut cluster = cluster(Plan::new(Executor::Process)).await;
+    let mut cluster = Cluster::start(Plan::new(Executor::Process)).await;
     let whole = vec![0; 5_000_000];
     let job = cluster.client(1).run(&job(whole.len())).await;
     assert_eq!(job["verdict"], "accepted", "{job}");
@@ -62,7 +56,7 @@ async fn output_without_room_is_explained() {
     let plan = plan
         .arg("--files-per-owner-mb=2")
         .arg("--max-stored-file-mb=1");
-    let cluster = cluster(plan).await;
+    let cluster = Cluster::start(plan).await;
     let reason = async |size: usize| {
         let job = cluster.any().run(&job(size)).await;
         assert_eq!(job["verdict"], "accepted", "{job}");
@@ -84,7 +78,7 @@ async fn output_without_room_is_explained() {
 
 #[test]
 async fn repeated_attempt_leaves_only_its_own_file() {
-    let mut cluster = cluster(Plan::new(Executor::Process)).await;
+    let mut cluster = Cluster::start(Plan::new(Executor::Process)).await;
     let recorder = ExecutionRecorder::new();
     let mut job = recorder.gated("outputs");
     let source = job["source"].as_str().expect("a program").to_owned();

@@ -46,7 +46,6 @@ pub async fn reaches(clients: &[&Client], id: &str, state: &str) -> Value {
 async fn rejudging_survives_the_node_that_was_asked() {
     const JOBS: usize = 300;
     let mut cluster = Cluster::start(Plan::new(Executor::Process).slots(4)).await;
-    cluster.last_rules().await;
     put(cluster.any(), "4").await;
     let jobs: Vec<Value> = (0..JOBS).map(|n| submission(n % 3 > 0)).collect();
     for jobs in jobs.chunks(100) {
@@ -179,7 +178,6 @@ async fn jobs_of_a_removed_problem_are_left_out() {
 #[test]
 async fn unfinished_rejudging_cannot_be_applied() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1).slots(1)).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let recorder = quorun_tests::ExecutionRecorder::new();
     let id = client.submit(&recorder.gated("first")).await;
@@ -205,7 +203,6 @@ async fn unfinished_rejudging_cannot_be_applied() {
 async fn rejudgings_leave_room_in_the_queue() {
     let plan = Plan::new(Executor::Process).nodes(1).arg("--max-queue=4");
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let job = json!({ "language": "bash", "source": "true" });
     let mut ids = Vec::new();

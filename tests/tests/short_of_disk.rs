@@ -9,7 +9,6 @@ use crate::files::{content, has, path, put, sha256};
 /// Adds a node with room for 1 MiB to a cluster that has a larger file.
 async fn passes_files_on(plan: Plan) {
     let mut cluster = Cluster::start(plan.nodes(1).arg("--min-free-mb=100")).await;
-    cluster.last_rules().await;
     let file = content(1, 3_000_000);
     put(cluster.any(), &file).await.expect(201);
     let folder = tempfile::tempdir().expect("a folder");

@@ -36,7 +36,7 @@ pub const DURATION: Duration = Duration::from_secs(5);
 /// Number of concurrent cancellations.
 const AT_ONCE: usize = 256;
 /// Timeout of a request that cancels a job.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Queue limit of a temporary cluster, in jobs.
 const QUEUE: u64 = 10_000_000;
 /// Default number of rounds with `--etcd`.
@@ -308,7 +308,7 @@ async fn run_load(
         nodes: Arc::clone(nodes),
         jobs: Arc::clone(&jobs),
         end: false,
-        patience: args.load.patience,
+        timeout: args.load.timeout,
     });
     // Stop when the queue is full, because rejected submissions would distort the rate.
     let full = until.stop.child_token();
@@ -408,7 +408,14 @@ async fn cancel_queued(nodes: &Arc<Nodes>, run: &str) -> anyhow::Result<u64> {
 async fn cancel_job(nodes: &Nodes, first: usize, id: uuid::Uuid) -> bool {
     let path = format!("/v1/jobs/{id}");
     for turn in first..first + 3 * nodes.len() {
-        let sent = nodes.send(turn, Method::DELETE, &path, None, Bytes::new(), PATIENCE);
+        let sent = nodes.send(
+            turn,
+            Method::DELETE,
+            &path,
+            None,
+            Bytes::new(),
+            REQUEST_TIMEOUT,
+        );
         if let Ok(answer) = sent.await
             // Status 409 means that the job has already finished.
             && (answer.status.is_success() || answer.status == StatusCode::CONFLICT)

@@ -100,17 +100,17 @@ impl Nodes {
         path: &str,
         key: Option<&str>,
         body: Bytes,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Answer, RequestError> {
         let node = &self.nodes[node % self.nodes.len()];
         let request = node
             .request(method, path, key, body)
             .map_err(|error| RequestError::NotSent(error.to_string()))?;
-        tokio::time::timeout(patience, node.send(request))
+        tokio::time::timeout(timeout, node.send(request))
             .await
             .unwrap_or_else(|_| {
                 Err(RequestError::Late(format!(
-                    "{}: {patience:?} are over",
+                    "{}: {timeout:?} are over",
                     node.url
                 )))
             })
@@ -296,8 +296,8 @@ pub mod tests {
         });
         let nodes = Nodes::sharing(&[format!("http://{address}/")], Some(2)).unwrap();
         let sent = (0..AT_ONCE).map(|_| {
-            let patience = Duration::from_secs(60);
-            nodes.send(0, Method::GET, "/", None, Bytes::new(), patience)
+            let timeout = Duration::from_secs(60);
+            nodes.send(0, Method::GET, "/", None, Bytes::new(), timeout)
         });
         for answer in futures::future::join_all(sent).await {
             assert_eq!(answer.unwrap().body, address);

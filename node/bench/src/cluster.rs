@@ -10,7 +10,7 @@ use quorun_cli::local::ExecutorKind;
 use quorun_cli::local::{self, ClusterConfig, Node, TempFolder};
 
 /// Number of log lines that are shown when a node has ended unexpectedly.
-const SHOWN: usize = 20;
+const LOG_LINES: usize = 20;
 
 /// Options of a temporary cluster.
 #[derive(Args, Clone, Debug)]
@@ -186,7 +186,7 @@ pub async fn first_end(nodes: impl Iterator<Item = &mut Node>) -> (u16, String) 
 pub fn last_lines(log: &Path) -> String {
     let log = std::fs::read(log).unwrap_or_default();
     let log = String::from_utf8_lossy(&log);
-    let skipped = log.lines().count().saturating_sub(SHOWN);
+    let skipped = log.lines().count().saturating_sub(LOG_LINES);
     let last: Vec<_> = log.lines().skip(skipped).collect();
     last.join("\n")
 }

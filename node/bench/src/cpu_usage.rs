@@ -14,7 +14,7 @@ use http::Method;
 use super::client::Nodes;
 
 /// Timeout of a request for a node's metrics.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Snapshot of counters that only grow.
 #[derive(Clone, Copy, Debug)]
@@ -48,10 +48,17 @@ impl CpuSnapshot {
     pub async fn now(nodes: &Nodes) -> Self {
         let mut sum = Some(0.0);
         for node in 0..nodes.len() {
-            let said = nodes
-                .send(node, Method::GET, "/metrics", None, Bytes::new(), PATIENCE)
+            let answer = nodes
+                .send(
+                    node,
+                    Method::GET,
+                    "/metrics",
+                    None,
+                    Bytes::new(),
+                    REQUEST_TIMEOUT,
+                )
                 .await;
-            let page = said.ok().filter(|answer| answer.status.is_success());
+            let page = answer.ok().filter(|answer| answer.status.is_success());
             let seconds = page.and_then(|page| cpu_seconds(std::str::from_utf8(&page.body).ok()?));
             sum = sum.zip(seconds).map(|(sum, seconds)| sum + seconds);
         }

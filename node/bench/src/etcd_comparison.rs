@@ -202,7 +202,7 @@ async fn run_puts(
     interrupt: &Interrupt,
 ) -> anyhow::Result<PutResult> {
     let LoadArgs {
-        patience, warmup, ..
+        timeout, warmup, ..
     } = args.load;
     // The first failed put ends the load, too.
     let failed = interrupt.stop.child_token();
@@ -211,7 +211,7 @@ async fn run_puts(
         &addresses,
         args.etcd_connections,
         args.source,
-        patience,
+        timeout,
         failed.clone(),
     );
     let puts = Arc::new(interrupt.or(puts).await??);

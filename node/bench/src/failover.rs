@@ -28,9 +28,9 @@ use super::workload::{JobGenerator, SampleProgram, Workload};
 use super::{Interrupt, OutArgs, parse_workload, run_label};
 
 /// Maximum time for the cluster to elect a leader, to accept a job, or to restart a node.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time limit for one job, which may be delayed by several kills.
-const JOB_PATIENCE: Duration = Duration::from_secs(180);
+const JOB_TIMEOUT: Duration = Duration::from_secs(180);
 /// Polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// First job number of the probes. Separate numbers keep the idempotency keys unique.
@@ -164,7 +164,7 @@ pub async fn failover(args: FailoverArgs, interrupt: &Interrupt) -> anyhow::Resu
         nodes: Arc::clone(&nodes),
         jobs: Arc::clone(&jobs),
         end: true,
-        patience: JOB_PATIENCE,
+        timeout: JOB_TIMEOUT,
     });
     let load = shape.load(sender, &end, &record);
     let all_probes = futures::future::join_all((0..args.probes).map(|number| {
@@ -186,9 +186,9 @@ pub async fn failover(args: FailoverArgs, interrupt: &Interrupt) -> anyhow::Resu
         kills
     };
     let all = async { tokio::join!(load, all_probes, killing).2 };
-    let mut shown_end = end.clone();
-    shown_end.at = args.duration.map(|duration| record.begin() + duration);
-    let all = Box::pin(with_progress(&nodes, &record, &shown_end, all));
+    let mut progress_end = end.clone();
+    progress_end.at = args.duration.map(|duration| record.begin() + duration);
+    let all = Box::pin(with_progress(&nodes, &record, &progress_end, all));
     let kills = interrupt.or(all).await??;
     let mut figures = record.figures();
     let loaded = figures.accepted.len();
@@ -235,7 +235,7 @@ async fn probe(
         let wanted = SubmitOptions {
             first: usize::from(number),
             end: false,
-            patience: JOB_PATIENCE,
+            timeout: JOB_TIMEOUT,
         };
         let planned = Instant::now();
         let sent = submit(&nodes, &job, &jobs.key(next), wanted).await;
@@ -284,9 +284,9 @@ async fn kill_all(
             "first submission accepted after {} ms",
             gap.as_millis()
         ));
-        tokio::time::timeout(PATIENCE, local.restart(node))
+        tokio::time::timeout(RECOVERY_TIMEOUT, local.restart(node))
             .await
-            .with_context(|| format!("node {node} is not back after {PATIENCE:?}"))??;
+            .with_context(|| format!("node {node} is not back after {RECOVERY_TIMEOUT:?}"))??;
         let back = killed.elapsed();
         record.event(format!("node {node} takes work again"));
         kills.push(Kill {
@@ -309,9 +309,9 @@ async fn kill_all(
 
 /// Waits until all nodes agree on a leader, and returns its id.
 async fn leader(nodes: &Nodes, count: u16) -> anyhow::Result<u16> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
     while Instant::now() < deadline {
-        let mut said = Vec::new();
+        let mut views = Vec::new();
         for node in 0..usize::from(count) {
             let path = "/v1/cluster";
             let body = bytes::Bytes::new();
@@ -324,25 +324,25 @@ async fn leader(nodes: &Nodes, count: u16) -> anyhow::Result<u16> {
                 Duration::from_secs(2),
             );
             if let Ok(answer) = sent.await {
-                said.extend(serde_json::from_slice::<Leader>(&answer.body));
+                views.extend(serde_json::from_slice::<Leader>(&answer.body));
             }
         }
-        let first = said.first().and_then(|said| said.leader);
-        let alike = said
+        let first = views.first().and_then(|view| view.leader);
+        let alike = views
             .iter()
-            .all(|said| said.leader == first && said.node > 0);
-        if let Some(leader) = first.filter(|_| alike && said.len() == usize::from(count)) {
+            .all(|view| view.leader == first && view.node > 0);
+        if let Some(leader) = first.filter(|_| alike && views.len() == usize::from(count)) {
             return u16::try_from(leader).context("the leader's id");
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    anyhow::bail!("the nodes do not agree on a leader after {PATIENCE:?}")
+    anyhow::bail!("the nodes do not agree on a leader after {RECOVERY_TIMEOUT:?}")
 }
 
 /// Waits until a submission that was sent after `since` has been accepted, and returns the time of
 /// the answer.
 async fn accepted_after(log: &AcceptedProbes, since: Instant) -> anyhow::Result<Instant> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + RECOVERY_TIMEOUT;
     while Instant::now() < deadline {
         if let Some(done) = first_after(&log.lock().unwrap_or_else(PoisonError::into_inner), since)
         {
@@ -350,7 +350,7 @@ async fn accepted_after(log: &AcceptedProbes, since: Instant) -> anyhow::Result<
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    anyhow::bail!("no submission was accepted within {PATIENCE:?} of the kill")
+    anyhow::bail!("no submission was accepted within {RECOVERY_TIMEOUT:?} of the kill")
 }
 
 fn first_after(log: &[(Instant, Instant)], since: Instant) -> Option<Instant> {

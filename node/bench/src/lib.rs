@@ -112,8 +112,8 @@ pub struct LoadArgs {
     #[arg(long, default_value_t = 1, value_name = "N")]
     seed: u64,
     /// Time after which a job without a result is given up, retries included
-    #[arg(long, default_value = "120s", value_parser = humantime::parse_duration, value_name = "TIME")]
-    patience: Duration,
+    #[arg(long = "patience", default_value = "120s", value_parser = humantime::parse_duration, value_name = "TIME")]
+    timeout: Duration,
     /// Share this many HTTP/2 connections to each node [default: an HTTP/1.1 connection for each
     /// concurrent request]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1000), value_name = "N")]

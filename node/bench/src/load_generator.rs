@@ -61,7 +61,7 @@ pub struct JobSender {
     /// True to wait until each job has finished.
     pub end: bool,
     /// Time limit for a job, retries included.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl SendJob for JobSender {
@@ -71,7 +71,7 @@ impl SendJob for JobSender {
         let wanted = SubmitOptions {
             first,
             end: self.end,
-            patience: self.patience,
+            timeout: self.timeout,
         };
         let key = self.jobs.key(number);
         let sent = submit(&self.nodes, &job, &key, wanted).await;

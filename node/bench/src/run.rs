@@ -158,7 +158,7 @@ pub async fn measure(
         nodes: Arc::clone(nodes),
         jobs: Arc::clone(jobs),
         end: true,
-        patience: load.patience,
+        timeout: load.timeout,
     });
     let work = shape.load(sender, &end, &record);
     interrupt

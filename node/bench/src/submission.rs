@@ -55,7 +55,7 @@ pub struct SubmitOptions {
     /// True to wait until the job has finished.
     pub end: bool,
     /// Time limit for the whole submission, retries included.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 /// Submits one job, and waits for its end if `wanted.end` is set. After a lost connection or status
@@ -67,7 +67,7 @@ pub async fn submit(
     key: &str,
     wanted: SubmitOptions,
 ) -> Submission {
-    let deadline = Instant::now() + wanted.patience;
+    let deadline = Instant::now() + wanted.timeout;
     let mut known: Option<uuid::Uuid> = None;
     // True if a request without an answer may have been accepted.
     let mut unclear = false;
@@ -86,7 +86,7 @@ pub async fn submit(
         }
         let wait_s = left.as_secs().clamp(1, WAIT_S);
         let sent_at = Instant::now();
-        let patience = left.min(Duration::from_secs(wait_s) + SLACK);
+        let timeout = left.min(Duration::from_secs(wait_s) + SLACK);
         let answer = match known {
             None => {
                 let path = if wanted.end {
@@ -95,12 +95,12 @@ pub async fn submit(
                     "/v1/jobs".to_owned()
                 };
                 let body = job.body.clone();
-                let sent = nodes.send(node, Method::POST, &path, Some(key), body, patience);
+                let sent = nodes.send(node, Method::POST, &path, Some(key), body, timeout);
                 sent.await
             }
             Some(id) => {
                 let path = format!("/v1/jobs/{id}?wait={wait_s}");
-                let sent = nodes.send(node, Method::GET, &path, None, Bytes::new(), patience);
+                let sent = nodes.send(node, Method::GET, &path, None, Bytes::new(), timeout);
                 sent.await
             }
         };
@@ -202,7 +202,7 @@ mod tests {
         let wanted = SubmitOptions {
             first: 0,
             end: true,
-            patience: Duration::from_secs(60),
+            timeout: Duration::from_secs(60),
         };
         let sent = submit(&nodes, &job, "key-1", wanted).await;
         assert!(
@@ -260,7 +260,7 @@ mod tests {
         let wanted = SubmitOptions {
             first: 0,
             end: true,
-            patience: Duration::from_secs(60),
+            timeout: Duration::from_secs(60),
         };
         let sent = submit(&nodes, &job, "key", wanted).await;
         assert!(
@@ -279,7 +279,7 @@ mod tests {
         let wanted = SubmitOptions {
             first: 0,
             end: true,
-            patience: Duration::from_secs(60),
+            timeout: Duration::from_secs(60),
         };
         let (url, _) = node(refuse(StatusCode::TOO_MANY_REQUESTS)).await;
         let sent = submit(&Nodes::new(&[url]).unwrap(), &job, "key", wanted).await;

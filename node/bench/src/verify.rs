@@ -17,7 +17,7 @@ use super::workload::parse_number_label;
 /// Number of concurrent lookups.
 const AT_ONCE: usize = 16;
 /// Maximum time to wait for a job that has not finished yet.
-const PATIENCE: Duration = Duration::from_secs(120);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pause before another node is asked.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Number of jobs on a page of the job list.
@@ -193,7 +193,7 @@ async fn look_up(nodes: &Arc<Nodes>, accepted: &[Accepted], verified: &mut Verif
 }
 
 async fn ends_as(nodes: &Nodes, first: usize, id: uuid::Uuid) -> Result<u64, String> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + FINISH_TIMEOUT;
     let mut last = "it has not finished".to_owned();
     for turn in first.. {
         let left = deadline.saturating_duration_since(Instant::now());

@@ -14,7 +14,7 @@ use super::record::Record;
 /// Interval of the requests.
 const EVERY: Duration = Duration::from_secs(1);
 /// Timeout of a request.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Records what it observes until it is dropped.
 pub async fn watch(nodes: Arc<Nodes>, record: Record) -> std::convert::Infallible {
@@ -35,7 +35,7 @@ pub async fn watch(nodes: Arc<Nodes>, record: Record) -> std::convert::Infallibl
                 "/v1/cluster",
                 None,
                 Bytes::new(),
-                PATIENCE,
+                REQUEST_TIMEOUT,
             );
             let Ok(answer) = sent.await else {
                 if silent.insert(place) {

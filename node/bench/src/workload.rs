@@ -33,7 +33,7 @@ import itertools, json, math, random, re
 print(json.dumps({'gcd': math.gcd(12, 18)}))
 ";
 /// Maximum number of characters shown of a wrong output.
-const SHOWN: usize = 80;
+const MAX_QUOTE: usize = 80;
 
 /// Program of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -202,7 +202,7 @@ impl Expected {
 }
 
 fn abbreviated(text: &str) -> String {
-    let mut start: String = text.chars().take(SHOWN).collect();
+    let mut start: String = text.chars().take(MAX_QUOTE).collect();
     if start.len() < text.len() {
         start.push('…');
     }

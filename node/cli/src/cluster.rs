@@ -217,16 +217,16 @@ async fn remove(target: &Target, node: u64) -> anyhow::Result<()> {
     })
 }
 
-/// Drains the node that answers, waits until it runs no jobs or `patience` is over, and returns its
+/// Drains the node that answers, waits until it runs no jobs or `timeout` is over, and returns its
 /// id.
-async fn drained(target: &Target, patience: Duration) -> anyhow::Result<u64> {
+async fn drained(target: &Target, timeout: Duration) -> anyhow::Result<u64> {
     let status = async || parse::<Cluster>(&ask(target, Method::GET, "/v1/cluster", None).await?);
     let node = status().await?.node;
     let path = format!("/v1/cluster/nodes/{node}/drain");
     let request = json!(Drain { draining: true });
     ask(target, Method::POST, &path, Some(request)).await?;
     let started = Instant::now();
-    while started.elapsed() < patience {
+    while started.elapsed() < timeout {
         // The node may learn a moment later what the leader assigned to it last.
         tokio::time::sleep(POLL_INTERVAL).await;
         let nodes = status().await?.nodes;

@@ -11,7 +11,7 @@ use quorun_client::error::NoAnswer;
 use quorun_client::target::Target;
 
 /// Maximum time to wait for a node's response.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Check a node.
 #[derive(Args, Debug)]
@@ -25,9 +25,9 @@ pub fn health(args: HealthArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCo
     Box::pin(async move {
         let client = args.target.client()?;
         let answer = client.json(Method::GET, "/readyz", None);
-        let (status, body) = tokio::time::timeout(PATIENCE, answer)
+        let (status, body) = tokio::time::timeout(TIMEOUT, answer)
             .await
-            .with_context(|| NoAnswer(format!("no answer within {PATIENCE:?}")))??;
+            .with_context(|| NoAnswer(format!("no answer within {TIMEOUT:?}")))??;
         println!("{body}");
         Ok(if status == StatusCode::OK {
             ExitCode::SUCCESS

@@ -380,18 +380,18 @@ mod tests {
             labels: vec!["a".to_owned(), "b".to_owned()],
             ..Job::default()
         };
-        let shown = listed(std::slice::from_ref(&plain));
-        assert!(!shown.contains("score") && shown.contains("a,b"), "{shown}");
+        let text = listed(std::slice::from_ref(&plain));
+        assert!(!text.contains("score") && text.contains("a,b"), "{text}");
         let judged = Job {
             score: Some(0.25),
             tests_passed: Some(1),
             tests_total: Some(2),
             ..Job::default()
         };
-        let shown = listed(&[plain, judged]);
+        let text = listed(&[plain, judged]);
         assert!(
-            shown.contains("score") && shown.contains("0.25 (1/2)"),
-            "{shown}"
+            text.contains("score") && text.contains("0.25 (1/2)"),
+            "{text}"
         );
     }
 

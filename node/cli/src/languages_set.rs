@@ -140,11 +140,11 @@ fn path(name: &str) -> String {
 
 /// Reads the definition in a file.
 fn read(file: &Path) -> anyhow::Result<Value> {
-    let shown = file.display();
-    let size = std::fs::metadata(file).with_context(|| shown.to_string())?;
+    let label = file.display();
+    let size = std::fs::metadata(file).with_context(|| label.to_string())?;
     ensure!(
         size.len() <= MAX_FILE,
-        "{shown} has {} bytes; a language has at most {MAX_FILE}",
+        "{label} has {} bytes; a language has at most {MAX_FILE}",
         size.len()
     );
     let value = if document::is(file, "json") {
@@ -154,9 +154,9 @@ fn read(file: &Path) -> anyhow::Result<Value> {
     };
     ensure!(
         value.get("language").is_none(),
-        "{shown} has a list of languages; it should have one, without the line [[language]]"
+        "{label} has a list of languages; it should have one, without the line [[language]]"
     );
-    ensure!(value.is_object(), "{shown} should have one object");
+    ensure!(value.is_object(), "{label} should have one object");
     Ok(value)
 }
 

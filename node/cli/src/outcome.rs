@@ -182,7 +182,7 @@ mod tests {
             words(&because(Verdict::Cancelled, "cancelled")),
             format!("quorun: job {id} was cancelled\n")
         );
-        let said = words(&Job {
+        let text = words(&Job {
             compile: Some(Some(Compilation {
                 stderr: Some("a.c:1: no".to_owned()),
                 truncated: true,
@@ -190,10 +190,10 @@ mod tests {
             })),
             ..because(Verdict::CompileError, "exit code 1")
         });
-        assert!(said.starts_with("a.c:1: no\nquorun: "), "{said}");
+        assert!(text.starts_with("a.c:1: no\nquorun: "), "{text}");
         assert!(
-            said.ends_with("quorun: compile_error: exit code 1\n"),
-            "{said}"
+            text.ends_with("quorun: compile_error: exit code 1\n"),
+            "{text}"
         );
         let quiet = Job {
             exit_code: Some(0),

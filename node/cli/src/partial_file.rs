@@ -14,11 +14,11 @@ pub fn free(path: &Path, force: bool) -> anyhow::Result<PathBuf> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(path.to_owned()),
         Err(error) => return Err(error).with_context(|| path.display().to_string()),
     };
-    let shown = path.display();
-    ensure!(found.is_file(), "{shown} is not a regular file");
-    ensure!(force, "{shown} exists; --force replaces it");
+    let label = path.display();
+    ensure!(found.is_file(), "{label} is not a regular file");
+    ensure!(force, "{label} exists; --force replaces it");
     // Replace the target of a symbolic link, not the link.
-    fs::canonicalize(path).with_context(|| shown.to_string())
+    fs::canonicalize(path).with_context(|| label.to_string())
 }
 
 /// Temporary file that is removed when dropped, unless [`finish`](Self::finish) has renamed it.

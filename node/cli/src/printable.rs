@@ -9,14 +9,14 @@ fn steers(c: char) -> bool {
 
 /// Replaces each character of a line that would control the terminal with U+FFFD. Tabs are kept.
 pub fn line(text: &str) -> String {
-    let shown = |c| {
+    let printable = |c| {
         if c != '\t' && steers(c) {
             '\u{fffd}'
         } else {
             c
         }
     };
-    text.chars().map(shown).collect()
+    text.chars().map(printable).collect()
 }
 
 /// Sanitizes text like [`line`], but keeps its line breaks.

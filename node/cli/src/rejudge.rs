@@ -186,13 +186,13 @@ async fn wait(
     id: Uuid,
     there: impl Fn(RejudgingState) -> bool,
 ) -> anyhow::Result<Rejudging> {
-    let shown = std::io::stderr().is_terminal();
+    let has_progress = std::io::stderr().is_terminal();
     // Without a terminal, nobody looks at the progress in between.
-    let path = format!("{}?wait={}", path(id), if shown { 1 } else { 60 });
+    let path = format!("{}?wait={}", path(id), if has_progress { 1 } else { 60 });
     loop {
         let now: Rejudging = client.ask(Method::GET, &path, None).await?;
         let there = there(now.state);
-        if shown {
+        if has_progress {
             let end = if there { "\n" } else { "" };
             eprint!("\r{} of {} jobs are judged{end}", now.finished, now.jobs);
         }

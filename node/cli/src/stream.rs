@@ -15,7 +15,7 @@ use quorun_client::{Client, error::problem, read};
 use serde_json::Value;
 
 /// Maximum time without data from any node.
-const PATIENCE: Duration = Duration::from_secs(60);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause before the next node is asked.
 const PAUSE: Duration = Duration::from_millis(250);
 /// Maximum size of an event, in bytes.
@@ -74,7 +74,7 @@ impl Events {
     /// Returns the next event, or `None` at the end of the stream. This method is cancel safe.
     ///
     /// # Errors
-    /// Returns an error if the job does not exist, or if no node answers for [`PATIENCE`].
+    /// Returns an error if the job does not exist, or if no node answers for [`SILENCE_TIMEOUT`].
     pub async fn next(&mut self) -> anyhow::Result<Option<Event>> {
         loop {
             if let Some(event) = self.ready.pop_front() {
@@ -145,14 +145,14 @@ impl Events {
     }
 
     /// Drops the connection, and selects the next node after a pause. Returns an error if there has
-    /// been no data for [`PATIENCE`].
+    /// been no data for [`SILENCE_TIMEOUT`].
     async fn broken(&mut self, reason: String) -> anyhow::Result<()> {
         self.body = None;
         self.ready.clear();
-        if self.silent.elapsed() > PATIENCE {
+        if self.silent.elapsed() > SILENCE_TIMEOUT {
             let words = format!(
                 "no node has answered for {} s; job {} may go on: {reason}",
-                PATIENCE.as_secs(),
+                SILENCE_TIMEOUT.as_secs(),
                 self.job
             );
             return Err(NoAnswer(words).into());

@@ -204,13 +204,13 @@ impl<'a> Uploads<'a> {
 
     /// Stores a file unless the cluster has it. `-` is the stdin of this process.
     pub async fn file(&self, file: &Path) -> anyhow::Result<StoredFile> {
-        let shown = file.display().to_string();
+        let label = file.display().to_string();
         let is_stdin = file.as_os_str() == "-";
         let read = || {
             let is_file = !is_stdin && std::fs::metadata(file)?.is_file();
             is_file.then(|| hash(file)).transpose()
         };
-        let read = read().with_context(|| shown.clone());
+        let read = read().with_context(|| label.clone());
         let open = || {
             if is_stdin {
                 let stdin = ReaderStream::with_capacity(tokio::io::stdin(), PIECE);
@@ -219,22 +219,22 @@ impl<'a> Uploads<'a> {
             content(file.to_owned(), &self.bar)
         };
         let stored = match read.map_err(|error| usage(&error))? {
-            Some((sha256, length)) => self.store(&shown, &sha256, length, &open).await,
+            Some((sha256, length)) => self.store(&label, &sha256, length, &open).await,
             // A pipe can be read only once, so its hash is not known before it is sent.
             None => async { success_body(self.client.add_file(&open).await?).await }.await,
         };
-        stored.context(shown)
+        stored.context(label)
     }
 
     async fn store(
         &self,
-        shown: &str,
+        label: &str,
         sha256: &str,
         length: u64,
         open: &(dyn Fn() -> RequestBody + Send + Sync),
     ) -> anyhow::Result<StoredFile> {
         self.bar.inc_length(length);
-        self.bar.set_message(shown.to_owned());
+        self.bar.set_message(label.to_owned());
         let (stored, was_sent) = store(self.client, sha256, length, open).await?;
         if !was_sent {
             self.bar.inc(length);
@@ -265,8 +265,8 @@ impl<'a> Uploads<'a> {
         let stored = large.into_iter().map(|content| {
             let bytes = bytes_of(request, &content, is_exact);
             async move {
-                let shown = format!("{}/{}", content.object, content.member.0);
-                let bytes = bytes.with_context(|| shown.clone())?;
+                let label = format!("{}/{}", content.object, content.member.0);
+                let bytes = bytes.with_context(|| label.clone())?;
                 let sha256 = format!("{:x}", Sha256::digest(&bytes));
                 let pieces = || {
                     let whole = bytes.clone();
@@ -275,7 +275,7 @@ impl<'a> Uploads<'a> {
                     body(stream::iter(starts.map(piece)), &self.bar)
                 };
                 let length = bytes.len() as u64;
-                self.store(&shown, &sha256, length, &pieces).await?;
+                self.store(&label, &sha256, length, &pieces).await?;
                 anyhow::Ok((content, sha256))
             }
         });

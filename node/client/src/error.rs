@@ -169,16 +169,16 @@ mod tests {
 
     #[test]
     fn problem_includes_field() {
-        let shown = |value| problem(&value);
+        let render = |value| problem(&value);
         assert_eq!(
-            shown(json!({"detail": "no", "field": "x.y"})),
+            render(json!({"detail": "no", "field": "x.y"})),
             "no (field: x.y)"
         );
         assert_eq!(
-            shown(json!({"detail": "x.y is 1", "field": "x.y"})),
+            render(json!({"detail": "x.y is 1", "field": "x.y"})),
             "x.y is 1"
         );
-        assert_eq!(shown(json!({"title": "Bad"})), "Bad");
-        assert_eq!(shown(json!([1])), "[1]");
+        assert_eq!(render(json!({"title": "Bad"})), "Bad");
+        assert_eq!(render(json!([1])), "[1]");
     }
 }

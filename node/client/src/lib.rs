@@ -253,10 +253,10 @@ impl Client {
                     }
                     Ok(answer) => return Ok(answer),
                     Err(error) => {
-                        let heard = !error.is_connect();
+                        let may_have_arrived = !error.is_connect();
                         let words = format!("no answer from {base}; is a node running there?");
                         let error = anyhow::Error::new(error).context(NoAnswer(words));
-                        if heard && !repeatable {
+                        if may_have_arrived && !repeatable {
                             return Err(error);
                         }
                         // An answer of one node is more useful than the silence of another.

@@ -63,7 +63,7 @@ enum Urls {
 
 /// Effective settings.
 #[derive(Debug, PartialEq, Eq)]
-struct Settings {
+struct ResolvedTarget {
     urls: Vec<String>,
     token: Option<String>,
     ca: Option<PathBuf>,
@@ -96,7 +96,7 @@ impl Target {
 
     /// Combines the settings. An option overrides the environment, and the environment overrides
     /// the file.
-    fn find(&self, variable: impl Fn(&str) -> Option<String>) -> anyhow::Result<Settings> {
+    fn find(&self, variable: impl Fn(&str) -> Option<String>) -> anyhow::Result<ResolvedTarget> {
         let set = |name: &str| variable(name).filter(|value| !value.is_empty());
         let file = match (&self.client_config, default_config_file(set)) {
             (Some(path), _) => read(path)?,
@@ -110,7 +110,7 @@ impl Target {
         &self,
         variable: impl Fn(&str) -> Option<String>,
         file: File,
-    ) -> anyhow::Result<Settings> {
+    ) -> anyhow::Result<ResolvedTarget> {
         let set = |name: &str| variable(name).filter(|value| !value.is_empty());
         let mut urls: Vec<String> = self.url.iter().filter(|u| !u.is_empty()).cloned().collect();
         if urls.is_empty() {
@@ -138,7 +138,7 @@ impl Target {
             .clone()
             .or_else(|| set(CA_FILE).map(Into::into));
         let ca = ca.or(file.ca_file);
-        Ok(Settings { urls, token, ca })
+        Ok(ResolvedTarget { urls, token, ca })
     }
 }
 
@@ -170,13 +170,13 @@ mod tests {
 
     use super::*;
 
-    fn find(target: &Target, variables: &[(&str, &str)]) -> anyhow::Result<Settings> {
+    fn find(target: &Target, variables: &[(&str, &str)]) -> anyhow::Result<ResolvedTarget> {
         let variables: BTreeMap<_, _> = variables.iter().copied().collect();
         target.find(|name| variables.get(name).map(|value| (*value).to_owned()))
     }
 
-    fn found(urls: &[&str], token: Option<&str>) -> Settings {
-        Settings {
+    fn found(urls: &[&str], token: Option<&str>) -> ResolvedTarget {
+        ResolvedTarget {
             urls: urls.iter().map(|url| (*url).to_owned()).collect(),
             token: token.map(ToOwned::to_owned),
             ca: None,

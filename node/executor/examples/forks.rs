@@ -12,7 +12,7 @@ mod common;
 
 use std::fs::read_to_string;
 
-use common::engine::{containers, docker, with_labels};
+use common::docker::{containers, docker, with_labels};
 use quorun_executor::{Executor, Labels};
 
 /// Number of programs in one measurement.

@@ -294,7 +294,7 @@ async fn execute(executor: &Executor, image: &str, python: &str) -> (Duration, D
         executor,
         task(
             image,
-            Program {
+            Sample {
                 interpreter: python,
                 ..PYTHON
             },
@@ -316,21 +316,21 @@ async fn run(executor: &Executor, task: Task) -> (Duration, Duration) {
 
 /// A program in one of the languages.
 #[derive(Clone, Copy)]
-struct Program<'a> {
+struct Sample<'a> {
     interpreter: &'a str,
     option: &'static str,
     source: &'static str,
     zygote: (&'static str, &'static str),
 }
 
-const PYTHON: Program<'static> = Program {
+const PYTHON: Sample<'static> = Sample {
     interpreter: "python3",
     option: "-c",
     source: PROGRAM,
     zygote: ("PYTHONPATH", "/usr/local/lib/quorun/zygote/python"),
 };
 
-const NODE: Program<'static> = Program {
+const NODE: Sample<'static> = Sample {
     interpreter: "node",
     option: "-e",
     source: "console.log('hello')",
@@ -340,7 +340,7 @@ const NODE: Program<'static> = Program {
     ),
 };
 
-fn bare(root: Option<&str>, program: Program<'_>) -> Duration {
+fn bare(root: Option<&str>, program: Sample<'_>) -> Duration {
     let begin = Instant::now();
     let mut command = match root {
         Some(root) => {
@@ -404,7 +404,7 @@ fn root_of(image: &str) -> (String, Option<String>) {
     (name, usable)
 }
 
-fn task(image: &str, program: Program<'_>) -> Task {
+fn task(image: &str, program: Sample<'_>) -> Task {
     let limits = Limits {
         cpu_ms: 2000,
         wall_ms: 20_000,

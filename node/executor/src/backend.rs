@@ -1,62 +1,128 @@
-//! Types that all backends share: sandboxes, images, and errors.
+//! Backends that create sandboxes: the container engine or the operating system.
 
-use crate::warden_client::Link;
+use crate::backend_types::{CreateError, SandboxHandle, SandboxKey};
+use crate::docker::Docker;
+use crate::process::Processes;
 
-/// Properties of a sandbox. Sandboxes with the same key are interchangeable.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct SandboxKey {
-    pub(crate) image: String,
-    pub(crate) memory_kb: u64,
-    /// Programs in the sandbox have a network. It serves one job.
-    pub(crate) network: bool,
-}
-
-/// A sandbox whose warden is ready, with its id at the engine and the connection to the warden.
+/// The available backends.
 #[derive(Debug)]
-pub(crate) struct SandboxHandle {
-    pub(crate) id: String,
-    /// Identifier of the image's content. As long as it is the same, the image's tools produce the
-    /// same output from the same input. `None` if it is unknown.
-    pub(crate) image_id: Option<String>,
-    pub(crate) link: Link,
-    /// The warden's process, if it is a child of the node. It must live as long as the sandbox.
-    pub(crate) child: Option<tokio::process::Child>,
+pub(crate) enum Backend {
+    Docker(Box<Docker>),
+    Process(Processes),
+    /// Creates no sandboxes; see [`crate::noop`].
+    Noop,
+    #[cfg(test)]
+    Fake(crate::fake::Fake),
 }
 
-/// Reason why a sandbox cannot be created.
-#[derive(Clone, Debug, thiserror::Error)]
-pub(crate) enum CreateError {
-    /// The engine does not answer, so no job can run on this node.
-    #[error("the container engine cannot be reached: {0}")]
-    Unreachable(String),
-    /// The engine does not have the image.
-    #[error(
-        "the image {0} is not on this node's engine; get it with `docker pull {0}`, or build it (`./deploy.sh` builds the standard image)"
-    )]
-    ImageMissing(String),
-    /// Any other error.
-    #[error("a sandbox could not be made: {0}")]
-    Other(String),
-}
+impl Backend {
+    /// Returns the key of the sandboxes without a network for an image with this much memory.
+    pub(crate) fn key(&self, image: &str, memory_kb: u64) -> SandboxKey {
+        match self {
+            Self::Docker(_) => SandboxKey {
+                image: image.to_owned(),
+                memory_kb,
+                network: false,
+            },
+            #[cfg(test)]
+            Self::Fake(_) => SandboxKey {
+                image: image.to_owned(),
+                memory_kb,
+                network: false,
+            },
+            // Child processes do not differ by image or memory.
+            Self::Process(_) => SandboxKey {
+                image: "process".to_owned(),
+                memory_kb: 0,
+                network: false,
+            },
+            Self::Noop => SandboxKey {
+                image: "noop".to_owned(),
+                memory_kb: 0,
+                network: false,
+            },
+        }
+    }
 
-/// Availability of a language's image or commands on this node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Presence {
-    /// They are available.
-    Present(Image),
-    /// They are missing, for the given reason.
-    Missing(String),
-    /// Their availability cannot be determined now, for the given reason.
-    Unknown(String),
-}
+    /// Creates a sandbox and waits until its warden is ready.
+    pub(crate) async fn create(&self, key: &SandboxKey) -> Result<SandboxHandle, CreateError> {
+        match self {
+            Self::Docker(docker) => docker.create(key).await,
+            Self::Process(processes) => processes.create(key.network).await,
+            Self::Noop => Err(CreateError::Other(
+                "the no-op executor has no sandboxes".to_owned(),
+            )),
+            #[cfg(test)]
+            Self::Fake(fake) => fake.create(key).await,
+        }
+    }
 
-/// An image that this node's engine has.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Image {
-    /// Identifier of the image's content on this engine.
-    pub id: String,
-    /// Name of the image with its digest, if the engine has one. Some engines also assign a digest
-    /// to images built on the machine. Only a registry can confirm that every other node would get
-    /// the same image.
-    pub digest: Option<String>,
+    /// Removes a sandbox, whatever its state.
+    pub(crate) async fn remove(&self, handle: SandboxHandle) {
+        match self {
+            Self::Docker(docker) => docker.remove(handle).await,
+            Self::Process(processes) => processes.remove(handle).await,
+            Self::Noop => {}
+            #[cfg(test)]
+            Self::Fake(fake) => fake.remove(handle).await,
+        }
+    }
+
+    /// Returns whether the whole sandbox is known to have been killed because it ran out of memory.
+    pub(crate) async fn was_out_of_memory(&self, id: &str) -> bool {
+        match self {
+            Self::Docker(docker) => docker.was_out_of_memory(id).await,
+            _ => false,
+        }
+    }
+
+    /// Checks that sandboxes can be created now. Returns the reason if they cannot.
+    pub(crate) async fn check(&self) -> Result<(), String> {
+        match self {
+            Self::Docker(docker) => docker.check().await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes the sandboxes left by earlier incarnations of this node.
+    pub(crate) async fn remove_orphans(&self) {
+        // The process backend removes them when it is created.
+        if let Self::Docker(docker) = self {
+            docker.remove_orphans().await;
+        }
+    }
+
+    /// Removes the sandboxes that another node left, up to and including this incarnation, if this
+    /// node's engine holds them.
+    pub(crate) async fn remove_orphans_of(&self, node: u64, incarnation: u64) {
+        if let Self::Docker(docker) = self {
+            docker.remove_orphans_of(node, incarnation).await;
+        }
+    }
+
+    /// Returns whether there are sandboxes whose removal has failed.
+    pub(crate) fn has_leftovers(&self) -> bool {
+        match self {
+            Self::Docker(docker) => docker.has_leftovers(),
+            _ => false,
+        }
+    }
+
+    /// Retries the removal of those sandboxes.
+    pub(crate) async fn retry_removals(&self) {
+        if let Self::Docker(docker) = self {
+            docker.retry_removals().await;
+        }
+    }
+
+    /// Removes all remaining sandboxes of this node, up to this incarnation.
+    pub(crate) async fn remove_all(&self) {
+        match self {
+            Self::Docker(docker) => docker.remove_all().await,
+            Self::Process(processes) => processes.remove_all().await,
+            Self::Noop => {}
+            #[cfg(test)]
+            Self::Fake(fake) => fake.remove_all(),
+        }
+    }
 }

@@ -19,7 +19,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bollard::container::LogOutput;
-use bollard::errors::Error as EngineError;
+use bollard::errors::Error as DockerError;
 use bollard::query_parameters::{
     AttachContainerOptionsBuilder, CreateContainerOptionsBuilder, InspectContainerOptions,
     StartContainerOptions, WaitContainerOptions,
@@ -31,7 +31,7 @@ use self::connection::{connect, is_wrong_setting};
 use self::host::Host;
 use self::socket::{SharedFolder, WardenSocket};
 use self::volume::volume_name;
-use crate::backend::{CreateError, SandboxHandle, SandboxKey};
+use crate::backend_types::{CreateError, SandboxHandle, SandboxKey};
 use crate::options::Labels;
 use crate::warden_client::Link;
 
@@ -139,7 +139,7 @@ impl Docker {
     async fn check_support(
         &self,
         client: &bollard::Docker,
-    ) -> Result<Result<(), String>, EngineError> {
+    ) -> Result<Result<(), String>, DockerError> {
         let version = default_if_refused(client.version().await)?;
         let info = default_if_refused(client.info().await)?;
         let host = match Host::of(&version, &info) {
@@ -184,13 +184,13 @@ impl Docker {
         self.lock().clone()
     }
 
-    async fn connect(&self) -> Result<bollard::Docker, EngineError> {
+    async fn connect(&self) -> Result<bollard::Docker, DockerError> {
         let client = connect()?.negotiate_version().await?;
         *self.lock() = Some(client.clone());
         Ok(client)
     }
 
-    async fn client(&self) -> Result<bollard::Docker, EngineError> {
+    async fn client(&self) -> Result<bollard::Docker, DockerError> {
         match self.current() {
             Some(client) => Ok(client),
             None => self.connect().await,
@@ -216,7 +216,7 @@ impl Docker {
                         volume_name()
                     )));
                 }
-                Err(CreateFailure::Engine(error)) => return Err(classify(error)),
+                Err(CreateFailure::Docker(error)) => return Err(classify(error)),
                 Err(CreateFailure::NotReady(reason)) => return Err(CreateError::Other(reason)),
                 Ok(handle) => return Ok(handle),
             }
@@ -247,7 +247,7 @@ impl Docker {
             }
             Err(error) => {
                 // Without an answer from the engine, the container may exist all the same.
-                if !matches!(error, EngineError::DockerResponseServerError { .. }) {
+                if !matches!(error, DockerError::DockerResponseServerError { .. }) {
                     self.leftovers().insert(name);
                 }
                 return Err(error.into());
@@ -293,12 +293,12 @@ impl Docker {
             .start_container(id, None::<StartContainerOptions>)
             .await
             .map_err(|error| match &error {
-                EngineError::DockerResponseServerError { message, .. }
+                DockerError::DockerResponseServerError { message, .. }
                     if message.contains(WARDEN_FOLDER) =>
                 {
                     CreateFailure::NoWarden
                 }
-                _ => CreateFailure::Engine(error),
+                _ => CreateFailure::Docker(error),
             })?;
         let short = id.get(..12).unwrap_or(id).to_owned();
         // The engine labels each chunk with its stream. The warden uses stderr for its own log.
@@ -325,9 +325,9 @@ impl Docker {
             ready = link.ready(START_TIMEOUT) => ready,
             Ok(stream) = connected => {
                 let (reader, writer) = stream.into_split();
-                let engine = std::mem::replace(&mut link, Link::new(reader, writer));
+                let attached = std::mem::replace(&mut link, Link::new(reader, writer));
                 // The warden still writes its log to the engine.
-                tokio::spawn(engine.drain());
+                tokio::spawn(attached.drain());
                 link.ready(START_TIMEOUT).await
             }
         };
@@ -372,42 +372,42 @@ impl Docker {
 enum CreateFailure {
     /// The warden's program is not in its volume.
     NoWarden,
-    Engine(EngineError),
+    Docker(DockerError),
     NotReady(String),
 }
 
-impl From<EngineError> for CreateFailure {
-    fn from(error: EngineError) -> Self {
-        Self::Engine(error)
+impl From<DockerError> for CreateFailure {
+    fn from(error: DockerError) -> Self {
+        Self::Docker(error)
     }
 }
 
 /// Returns the engine's description of itself, or an empty one if the request was refused, for
 /// example by a proxy in front of the engine.
-fn default_if_refused<T: Default>(answer: Result<T, EngineError>) -> Result<T, EngineError> {
+fn default_if_refused<T: Default>(answer: Result<T, DockerError>) -> Result<T, DockerError> {
     match answer {
-        Err(EngineError::DockerResponseServerError { .. }) => Ok(T::default()),
+        Err(DockerError::DockerResponseServerError { .. }) => Ok(T::default()),
         answer => answer,
     }
 }
 
 /// Converts an error of the engine into the error for the job that needed the sandbox.
-fn classify(error: EngineError, image: &str) -> CreateError {
+fn classify(error: DockerError, image: &str) -> CreateError {
     match error {
-        EngineError::DockerResponseServerError {
+        DockerError::DockerResponseServerError {
             status_code: 404,
             message,
         } if message.to_lowercase().contains("no such image") => {
             CreateError::ImageMissing(image.to_owned())
         }
-        EngineError::DockerResponseServerError { message, .. } => CreateError::Other(message),
-        EngineError::JsonDataError { .. } => CreateError::Other(error.to_string()),
+        DockerError::DockerResponseServerError { message, .. } => CreateError::Other(message),
+        DockerError::JsonDataError { .. } => CreateError::Other(error.to_string()),
         other => CreateError::Unreachable(describe(&other)),
     }
 }
 
 /// Formats an error with all its causes, as the outermost error often lacks the details.
-fn describe(error: &EngineError) -> String {
+fn describe(error: &DockerError) -> String {
     let mut text = error.to_string();
     let mut source = std::error::Error::source(error);
     while let Some(cause) = source {

@@ -14,9 +14,9 @@ use tokio::sync::watch;
 
 pub use self::execution::JobStreams;
 use crate::artefacts::Artefacts;
-use crate::backend::SandboxKey;
+use crate::backend::Backend;
+use crate::backend_types::SandboxKey;
 use crate::docker::Docker;
-use crate::engine::Engine;
 use crate::health::{Health, HealthState};
 use crate::options::{Kind, Options};
 use crate::pool::{Pool, PoolConfig};
@@ -36,7 +36,7 @@ const MAX_SWEEP_PAUSE: Duration = Duration::from_secs(600);
 pub enum Error {
     /// The settings are wrong.
     #[error("{0}")]
-    Settings(String),
+    InvalidOptions(String),
     /// The data folder cannot be used.
     #[error("preparing the sandboxes below {folder}: {source}")]
     Folder {
@@ -73,21 +73,21 @@ pub struct Executor {
 )]
 pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Error> {
     if options.slots == 0 {
-        return Err(Error::Settings(
+        return Err(Error::InvalidOptions(
             "an executor needs at least one slot".into(),
         ));
     }
-    let engine = match options.kind {
+    let backend = match options.kind {
         Kind::Docker => {
             let docker = Docker::new(
                 &options.labels,
                 options.cpus_per_sandbox,
                 options.runtime.clone(),
             );
-            Engine::Docker(Box::new(docker.map_err(Error::Settings)?))
+            Backend::Docker(Box::new(docker.map_err(Error::InvalidOptions)?))
         }
         Kind::Process if options.runtime.is_some() => {
-            return Err(Error::Settings(
+            return Err(Error::InvalidOptions(
                 "the process executor has no runtimes".into(),
             ));
         }
@@ -96,7 +96,7 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
                 "the process executor does NOT isolate: programs run with all rights of this user, on this machine; use it \
                  for trusted code and tests only"
             );
-            Engine::Process(
+            Backend::Process(
                 Processes::new(&options.data_dir).map_err(|source| Error::Folder {
                     folder: options.data_dir.clone(),
                     source,
@@ -104,23 +104,25 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
             )
         }
         Kind::Noop if options.runtime.is_some() => {
-            return Err(Error::Settings("the no-op executor has no runtimes".into()));
+            return Err(Error::InvalidOptions(
+                "the no-op executor has no runtimes".into(),
+            ));
         }
         Kind::Noop => {
             tracing::warn!(
                 "the no-op executor executes NOTHING: every job is accepted without being run; use it only to measure the \
                  cluster around it"
             );
-            Engine::Noop
+            Backend::Noop
         }
     };
     let folder = options.data_dir.join("artefacts");
     let artefacts = Artefacts::open(folder.clone(), options.artefact_bytes)
         .map_err(|source| Error::Folder { folder, source })?;
-    let config = pool_config(&engine, &options);
+    let config = pool_config(&backend, &options);
     let health = HealthState::not_ready("starting: the container engine has not been asked yet");
     let executor = Executor {
-        sandboxes: Sandboxes::new(Pool::new(engine, config), artefacts, health),
+        sandboxes: Sandboxes::new(Pool::new(backend, config), artefacts, health),
         slots: Slots::new(options.slots),
         sessions: Sessions::new(
             options
@@ -142,18 +144,18 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
 
 /// Returns the configuration of the pool. One sandbox of each configured image is always kept warm.
 /// There is room for as many additional sandboxes of another kind as all slots can need.
-fn pool_config(engine: &Engine, options: &Options) -> PoolConfig {
+fn pool_config(backend: &Backend, options: &Options) -> PoolConfig {
     let mut kinds: Vec<SandboxKey> = Vec::new();
     // The no-op executor needs no sandboxes.
     let images = options.images.iter();
-    for (image, memory_kb) in images.filter(|_| !matches!(engine, Engine::Noop)) {
-        let key = engine.key(image, *memory_kb);
+    for (image, memory_kb) in images.filter(|_| !matches!(backend, Backend::Noop)) {
+        let key = backend.key(image, *memory_kb);
         if !kinds.contains(&key) {
             kinds.push(key);
         }
     }
-    if let (Engine::Process(_), true) = (engine, kinds.is_empty()) {
-        kinds.push(engine.key("", 0));
+    if let (Backend::Process(_), true) = (backend, kinds.is_empty()) {
+        kinds.push(backend.key("", 0));
     }
     let (max_jobs, renew_after) = match options.max_jobs_per_sandbox {
         Some(max_jobs) => (max_jobs.max(1), max_jobs.max(1)),
@@ -183,14 +185,14 @@ impl Executor {
                     for lease in self.sessions.expired(Instant::now()) {
                         self.sandboxes.end(lease);
                     }
-                    let found = match pool.engine().check().await {
+                    let found = match pool.backend().check().await {
                         Ok(()) if health.is_suspended() => continue,
                         Ok(()) => Health::Ready,
                         Err(reason) => Health::NotReady { reason },
                     };
                     let ready = found == Health::Ready;
                     if ready && Instant::now() >= next_sweep {
-                        pool.engine().remove_orphans().await;
+                        pool.backend().remove_orphans().await;
                         sweep_pause = (2 * sweep_pause).min(MAX_SWEEP_PAUSE);
                         next_sweep = Instant::now() + sweep_pause;
                     }
@@ -218,7 +220,7 @@ impl Executor {
         Box::pin(async move {
             self.sandboxes
                 .pool
-                .engine()
+                .backend()
                 .remove_orphans_of(node, incarnation)
                 .await;
         })

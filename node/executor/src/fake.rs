@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use tokio::io::DuplexStream;
 use tokio::sync::Semaphore;
 
-use crate::backend::{CreateError, SandboxHandle, SandboxKey};
+use crate::backend_types::{CreateError, SandboxHandle, SandboxKey};
 use crate::warden_client::Link;
 
 /// The engine. Clones share their state, so a test can inspect the engine that the pool uses.

@@ -8,8 +8,8 @@ use quorun_ledger::job::{JobId, JobSpec};
 use quorun_ledger::{Content, Language, SourceFile};
 use tokio_util::sync::CancellationToken;
 
-use crate::backend::{Image, Presence};
-use crate::engine::Engine;
+use crate::backend::Backend;
+use crate::backend_types::{Image, Presence};
 use crate::executor::{Executor, JobStreams};
 use crate::files::JobFiles;
 use crate::health::Unavailable;
@@ -25,9 +25,9 @@ impl Executor {
     /// the image. With child processes, the machine must have the commands.
     pub fn presence<'a>(&'a self, language: &'a Language) -> BoxFuture<'a, Presence> {
         Box::pin(async move {
-            match self.sandboxes.pool.engine() {
-                Engine::Docker(docker) => docker.image(&language.image).await,
-                Engine::Process(processes) => match missing_command(language) {
+            match self.sandboxes.pool.backend() {
+                Backend::Docker(docker) => docker.image(&language.image).await,
+                Backend::Process(processes) => match missing_command(language) {
                     None => Presence::Present(Image {
                         id: processes.image_id(),
                         digest: None,
@@ -36,12 +36,12 @@ impl Executor {
                         "{command} is not among this machine's commands (PATH); the process executor uses those"
                     )),
                 },
-                Engine::Noop => Presence::Present(Image {
+                Backend::Noop => Presence::Present(Image {
                     id: "noop".to_owned(),
                     digest: None,
                 }),
                 #[cfg(test)]
-                Engine::Fake(_) => Presence::Present(Image::default()),
+                Backend::Fake(_) => Presence::Present(Image::default()),
             }
         })
     }
@@ -49,7 +49,7 @@ impl Executor {
     /// Returns whether languages run in images that can be pulled.
     #[must_use]
     pub fn has_images(&self) -> bool {
-        matches!(self.sandboxes.pool.engine(), Engine::Docker(_))
+        matches!(self.sandboxes.pool.backend(), Backend::Docker(_))
     }
 
     /// Looks an image up in its registry and returns its name with the digest. Returns `None` if
@@ -60,8 +60,8 @@ impl Executor {
         timeout: Duration,
     ) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move {
-            match self.sandboxes.pool.engine() {
-                Engine::Docker(docker) => {
+            match self.sandboxes.pool.backend() {
+                Backend::Docker(docker) => {
                     let asked = docker.digest_in_registry(image);
                     tokio::time::timeout(timeout, asked).await.ok().flatten()
                 }
@@ -81,8 +81,8 @@ impl Executor {
         progress: impl Fn(String) + Send + 'a,
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            match self.sandboxes.pool.engine() {
-                Engine::Docker(docker) => docker.pull(image, progress).await,
+            match self.sandboxes.pool.backend() {
+                Backend::Docker(docker) => docker.pull(image, progress).await,
                 _ => Err("this executor has no images".to_owned()),
             }
         })
@@ -91,11 +91,11 @@ impl Executor {
     /// Sets the images of which one sandbox each is kept warm, with the memory of that sandbox in
     /// KiB. This replaces the previous list.
     pub fn keep_warm(&self, images: &[(String, u64)]) {
-        let engine = self.sandboxes.pool.engine();
-        if matches!(engine, Engine::Docker(_)) {
+        let backend = self.sandboxes.pool.backend();
+        if matches!(backend, Backend::Docker(_)) {
             let mut kinds = Vec::new();
             for (image, memory_kb) in images {
-                let key = engine.key(image, *memory_kb);
+                let key = backend.key(image, *memory_kb);
                 if !kinds.contains(&key) {
                     kinds.push(key);
                 }

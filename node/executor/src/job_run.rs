@@ -20,19 +20,20 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::artefacts::{Artefact, ArtefactKey};
-use crate::cases::{Cases, MAX_CASE_OUTPUT, Turn, beginning, is_over};
 use crate::input::Input;
-use crate::interaction;
-use crate::judge::{CheckResult, Judge, Pass};
+use crate::judging::built_in;
+use crate::judging::cases::{Cases, MAX_CASE_OUTPUT, Turn, beginning, is_over};
+use crate::judging::interaction;
+use crate::judging::judge::{CheckResult, Judge, Pass};
+use crate::judging::passes::Passes;
 use crate::output_log::OutputLog;
-use crate::passes::Passes;
-use crate::program::{Program, RunParams};
+use crate::program::{JobProgram, RunParams};
 use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
+use crate::task;
 use crate::task::Task;
 use crate::verdict::failure;
 use crate::warden_client::{Interrupted, Link, SandboxError};
-use crate::{check, task};
 
 /// Message of a program that its interpreter cannot parse.
 const SYNTAX_ERROR: &str = "the program has a syntax error";
@@ -47,7 +48,7 @@ const BLOCKING_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct JobRun<'a> {
     task: &'a Task,
-    program: Program<'a>,
+    program: JobProgram<'a>,
     cases: &'a Cases<'a>,
     /// The current test case. `None` if the job has none, or if no further one is left.
     turn: Option<Turn<'a>>,
@@ -59,11 +60,11 @@ pub(crate) struct JobRun<'a> {
 /// Compiled programs of a job, for its further runs.
 #[derive(Debug)]
 pub(crate) struct Shared<'a> {
-    pub(crate) program: Program<'a>,
+    pub(crate) program: JobProgram<'a>,
     /// The program's artefact, if it is to be cached.
     pub(crate) artefact: Option<(ArtefactKey, Artefact)>,
     /// The checker or interactor, if it was compiled.
-    pub(crate) checker: Option<Program<'a>>,
+    pub(crate) checker: Option<JobProgram<'a>>,
 }
 
 /// Relation of a run to others of the same job.
@@ -97,7 +98,7 @@ impl<'a> JobRun<'a> {
     /// Creates the runs of a task, all of them with the same program.
     pub(crate) fn new(
         task: &'a Task,
-        program: Program<'a>,
+        program: JobProgram<'a>,
         cases: &'a Cases<'a>,
         helpers: Helpers<'a>,
     ) -> Self {
@@ -432,11 +433,11 @@ impl<'a> JobRun<'a> {
     }
 
     /// Returns the program, which determines what happens to its sandbox.
-    pub(crate) fn program(&self) -> &Program<'a> {
+    pub(crate) fn program(&self) -> &JobProgram<'a> {
         &self.program
     }
 
-    pub(crate) fn program_mut(&mut self) -> &mut Program<'a> {
+    pub(crate) fn program_mut(&mut self) -> &mut JobProgram<'a> {
         &mut self.program
     }
 }
@@ -459,7 +460,7 @@ fn how_it_failed(case: &TestResult) -> String {
 /// Returns whether a built-in checker accepts the output, or `None` if the comparison failed to
 /// run.
 async fn is_right(checker: &Checker, printed: Bytes, expected: Bytes) -> Option<bool> {
-    let comparison = check::comparison(checker)?;
+    let comparison = built_in::comparison(checker)?;
     let is_short = printed.len() + expected.len() <= BLOCKING_BYTES;
     let accepts = move || comparison.first_mismatch(&printed, &expected).is_none();
     if is_short {
@@ -542,7 +543,7 @@ mod tests {
     ) -> JobResult {
         let output = OutputLog::default();
         let cases = Cases::new(task, &output, &CancellationToken::new());
-        let program = Program::new(task, None, None);
+        let program = JobProgram::new(task, None, None);
         let mut job_run = JobRun::new(task, program, &cases, Helpers::None);
         let mut results = results.into_iter().filter_map(|(result, checked)| {
             let ended = job_run.case_ended(result, checked);

@@ -6,15 +6,16 @@
 //! to the container engine.
 //!
 //! [`start`] returns an [`Executor`], the handle that runs jobs, and a future that monitors the
-//! engine and maintains the pool. That future must be polled for as long as the handle is used.
+//! container engine and maintains the pool. That future must be polled for as long as the handle is
+//! used.
+//!
+//! The module `judging` explains how a job gets its verdict.
 
 mod artefacts;
 mod backend;
-mod cases;
-mod check;
+mod backend_types;
 pub mod deadline;
 mod docker;
-mod engine;
 mod executor;
 #[cfg(test)]
 mod fake;
@@ -22,15 +23,13 @@ mod files;
 mod health;
 mod images;
 mod input;
-mod interaction;
 mod java;
 mod job_run;
-mod judge;
+mod judging;
 pub mod kernel;
 mod noop;
 mod options;
 mod output_log;
-mod passes;
 mod pool;
 mod process;
 mod program;
@@ -45,7 +44,7 @@ mod verdict;
 mod warden;
 mod warden_client;
 
-pub use backend::{Image, Presence};
+pub use backend_types::{Image, Presence};
 pub use executor::{Error, Executor, JobStreams, start};
 pub use files::{DOWNLOAD_LIMIT, JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
 pub use health::{Health, Unavailable};

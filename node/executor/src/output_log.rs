@@ -362,7 +362,7 @@ mod tests {
     /// output, or the index of a test case.
     fn read(reader: &mut OutputReader) -> Vec<String> {
         let chunks = std::iter::from_fn(|| reader.next().now_or_never()?);
-        let shown = chunks.map(|chunk| match chunk {
+        let rendered = chunks.map(|chunk| match chunk {
             LogChunk::Output(Chunk {
                 stream,
                 offset,
@@ -373,7 +373,7 @@ mod tests {
             }
             LogChunk::Case(case) => case.index.to_string(),
         });
-        shown.collect()
+        rendered.collect()
     }
 
     fn case() -> TestResult {

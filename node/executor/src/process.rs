@@ -12,7 +12,7 @@ use quorun_warden::protocol::network::NETWORK_OPTION;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-use crate::backend::{CreateError, SandboxHandle};
+use crate::backend_types::{CreateError, SandboxHandle};
 use crate::warden;
 use crate::warden_client::Link;
 

@@ -25,7 +25,7 @@ pub(crate) const GRACE: Duration = Duration::from_secs(20);
 
 /// A program and the current state of its sandbox.
 #[derive(Clone, Debug)]
-pub(crate) struct Program<'a> {
+pub(crate) struct JobProgram<'a> {
     task: &'a Task,
     /// Key under which the artefact is cached, if it is to be.
     key: Option<ArtefactKey>,
@@ -90,7 +90,7 @@ pub(crate) enum ArchiveAction {
     },
 }
 
-impl<'a> Program<'a> {
+impl<'a> JobProgram<'a> {
     /// Creates the program of a task, from its source or from an artefact. `key` is the key under
     /// which a new artefact is cached.
     pub(crate) fn new(
@@ -592,11 +592,11 @@ mod tests {
             archive: Bytes::new(),
         };
         for (length, truncated) in [(1024, false), (1025, true)] {
-            let program = Program::new(&task, Some(key), Some(artefact(length)));
+            let program = JobProgram::new(&task, Some(key), Some(artefact(length)));
             let compile = program.compile.clone().unwrap();
             assert_eq!((compile.stderr.len(), compile.truncated), (1024, truncated));
             assert!(compile.cached);
-            let mut fresh = Program::new(&task, Some(key), None);
+            let mut fresh = JobProgram::new(&task, Some(key), None);
             fresh.held = true;
             fresh.compile = Some(compile);
             let cached = matches!(fresh.archive_action(), ArchiveAction::Fetch { .. });

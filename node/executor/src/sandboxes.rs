@@ -10,12 +10,12 @@ use quorun_warden::protocol::End;
 use tokio_util::sync::CancellationToken;
 
 use crate::artefacts::{Artefact, ArtefactKey, Artefacts};
-use crate::backend::CreateError;
+use crate::backend_types::CreateError;
 use crate::deadline::Step;
 use crate::health::{HealthState, Unavailable};
 use crate::output_log::OutputLog;
 use crate::pool::{DiscardReason, Lease, Owner, Pool};
-use crate::program::{ArchiveAction, GRACE, Program};
+use crate::program::{ArchiveAction, GRACE, JobProgram};
 use crate::task::{self, Task};
 use crate::verdict;
 use crate::warden_client::{Interrupted, NotReusable, SandboxError};
@@ -80,10 +80,10 @@ impl Sandboxes {
         task: &'a Task,
         from_artefact: bool,
         cancel: &CancellationToken,
-    ) -> Result<(Lease, Program<'a>), RunResult> {
+    ) -> Result<(Lease, JobProgram<'a>), RunResult> {
         let lease = self.acquire(task, cancel).await?;
         let mut program = self.program(task, lease.image_id(), from_artefact).await;
-        let key = |memory_kb| self.pool.engine().key(&task.language.image, memory_kb);
+        let key = |memory_kb| self.pool.backend().key(&task.language.image, memory_kb);
         let apart = key(task.spec.limits.memory_kb) != key(task::compile_memory_kb(task));
         if !apart || !program.is_source() {
             return Ok((lease, program));
@@ -98,7 +98,7 @@ impl Sandboxes {
     /// from there. If the program does not compile, the error contains the job's result.
     pub(crate) async fn compile(
         &self,
-        program: &mut Program<'_>,
+        program: &mut JobProgram<'_>,
         cancel: &CancellationToken,
     ) -> Result<(), RunResult> {
         let task = program.task();
@@ -176,7 +176,7 @@ impl Sandboxes {
         task: &'a Task,
         image_id: Option<&str>,
         from_artefact: bool,
-    ) -> Program<'a> {
+    ) -> JobProgram<'a> {
         let key = self.artefact_key(task, image_id);
         let artefact = match key {
             Some(key) if from_artefact => self.artefacts.get(key).await,
@@ -185,7 +185,7 @@ impl Sandboxes {
         // An artefact from a job with more memory may not fit into this job's sandbox.
         let room = task::box_bytes(task.spec.limits.memory_kb);
         let artefact = artefact.filter(|a| a.archive.len() as u64 <= room);
-        Program::new(task, key, artefact)
+        JobProgram::new(task, key, artefact)
     }
 
     /// Returns a sandbox for a task's program.
@@ -204,7 +204,7 @@ impl Sandboxes {
         memory_kb: u64,
         cancel: &CancellationToken,
     ) -> Result<Lease, RunResult> {
-        let mut key = self.pool.engine().key(&task.language.image, memory_kb);
+        let mut key = self.pool.backend().key(&task.language.image, memory_kb);
         key.network = task.network.is_some();
         let owner = Owner::of(task.spec.sandbox_key().as_deref());
         let began = Instant::now();
@@ -239,7 +239,7 @@ impl Sandboxes {
 
     /// Cleans the sandbox of a job in the background, while the job's result is already on its way.
     /// A sandbox that must not be reused is discarded.
-    pub(crate) fn release(&self, lease: Lease, program: &Program<'_>) {
+    pub(crate) fn release(&self, lease: Lease, program: &JobProgram<'_>) {
         if program.must_discard() {
             lease.discard(program.discard());
         } else {
@@ -286,7 +286,7 @@ impl Sandboxes {
             // node can run the job.
             return Err(RunResult::Unavailable(unavailable));
         }
-        let out_of_memory = started && self.pool.engine().was_out_of_memory(lease.id()).await;
+        let out_of_memory = started && self.pool.backend().was_out_of_memory(lease.id()).await;
         lease.discard(if out_of_memory {
             DiscardReason::OutOfMemory
         } else {

@@ -8,12 +8,12 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 
-use crate::cases::Cases;
 use crate::executor::Executor;
 use crate::input::Input;
 use crate::job_run::{Helpers, JobRun, Shared};
-use crate::judge::Judge;
-use crate::program::Program;
+use crate::judging::cases::Cases;
+use crate::judging::judge::Judge;
+use crate::program::JobProgram;
 use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
 use crate::task::Task;
@@ -23,7 +23,8 @@ impl Executor {
     /// after the job.
     pub(crate) async fn run_beside(
         &self,
-        (task, checker): (&Task, Option<&Task>),
+        task: &Task,
+        checker: Option<&Task>,
         cases: &Cases<'_>,
         program: oneshot::Receiver<Shared<'_>>,
         most: usize,
@@ -55,7 +56,7 @@ impl Executor {
         &self,
         task: &Task,
         cases: &Cases<'_>,
-        program: Program<'_>,
+        program: JobProgram<'_>,
         judge: Option<Judge<'_>>,
         slot: SpareSlot,
     ) -> bool {

@@ -22,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::Bytes;
-use common::engine::{docker, engine};
+use common::docker::{docker, require_docker};
 use quorun_executor::{Executor, Kind, Task};
 use quorun_harness::ignore;
 use quorun_ledger::job::{SourceFile, Verdict};
@@ -355,7 +355,7 @@ async fn compare(executor: &Executor, programs: &Programs, bare: &impl Bare) {
 
 #[test]
 fn figures_of_containers_are_those_of_the_bare_programs() {
-    engine();
+    require_docker();
     let folder = tempfile::tempdir().unwrap();
     let options = common::options(Kind::Docker, folder.path().to_path_buf());
     common::with_executor(options, |executor| async move {
@@ -416,5 +416,5 @@ fn bare_figures_are_those_of_gnu_time() {
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

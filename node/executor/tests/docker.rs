@@ -24,7 +24,7 @@ mod common;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use common::engine::{containers, docker, engine, static_image, with_options};
+use common::docker::{containers, docker, require_docker, static_image, with_options};
 use quorun_executor::{Executor, Health, Kind};
 use quorun_harness::ignore;
 
@@ -176,14 +176,14 @@ fn terminal_is_isolated_and_removed() {
         let job = executor.execute(task, streams, CancellationToken::new());
         let (result, ()) = tokio::join!(job, reads);
         let result = result.unwrap();
-        let shown = String::from_utf8_lossy(&result.output.stdout);
+        let printed = String::from_utf8_lossy(&result.output.stdout);
         for line in [
             "another 13\r\n",
             "by name 13\r\n",
             "own done\r\n",
             "settings done\r\n",
         ] {
-            assert!(shown.contains(line), "{line:?} in {shown:?}");
+            assert!(printed.contains(line), "{line:?} in {printed:?}");
         }
         // The background process that kept the terminal open did not prolong the run.
         assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
@@ -242,12 +242,12 @@ fn files_in_flight_on_sockets_are_released() {
             print('in flight')\n";
         // The next job checks the free space at once, possibly before the kernel has collected such
         // files by itself.
-        let look = "stat -f -c '%f %d' . /tmp /dev/shm";
-        let free = common::run(&executor, common::task(common::bash(), look)).await;
+        let probe = "stat -f -c '%f %d' . /tmp /dev/shm";
+        let free = common::run(&executor, common::task(common::bash(), probe)).await;
         for _ in 0..6 {
             let result = common::run(&executor, common::task(common::python(), source)).await;
             common::assert_prints(&result, b"in flight\n");
-            let next = common::run(&executor, common::task(common::bash(), look)).await;
+            let next = common::run(&executor, common::task(common::bash(), probe)).await;
             common::assert_prints(&next, &free.output.stdout);
         }
         assert_eq!(executor.sandboxes()["discarded"], 0);
@@ -450,7 +450,7 @@ fn image_with_single_static_program_works() {
 
 #[test]
 fn three_nodes_start_at_once() {
-    engine();
+    require_docker();
     let folder = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
@@ -476,7 +476,7 @@ fn three_nodes_start_at_once() {
 /// which must not change for other tests.
 #[test]
 fn executor_recovers_when_engine_returns() {
-    engine();
+    require_docker();
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("engine.sock");
     let output = Command::new(std::env::current_exe().unwrap())
@@ -534,12 +534,12 @@ fn inner_executor_recovers_when_engine_returns() {
                 .unwrap();
             common::assert_prints(&common::run(&executor, task).await, b"on\n");
         };
-        tokio::time::timeout(common::PATIENCE, wait).await.unwrap();
+        tokio::time::timeout(common::TIMEOUT, wait).await.unwrap();
         executor.shutdown().await;
         upkeep.await.unwrap();
     });
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use common::engine::{containers, with_labels, with_options};
+use common::docker::{containers, with_labels, with_options};
 use common::seen;
 use quorun_executor::{Executor, Labels, Task};
 use quorun_harness::by_profile;
@@ -166,7 +166,7 @@ fn idle_template_is_renewed_after_many_programs() {
             }
             let worn = templates(&labels);
             assert_eq!(worn.len(), 2);
-            let deadline = Instant::now() + common::PATIENCE;
+            let deadline = Instant::now() + common::TIMEOUT;
             while templates(&labels).iter().any(|pid| worn.contains(pid)) {
                 assert!(Instant::now() < deadline, "{worn:?} are still there");
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -181,7 +181,7 @@ fn idle_template_is_renewed_after_many_programs() {
 async fn spares(executor: &Executor, labels: &Labels) -> Vec<String> {
     let started = "print(open('/proc/self/stat').read().split()[21], end='')";
     let task = common::task(common::python(), started);
-    let deadline = Instant::now() + common::PATIENCE;
+    let deadline = Instant::now() + common::TIMEOUT;
     loop {
         let before = templates_and_spares(labels).1;
         let starts: Vec<_> = before.iter().filter_map(|pid| stat(pid, 21)).collect();
@@ -287,5 +287,5 @@ fn forks_can_be_switched_off() {
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

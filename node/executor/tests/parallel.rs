@@ -209,7 +209,7 @@ async fn begun(folder: &std::path::Path, count: usize) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(common::PATIENCE, wait)
+    tokio::time::timeout(common::TIMEOUT, wait)
         .await
         .expect("the cases begin");
 }

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use common::engine::{containers, docker, static_image};
+use common::docker::{containers, docker, static_image};
 use quorun_executor::{Executor, Health, Kind};
 use quorun_harness::{ignore, required};
 
@@ -82,7 +82,7 @@ impl Drop for Own {
         // A process may have started another one just before it was killed.
         loop {
             let processes = self.processes();
-            if processes.is_empty() || began.elapsed() > common::PATIENCE {
+            if processes.is_empty() || began.elapsed() > common::TIMEOUT {
                 break;
             }
             for id in processes {
@@ -136,7 +136,7 @@ fn start_containerd(folder: &Path) -> Child {
     let began = Instant::now();
     while !folder.join("containerd.sock").exists() {
         assert!(
-            began.elapsed() < common::PATIENCE,
+            began.elapsed() < common::TIMEOUT,
             "containerd does not start"
         );
         std::thread::sleep(Duration::from_millis(20));
@@ -149,13 +149,13 @@ fn start(folder: &Path) -> Child {
     let path = |name: &str| folder.join(name).to_string_lossy().into_owned();
     // The engine has its own network namespace, because an engine without a bridge removes any
     // bridge that it finds.
-    let mut engine = Command::new("unshare");
+    let mut daemon = Command::new("unshare");
     let log = std::fs::File::options()
         .create(true)
         .append(true)
         .open(folder.join("log"))
         .unwrap();
-    engine
+    daemon
         .args(["--net", "dockerd"])
         .args(["--data-root", &path("data"), "--exec-root", &path("exec")])
         .args(["--pidfile", &path("pid"), "--config-file", &path("config")])
@@ -169,16 +169,16 @@ fn start(folder: &Path) -> Child {
         .stdout(log.try_clone().unwrap())
         .stderr(log);
     std::fs::write(folder.join("config"), "{}").unwrap();
-    let mut engine = engine.spawn().unwrap();
+    let mut daemon = daemon.spawn().unwrap();
     let began = Instant::now();
     loop {
         let asked = Command::new("docker").arg("version").output().unwrap();
         if asked.status.success() {
-            return engine;
+            return daemon;
         }
-        let ended = engine.try_wait().unwrap();
+        let ended = daemon.try_wait().unwrap();
         assert!(
-            ended.is_none() && began.elapsed() < common::PATIENCE,
+            ended.is_none() && began.elapsed() < common::TIMEOUT,
             "the engine does not start ({ended:?}): {}",
             std::fs::read_to_string(folder.join("log")).unwrap_or_default()
         );
@@ -186,12 +186,12 @@ fn start(folder: &Path) -> Child {
     }
 }
 
-fn stop(engine: &mut Child, signal: &str) {
+fn stop(daemon: &mut Child, signal: &str) {
     let sent = Command::new("kill")
-        .args([signal, &engine.id().to_string()])
+        .args([signal, &daemon.id().to_string()])
         .status();
     assert!(sent.unwrap().success());
-    engine.wait().unwrap();
+    daemon.wait().unwrap();
 }
 
 /// Runs the test in a separate process, because the engine's address comes from the environment,
@@ -231,7 +231,7 @@ fn inner_executor_recovers_from_engine_restart() {
         ignore("executor_recovers_from_engine_restart starts it in its own process");
     };
     let mut containerd = start_containerd(&folder);
-    let mut engine = start(&folder);
+    let mut daemon = start(&folder);
     static_image(IMAGE);
     let mut options = common::options(Kind::Docker, folder.join("node"));
     options.slots = 2;
@@ -247,14 +247,14 @@ fn inner_executor_recovers_from_engine_restart() {
             common::sandboxes(&executor, |counts| counts["warm"] == 2).await;
             let before: BTreeSet<_> = containers(&labels).into_iter().collect();
             assert_eq!(before.len(), 2);
-            stop(&mut engine, signal);
+            stop(&mut daemon, signal);
             let mut health = executor.health();
             let away = health.wait_for(|health| matches!(health, Health::NotReady { .. }));
-            tokio::time::timeout(common::PATIENCE, away)
+            tokio::time::timeout(common::TIMEOUT, away)
                 .await
                 .unwrap()
                 .unwrap();
-            engine = start(&folder);
+            daemon = start(&folder);
             common::ready(&executor).await;
             runs(&executor).await;
             gone(|| {
@@ -267,7 +267,7 @@ fn inner_executor_recovers_from_engine_restart() {
         upkeep.await.unwrap();
     });
     assert_eq!(docker(&["ps", "-aq"]), "", "left behind");
-    stop(&mut engine, "-TERM");
+    stop(&mut daemon, "-TERM");
     stop(&mut containerd, "-TERM");
 }
 
@@ -286,11 +286,11 @@ async fn gone(is_gone: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(common::PATIENCE, wait)
+    tokio::time::timeout(common::TIMEOUT, wait)
         .await
         .expect("what was there before is gone");
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

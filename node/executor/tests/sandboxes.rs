@@ -9,7 +9,7 @@ mod common;
 
 use std::collections::BTreeMap;
 
-use common::engine::{containers, docker, engine, with_labels, with_options};
+use common::docker::{containers, docker, require_docker, with_labels, with_options};
 use quorun_executor::{Health, Kind};
 use quorun_ledger::job::Verdict;
 
@@ -87,7 +87,7 @@ fn sandbox_has_no_network() {
 
 #[test]
 fn unknown_runtime_is_rejected_with_known_ones() {
-    engine();
+    require_docker();
     let folder = tempfile::tempdir().unwrap();
     let mut options = common::options(Kind::Docker, folder.path().to_path_buf());
     options.runtime = Some("no-such-runtime".to_owned());
@@ -103,7 +103,7 @@ fn unknown_runtime_is_rejected_with_known_ones() {
         let mut health = executor.health();
         let refused = |health: &Health| matches!(health, Health::NotReady { reason } if reason.contains("no-such-runtime"));
         let wait = health.wait_for(refused);
-        let health = tokio::time::timeout(common::PATIENCE, wait)
+        let health = tokio::time::timeout(common::TIMEOUT, wait)
             .await
             .unwrap()
             .unwrap()
@@ -122,7 +122,7 @@ fn unknown_runtime_is_rejected_with_known_ones() {
 
 #[test]
 fn runtime_is_configurable() {
-    engine();
+    require_docker();
     let known = docker(&[
         "info",
         "--format",
@@ -189,7 +189,7 @@ fn orphan_that_appears_after_the_start_is_removed() {
                     tokio::time::sleep(std::time::Duration::from_millis(200)).await;
                 }
             };
-            let removed = tokio::time::timeout(common::PATIENCE, removed).await;
+            let removed = tokio::time::timeout(common::TIMEOUT, removed).await;
             removed.expect("the orphan is removed");
             // The shutdown removes this one.
             late();
@@ -248,8 +248,8 @@ fn only_program_can_open_its_stdin() {
             let (input, name) = stdout.split_once('\n').unwrap();
             assert_eq!(input, "secret", "{result:?}");
             // Neither the program's compiler nor the next job can read the stdin.
-            let look = format!("cat {} > seen; :", name.trim());
-            let compile = ["bash", "-c", &look];
+            let probe = format!("cat {} > seen; :", name.trim());
+            let compile = ["bash", "-c", &probe];
             let language = common::language("looking", Some(&compile), &["bash", "{source}"]);
             let mut task = common::task(language, "cat seen");
             task.spec.stdin = "secret\n".into();
@@ -262,5 +262,5 @@ fn only_program_can_open_its_stdin() {
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

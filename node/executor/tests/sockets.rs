@@ -11,7 +11,7 @@ mod common;
 
 use std::path::PathBuf;
 
-use common::engine::{containers, docker, with_labels};
+use common::docker::{containers, docker, with_labels};
 use quorun_harness::ignore;
 use quorun_ledger::job::Verdict;
 
@@ -108,5 +108,5 @@ fn job_cannot_take_the_place_of_a_warden() {
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

@@ -10,7 +10,7 @@ mod common;
 
 use std::path::{Path, PathBuf};
 
-use common::engine::with_options;
+use common::docker::with_options;
 use quorun_executor::{Executor, Task};
 use quorun_ledger::job::{JobResult, SourceFile, Verdict};
 
@@ -137,5 +137,5 @@ fn each_start_of_node_draws_its_own_random_numbers() {
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

@@ -14,7 +14,7 @@ extern crate quorun_harness;
 mod suite;
 mod common;
 
-use common::engine::{with_options, with_two};
+use common::docker::{with_options, with_two};
 use common::{assert_same, seen};
 use quorun_executor::{Executor, Task};
 use quorun_ledger::job::JobResult;
@@ -38,7 +38,7 @@ suite!(with);
 /// Runs a task until it has begun in an interpreter that was started in advance. A run that arrives
 /// just before that interpreter would have been started does without it.
 async fn in_zygote(executor: &Executor, task: &Task) -> JobResult {
-    let deadline = tokio::time::Instant::now() + common::PATIENCE;
+    let deadline = tokio::time::Instant::now() + common::TIMEOUT;
     loop {
         // This job prepares a suitable interpreter. The job before it may have been of another
         // kind, or the last one of its sandbox.
@@ -373,5 +373,5 @@ fn measured_times_are_those_of_the_program() {
 }
 
 fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::engine::AT_ONCE)
+    quorun_harness::run(common::docker::AT_ONCE)
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, bail, ensure};
 
 use crate::files::{Files, PackageFile};
-use crate::settings::Settings;
+use crate::settings::ProblemSettings;
 use crate::yaml::Keys;
 
 /// A group of test cases: `sample`, `secret`, or a folder in one of them.
@@ -163,7 +163,7 @@ fn split(file: &str) -> Option<(&str, &str)> {
 /// Reads test data.
 pub struct Reader<'a> {
     pub files: &'a Files,
-    pub settings: &'a Settings,
+    pub settings: &'a ProblemSettings,
     pub warnings: &'a mut Vec<String>,
 }
 

@@ -88,15 +88,15 @@ impl Files {
     /// Returns an error that names the file if the package cannot be read, exceeds a limit, has a
     /// name or a link that leaves it, or is not a single problem.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
-        let shown = path.display();
-        let kind = fs::metadata(path).with_context(|| shown.to_string())?;
+        let label = path.display();
+        let kind = fs::metadata(path).with_context(|| label.to_string())?;
         let (archive, found) = if kind.is_dir() {
             (None, folder(path)?)
         } else {
-            let (archive, found) = members(path).with_context(|| shown.to_string())?;
+            let (archive, found) = members(path).with_context(|| label.to_string())?;
             (Some(Mutex::new(archive)), found)
         };
-        let root = root(&found).with_context(|| shown.to_string())?;
+        let root = root(&found).with_context(|| label.to_string())?;
         let own = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let own = if kind.is_dir() {
             own.file_name()
@@ -361,9 +361,9 @@ fn folder(path: &Path) -> anyhow::Result<BTreeMap<String, Found>> {
     let mut found = BTreeMap::new();
     let mut folders = vec![(path.to_owned(), String::new())];
     while let Some((folder, prefix)) = folders.pop() {
-        let shown = || folder.display().to_string();
-        for entry in fs::read_dir(&folder).with_context(shown)? {
-            let entry = entry.with_context(shown)?;
+        let label = || folder.display().to_string();
+        for entry in fs::read_dir(&folder).with_context(label)? {
+            let entry = entry.with_context(label)?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if is_litter(&name) {
                 continue;

@@ -2,9 +2,9 @@
 //! `legacy-icpc`.
 //!
 //! - [`Files`]: the files of a package, in a folder or a ZIP archive
-//! - [`Settings`], [`Timing`]: `problem.yaml`, and the time limit
+//! - [`ProblemSettings`], [`Timing`]: `problem.yaml`, and the time limit
 //! - [`Group`], [`Test`]: test data
-//! - [`Program`], [`Solution`]: validators, and reference solutions with the verdicts they stand for
+//! - [`PackageProgram`], [`Solution`]: validators, and reference solutions with the verdicts they stand for
 //!
 //! Packages come from many hands. What the reader does not use is ignored; a key or file that it
 //! does not know is a warning; what would make the judge wrong is an error that names the file.
@@ -29,8 +29,8 @@ use anyhow::ensure;
 
 pub use data::{Aggregation, Group, Test};
 pub use files::{Files, PackageFile};
-pub use programs::Program;
-pub use settings::{Limits, Settings};
+pub use programs::PackageProgram;
+pub use settings::{Limits, ProblemSettings};
 pub use solutions::{Outcome, Rule, Solution, TestOutcome};
 pub use timing::Timing;
 
@@ -39,11 +39,11 @@ pub struct Package {
     /// Files of the package.
     pub files: Files,
     /// Settings of the problem.
-    pub settings: Settings,
+    pub settings: ProblemSettings,
     /// The groups `sample`, if there is one, and `secret`.
     pub groups: Vec<Group>,
     /// Validators, which must all accept an output. Without one, words are compared.
-    pub validators: Vec<Program>,
+    pub validators: Vec<PackageProgram>,
     /// Files that are added to submissions, by language. `default` has those for the others.
     pub included: BTreeMap<String, BTreeMap<String, PackageFile>>,
     /// Reference solutions.
@@ -61,7 +61,7 @@ impl Package {
     pub fn read(path: &Path) -> anyhow::Result<Self> {
         let mut files = Files::open(path)?;
         let mut warnings = std::mem::take(&mut files.warnings);
-        let settings = Settings::read(&files, &mut warnings)?;
+        let settings = ProblemSettings::read(&files, &mut warnings)?;
         let reader = data::Reader {
             files: &files,
             settings: &settings,

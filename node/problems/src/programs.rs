@@ -9,7 +9,7 @@ use crate::files::{Files, PackageFile};
 /// A program: a file, or a folder with several. Answers to a problem without programs are kept in the
 /// same way.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Program {
+pub struct PackageProgram {
     /// Path of the file or folder in the package.
     pub path: String,
     /// Code of the language in the table of the format, such as `python3`. Answers have none.
@@ -107,7 +107,7 @@ fn interpreter(first: &str) -> Option<&'static str> {
     found.map(|(_, language)| *language)
 }
 
-impl Program {
+impl PackageProgram {
     /// Returns a program with these files, or nothing if none of them is a source.
     ///
     /// # Errors
@@ -178,16 +178,18 @@ fn entrypoint<'a>(path: &str, sources: impl Iterator<Item = &'a str> + Clone) ->
 }
 
 /// Returns the answers of a folder: its files, and its folders with a file for each test case.
-pub fn answers(files: &Files, folder: &str) -> Vec<Program> {
-    let mut answers: BTreeMap<String, Program> = BTreeMap::new();
+pub fn answers(files: &Files, folder: &str) -> Vec<PackageProgram> {
+    let mut answers: BTreeMap<String, PackageProgram> = BTreeMap::new();
     for (path, file) in files.folder(folder) {
         let (top, name) = path.split_once('/').unwrap_or((&path, &path));
-        let own = answers.entry(top.to_owned()).or_insert_with(|| Program {
-            entrypoint: name.to_owned(),
-            files: BTreeMap::new(),
-            language: None,
-            path: format!("{folder}/{top}"),
-        });
+        let own = answers
+            .entry(top.to_owned())
+            .or_insert_with(|| PackageProgram {
+                entrypoint: name.to_owned(),
+                files: BTreeMap::new(),
+                language: None,
+                path: format!("{folder}/{top}"),
+            });
         own.files.insert(name.to_owned(), file);
     }
     answers.into_values().collect()
@@ -199,7 +201,7 @@ pub fn programs(
     files: &Files,
     folder: &str,
     warnings: &mut Vec<String>,
-) -> anyhow::Result<Vec<Program>> {
+) -> anyhow::Result<Vec<PackageProgram>> {
     let mut single = Vec::new();
     let mut shared = BTreeMap::new();
     let mut folders: BTreeMap<String, BTreeMap<String, PackageFile>> = BTreeMap::new();
@@ -224,7 +226,7 @@ pub fn programs(
     let mut programs = Vec::new();
     for (name, own) in single.into_iter().chain(folders) {
         let path = format!("{folder}/{name}");
-        match Program::new(files, path.clone(), own)? {
+        match PackageProgram::new(files, path.clone(), own)? {
             Some(program) => programs.push(program),
             None => warnings.push(format!("{path} is skipped: no file has a known language")),
         }
@@ -238,7 +240,7 @@ pub fn validators(
     files: &Files,
     is_legacy: bool,
     warnings: &mut Vec<String>,
-) -> anyhow::Result<Vec<Program>> {
+) -> anyhow::Result<Vec<PackageProgram>> {
     let mut found = Vec::new();
     for folder in ["output_validator", "output_validators"] {
         let inside = files.folder(folder);
@@ -249,7 +251,7 @@ pub fn validators(
             || (!is_legacy && top.iter().any(|name| language(name).is_some()));
         if whole {
             let own = inside.into_iter().collect();
-            found.extend(Program::new(files, folder.to_owned(), own)?);
+            found.extend(PackageProgram::new(files, folder.to_owned(), own)?);
         } else {
             found.extend(programs(files, folder, warnings)?);
         }

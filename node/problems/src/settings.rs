@@ -10,7 +10,7 @@ use crate::yaml::Keys;
 
 /// Settings of a problem.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Settings {
+pub struct ProblemSettings {
     /// Whether the package has the older form, `legacy` or `legacy-icpc`.
     pub is_legacy: bool,
     /// Title of the problem, in English if it has several.
@@ -81,7 +81,7 @@ const DESCRIPTION: [&str; 17] = [
     "version",
 ];
 
-impl Settings {
+impl ProblemSettings {
     /// Reads the settings of a package.
     ///
     /// # Errors

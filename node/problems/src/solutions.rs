@@ -6,8 +6,8 @@ use anyhow::{anyhow, bail, ensure};
 
 use crate::files::Files;
 use crate::glob::Glob;
-use crate::programs::{Program, answers, programs};
-use crate::settings::Settings;
+use crate::programs::{PackageProgram, answers, programs};
+use crate::settings::ProblemSettings;
 use crate::yaml::Keys;
 
 /// File with the rules of solutions.
@@ -47,7 +47,7 @@ impl Outcome {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Solution {
     /// The program. Its path begins with `submissions/`.
-    pub program: Program,
+    pub program: PackageProgram,
     /// Rules that the results of its test cases must meet.
     pub rules: Vec<Rule>,
 }
@@ -326,7 +326,7 @@ fn rule(keys: &mut Keys, base: Option<Rule>) -> anyhow::Result<Option<Rule>> {
 /// Returns an error that names the file if `submissions.yaml` or a solution is wrong.
 pub fn solutions(
     files: &Files,
-    settings: &Settings,
+    settings: &ProblemSettings,
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Solution>> {
     let is_legacy = settings.is_legacy;
@@ -404,7 +404,7 @@ pub fn solutions(
 }
 
 /// Returns the file that an entry point names, as a file or as a class.
-fn file_of(program: &Program, entrypoint: &str) -> anyhow::Result<String> {
+fn file_of(program: &PackageProgram, entrypoint: &str) -> anyhow::Result<String> {
     let stem = |name: &str| name.rsplit_once('.').map(|(stem, _)| stem.to_owned());
     let mut names = program.files.keys();
     let found = names.find(|name| *name == entrypoint || stem(name).as_deref() == Some(entrypoint));

@@ -35,9 +35,9 @@ pub fn read_toml(path: &Path) -> anyhow::Result<Value> {
 /// # Errors
 /// Returns an error that names the file if it cannot be read or has another encoding.
 pub fn text_of(path: &Path) -> anyhow::Result<String> {
-    let shown = path.display();
-    let bytes = std::fs::read(path).with_context(|| shown.to_string())?;
-    let text = decode(&bytes, None).map_err(|error| anyhow!("{shown} {error}"))?;
+    let label = path.display();
+    let bytes = std::fs::read(path).with_context(|| label.to_string())?;
+    let text = decode(&bytes, None).map_err(|error| anyhow!("{label} {error}"))?;
     Ok(unix(text.into_owned()))
 }
 

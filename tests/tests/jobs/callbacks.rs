@@ -256,7 +256,6 @@ fn verifies(secret: &str, received: &Received) -> bool {
 async fn callback_of_judge0_has_its_form() {
     let receiver = Receiver::new(&[Answer::Status(200)]).await;
     let cluster = Cluster::start(plan(1).arg("--callback-allow-private")).await;
-    cluster.last_rules().await;
     let submission =
         json!({ "source_code": "print(1)", "language_id": 71, "callback_url": receiver.url() });
     let created = cluster.any().post_json("/submissions", &submission).await;
@@ -488,7 +487,6 @@ async fn a_callback_is_sent_again_on_demand() {
 #[test]
 async fn job_is_kept_until_callback_is_delivered() {
     let cluster = Cluster::start(plan(1).arg("--callback-allow-private")).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let silent = Receiver::new(&[Answer::Nothing]).await;
     let waits = client.submit(&told(&silent.url())).await;

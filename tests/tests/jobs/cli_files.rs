@@ -11,9 +11,7 @@ use super::cli::{command, err, json_of, out, quorun, write};
 use crate::files::{content, has, sha256};
 
 async fn cluster() -> Cluster {
-    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
-    cluster.last_rules().await;
-    cluster
+    Cluster::start(Plan::new(Executor::Process).nodes(1)).await
 }
 
 /// Returns the number of stored files.

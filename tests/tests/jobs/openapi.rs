@@ -252,7 +252,6 @@ async fn job_answers_match_openapi_schema() {
     let python = Python::find();
     let plan = Plan::new(Executor::Process).nodes(1);
     let cluster = Cluster::start(plan).await;
-    cluster.last_rules().await;
     let client = cluster.any();
     let mut answers = Vec::new();
     let queued = json!({ "language": "bash", "source": "sleep 0.3" });

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use quorun_tests::{Answer, Client, Cluster, Engine, Executor, Plan, SharedCluster, eventually};
+use quorun_tests::{Answer, Client, Cluster, Engine, Executor, Plan, SharedCluster};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -23,7 +23,6 @@ fn packages() -> Vec<PathBuf> {
 async fn reference_solutions_get_the_verdicts_of_their_packages() {
     Engine::find().await;
     let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(6)).await;
-    cluster.last_rules().await;
     let url = cluster.any().url();
     let home = tempfile::tempdir().expect("a folder");
     for package in packages() {
@@ -50,21 +49,6 @@ async fn reference_solutions_get_the_verdicts_of_their_packages() {
     }
 }
 
-/// Joins a cluster, and waits until it takes files and problems.
-async fn join() -> SharedCluster {
-    let shared = SharedCluster::join().await;
-    eventually("all rules apply", async || {
-        let request = shared.any().request(Method::POST, "/v1/files");
-        let answer = shared.any().send(request.body("1")).await;
-        match answer.status.is_success() {
-            true => Ok(()),
-            false => Err(answer.text()),
-        }
-    })
-    .await;
-    shared
-}
-
 async fn put(client: &Client, name: &str, problem: &Value) -> Answer {
     let request = client.request(Method::PUT, &format!("/v1/problems/{name}"));
     client.send(request.json(problem)).await
@@ -72,7 +56,7 @@ async fn put(client: &Client, name: &str, problem: &Value) -> Answer {
 
 #[test]
 async fn submission_is_judged_by_the_problem_that_it_names() {
-    let (shared, others) = (join().await, join().await);
+    let (shared, others) = (SharedCluster::join().await, SharedCluster::join().await);
     let client = shared.any();
     let sum = |expected: &str| {
         json!({
@@ -176,7 +160,7 @@ async fn submission_is_judged_by_the_problem_that_it_names() {
 
 #[test]
 async fn test_data_of_a_problem_is_stored_once() {
-    let shared = join().await;
+    let shared = SharedCluster::join().await;
     let client = shared.any();
     let numbers = "7 ".repeat(200_000);
     let request = client.request(Method::POST, "/v1/files");
@@ -202,7 +186,7 @@ async fn test_data_of_a_problem_is_stored_once() {
 
 #[test]
 async fn problem_says_what_its_nodes_need() {
-    let shared = join().await;
+    let shared = SharedCluster::join().await;
     let client = shared.any();
     let problem = json!({ "tests": [{ "expected": "" }], "requires": ["quantum"] });
     put(client, "rare", &problem).await.expect(201);

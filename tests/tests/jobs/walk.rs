@@ -389,7 +389,6 @@ fn every_page_with_examples_is_run() {
 async fn documented_examples_work_and_cover_every_call() {
     require_tools();
     let cluster = Cluster::of_processes().await;
-    cluster.last_rules().await;
     let examples: Vec<_> = PAGES.into_iter().flat_map(examples).collect();
     assert!(examples.len() > 40, "the examples are not found");
     check(&examples, &cluster).await;

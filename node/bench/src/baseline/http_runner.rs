@@ -16,7 +16,7 @@ use super::super::client::Nodes;
 use super::runners::{Interpreter, PRINT_INTERPRETER};
 
 /// Timeout of a request.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time limit of a program. go-judge has no default.
 const LIMIT: Duration = Duration::from_secs(30);
 /// Memory limit of a program, as for `docker run`. go-judge has no default.
@@ -154,7 +154,7 @@ impl RunnerClient {
         let body = body.to_string().into();
         let sent = self
             .server
-            .send(0, Method::POST, path, None, body, PATIENCE)
+            .send(0, Method::POST, path, None, body, REQUEST_TIMEOUT)
             .await;
         let answer = sent.map_err(|error| anyhow!("{}: {}", error.kind(), error.text()))?;
         let text = String::from_utf8_lossy(&answer.body);

@@ -19,7 +19,7 @@ use super::report::{Measurement, Round, System};
 use super::runners::{BareInterpreter, DockerRun, rate};
 
 /// Time limit for one job.
-const PATIENCE: Duration = Duration::from_secs(60);
+const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 /// Ratio of the other runs to runs of `docker run`, which takes as long as many of them.
 const DOCKER_EVERY: u32 = 10;
 /// Number of runs before the first round. They open connections, fill caches and start sandboxes.
@@ -148,7 +148,7 @@ impl Systems {
         let wanted = SubmitOptions {
             first: 0,
             end: true,
-            patience: PATIENCE,
+            timeout: JOB_TIMEOUT,
         };
         let key = self.jobs.key(number);
         let begin = Instant::now();
@@ -219,7 +219,7 @@ impl Systems {
             nodes: Arc::clone(&self.nodes),
             jobs: Arc::new(self.jobs.numbered_from(first)),
             end: true,
-            patience: PATIENCE,
+            timeout: JOB_TIMEOUT,
         });
         load_generator::closed_loop(sender, clients, &end, &record).await;
         let figures = record.figures();

@@ -40,7 +40,7 @@ pub struct Etcd {
 impl Etcd {
     /// Checks that a program exists and is etcd.
     pub async fn find(program: &Path) -> anyhow::Result<Self> {
-        let shown = program.display();
+        let path = program.display();
         let mut command = command(program);
         command
             .arg("--version")
@@ -49,14 +49,14 @@ impl Etcd {
         let output = tokio::time::timeout(VERSION_TIMEOUT, command.output())
             .await
             .with_context(|| {
-                format!("--etcd {shown}: --version did not end within {VERSION_TIMEOUT:?}")
+                format!("--etcd {path}: --version did not end within {VERSION_TIMEOUT:?}")
             })?
-            .with_context(|| format!("--etcd {shown} cannot be started"))?;
-        let said = String::from_utf8_lossy(&output.stdout);
-        let version = said.lines().find_map(|line| line.strip_prefix(BANNER));
+            .with_context(|| format!("--etcd {path} cannot be started"))?;
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let version = printed.lines().find_map(|line| line.strip_prefix(BANNER));
         let version = version
             .filter(|_| output.status.success())
-            .with_context(|| format!("--etcd {shown} is not etcd, as its --version says"))?;
+            .with_context(|| format!("--etcd {path} is not etcd, as its --version says"))?;
         Ok(Self {
             program: program.to_owned(),
             version: version.trim().to_owned(),

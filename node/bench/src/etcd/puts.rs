@@ -195,7 +195,7 @@ pub struct Puts {
     /// Prefix of all keys.
     prefix: String,
     value: Bytes,
-    patience: Duration,
+    timeout: Duration,
     failed: CancellationToken,
 }
 
@@ -205,7 +205,7 @@ impl Puts {
         addresses: &[String],
         each: usize,
         bytes: usize,
-        patience: Duration,
+        timeout: Duration,
         failed: CancellationToken,
     ) -> anyhow::Result<Self> {
         ensure!(!addresses.is_empty(), "no nodes of etcd");
@@ -221,7 +221,7 @@ impl Puts {
             connections,
             prefix: "bench-".to_owned(),
             value: vec![b'.'; bytes].into(),
-            patience,
+            timeout,
             failed,
         })
     }
@@ -230,9 +230,9 @@ impl Puts {
     pub async fn count(&self) -> anyhow::Result<u64> {
         let mut connection = self.connections[0][0].clone();
         let counted = connection.count(&self.prefix);
-        tokio::time::timeout(self.patience, counted)
+        tokio::time::timeout(self.timeout, counted)
             .await
-            .with_context(|| format!("count the keys of etcd within {:?}", self.patience))?
+            .with_context(|| format!("count the keys of etcd within {:?}", self.timeout))?
             .context("count the keys of etcd")
     }
 
@@ -256,7 +256,7 @@ impl SendJob for Puts {
         let mut connection = self.connection(number).clone();
         let key = format!("{}{number}", self.prefix);
         let put = connection.put(key.into(), self.value.clone());
-        let put = tokio::time::timeout(self.patience, put).await;
+        let put = tokio::time::timeout(self.timeout, put).await;
         let mut sent = Submission {
             outcome: SubmissionOutcome::Accepted(uuid::Uuid::from_u128(number.into())),
             accepted_by: None,

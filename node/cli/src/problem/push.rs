@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::contents::Contents;
-use super::request::{Settings, request};
+use super::request::{Overrides, request};
 use super::{path, verify};
 use crate::progress;
 use crate::uploads::store;
@@ -66,7 +66,7 @@ pub async fn push(
     let client = target.client()?;
     let package = Arc::new(package);
     let limit = options.time_limit.or(package.settings.timing.limit_s);
-    let mut settings = Settings {
+    let mut settings = Overrides {
         cpu_ms: limit.map_or(Ok(TIMING_MS), milliseconds)?,
         time_factors: time_factors(&options.time_factor)?,
     };

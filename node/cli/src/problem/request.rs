@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{bail, ensure};
-use quorun_problems::{Aggregation, Group, Package, Program, Test};
+use quorun_problems::{Aggregation, Group, Package, PackageProgram, Test};
 use serde_json::{Map, Value, json};
 
 use super::contents::Contents;
@@ -16,7 +16,7 @@ const MAX_VALIDATION_S: f64 = 20.0;
 
 /// Settings that the command line adds to those of the package.
 #[derive(Clone, Debug, Default)]
-pub struct Settings {
+pub struct Overrides {
     /// CPU time of a submission for each test case.
     pub cpu_ms: u64,
     /// Factors by which languages have more time.
@@ -26,7 +26,7 @@ pub struct Settings {
 /// Returns the problem that a package describes. Large contents are put aside in `contents`.
 pub fn request(
     package: &Package,
-    settings: &Settings,
+    settings: &Overrides,
     contents: &mut Contents<'_>,
 ) -> anyhow::Result<Value> {
     let own = &package.settings;
@@ -252,7 +252,7 @@ impl Judge {
 }
 
 /// Returns a program of the package with its language and files.
-pub fn program(program: &Program, contents: &mut Contents<'_>) -> anyhow::Result<Value> {
+pub fn program(program: &PackageProgram, contents: &mut Contents<'_>) -> anyhow::Result<Value> {
     let path = &program.path;
     ensure!(program.language.is_some(), "{path} has no known language");
     let files = program

@@ -1,7 +1,7 @@
 //! Several validators as one program, since older packages may have more than one.
 
 use anyhow::{bail, ensure};
-use quorun_problems::Program;
+use quorun_problems::PackageProgram;
 use serde_json::{Value, json};
 
 use super::contents::Contents;
@@ -16,7 +16,10 @@ validate() {
 "#;
 
 /// Returns a script that accepts an output if all validators do.
-pub fn program(validators: &[Program], contents: &mut Contents<'_>) -> anyhow::Result<Value> {
+pub fn program(
+    validators: &[PackageProgram],
+    contents: &mut Contents<'_>,
+) -> anyhow::Result<Value> {
     let mut script = SCRIPT.to_owned();
     let mut files = Vec::new();
     for (n, validator) in validators.iter().enumerate() {

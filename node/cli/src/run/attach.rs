@@ -36,7 +36,7 @@ use super::write;
 
 /// Maximum time without a connection to any node. Nodes end the stdin of a program that has had no
 /// client for this long.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before the next connection attempt.
 const PAUSE: Duration = Duration::from_millis(250);
 /// Wall time limit of an interactive job in milliseconds, unless the user sets one or the cluster's
@@ -277,7 +277,7 @@ pub async fn attach(client: &Client, id: &str, options: AttachOptions) -> anyhow
             Err(ConnectError::Final(error)) => return Err(error),
             Err(ConnectError::Retry(reason)) => reason,
         };
-        if silent.elapsed() > PATIENCE {
+        if silent.elapsed() > RECONNECT_TIMEOUT {
             let words = format!("job {id} cannot be reached any more: {reason}");
             return Err(NoAnswer(words).into());
         }

@@ -16,11 +16,11 @@ use super::difference::Difference;
 use crate::printable;
 
 /// Number of failed cases whose stderr is shown.
-const SHOWN_CASES: u32 = 5;
+const MAX_CASES: u32 = 5;
 /// Number of lines shown of each stderr, counted from its end.
-const SHOWN_LINES: usize = 10;
+const MAX_LINES: usize = 10;
 /// Number of characters shown of each line.
-const SHOWN_CHARACTERS: usize = 200;
+const MAX_CHARACTERS: usize = 200;
 
 /// Members of a submission that a file of test cases can have.
 const JUDGING: [&str; 7] = [
@@ -100,25 +100,25 @@ fn title(number: impl Display, name: Option<&str>) -> String {
 pub fn failures(job: &Job) -> String {
     let mut out = String::new();
     let mut left_out = 0;
-    let mut shown = 0;
+    let mut listed = 0;
     for (number, test) in (1..).zip(job.tests.iter().flatten()) {
         let stderr = test.stderr.as_deref().unwrap_or_default().trim_end();
         if !failed(test) || stderr.is_empty() {
             continue;
         }
-        if shown == SHOWN_CASES {
+        if listed == MAX_CASES {
             left_out += 1;
             continue;
         }
-        shown += 1;
+        listed += 1;
         out += &format!("{} wrote on stderr:\n", title(number, test.name.as_deref()));
         let lines: Vec<&str> = stderr.lines().collect();
-        let skipped = lines.len().saturating_sub(SHOWN_LINES);
+        let skipped = lines.len().saturating_sub(MAX_LINES);
         if skipped > 0 {
             out += &format!("  … ({skipped} lines before)\n");
         }
         for line in &lines[skipped..] {
-            out += &format!("  {}\n", printable::beginning(line, SHOWN_CHARACTERS));
+            out += &format!("  {}\n", printable::beginning(line, MAX_CHARACTERS));
         }
         if test.truncated.is_some_and(|truncated| truncated.stderr) {
             out += "  … (there was more, which was not kept)\n";
@@ -138,8 +138,8 @@ pub fn first_difference(job: &Job, judging: &Value) -> Option<String> {
         return None;
     }
     let tests = job.tests.as_ref()?.iter().enumerate();
-    let mut shown = tests.filter(|(_, test)| failed(test) && !test.hidden);
-    shown.find_map(|(n, test)| {
+    let mut visible = tests.filter(|(_, test)| failed(test) && !test.hidden);
+    visible.find_map(|(n, test)| {
         let case = &judging["tests"][n];
         let title = title(n + 1, test.name.as_deref());
         Some(match difference(test, case, &judging["checker"])? {
@@ -180,8 +180,8 @@ pub fn first_failure(job: &Job, judging: &Value) -> String {
     let Some((n, test)) = tests.find(|(_, test)| failed(test)) else {
         let compile = job.compile.iter().flatten();
         let compile = compile.filter(|_| job.verdict == Some(Verdict::CompileError));
-        let said = compile.flat_map(|c| [&c.stderr, &c.stdout]).flatten();
-        let error = said
+        let printed = compile.flat_map(|c| [&c.stderr, &c.stdout]).flatten();
+        let error = printed
             .flat_map(|text| text.lines())
             .find(|line| names_error(line));
         let reason = error.or(job.message.as_deref()).unwrap_or_default();
@@ -331,16 +331,16 @@ mod tests {
             verdict: Some(Verdict::WrongAnswer),
             ..Job::default()
         };
-        let shown = report(&job);
-        assert_eq!(shown.lines().count(), 5, "{shown}");
-        assert!(!shown.contains("name"), "{shown}");
+        let text = report(&job);
+        assert_eq!(text.lines().count(), 5, "{text}");
+        assert!(!text.contains("name"), "{text}");
         assert!(
-            shown.ends_with("wrong_answer: test 2 of 3\n1 of 3 accepted, 1 not run; score 0.25\n"),
-            "{shown}"
+            text.ends_with("wrong_answer: test 2 of 3\n1 of 3 accepted, 1 not run; score 0.25\n"),
+            "{text}"
         );
         job.tests.as_mut().unwrap()[1].name = Some("large\u{1b}".to_owned());
-        let shown = report(&job);
-        assert!(shown.contains("large\u{fffd}  wrong_answer"), "{shown}");
+        let text = report(&job);
+        assert!(text.contains("large\u{fffd}  wrong_answer"), "{text}");
         let event = json!({
             "attempt": 1, "cpu_ms": 1, "hidden": false, "index": 1, "memory_kb": 1, "message": "too long",
             "name": "large", "score": 0.0, "verdict": "time_limit", "wall_ms": 1,
@@ -369,21 +369,21 @@ mod tests {
             verdict: Some(Verdict::WrongAnswer),
             ..TestResult::default()
         });
-        let shown = failures(&Job {
+        let text = failures(&Job {
             tests: Some(tests),
             ..Job::default()
         });
-        assert!(!shown.contains("quiet"), "{shown}");
+        assert!(!text.contains("quiet"), "{text}");
         let begin = "test 2 (long) wrote on stderr:\n  … (2 lines before)\n  line 3\n";
-        assert!(shown.starts_with(begin), "{shown}");
-        assert!(shown.contains("  line 12\ntest 3 wrote"), "{shown}");
+        assert!(text.starts_with(begin), "{text}");
+        assert!(text.contains("  line 12\ntest 3 wrote"), "{text}");
         assert!(
-            shown.contains(&format!("  {}…\n", "x".repeat(200))),
-            "{shown}"
+            text.contains(&format!("  {}…\n", "x".repeat(200))),
+            "{text}"
         );
-        assert!(shown.contains("  \u{fffd}[2J\n"), "{shown}");
+        assert!(text.contains("  \u{fffd}[2J\n"), "{text}");
         let end = "2 more cases wrote on stderr; --json has all of it\n";
-        assert!(shown.ends_with(end), "{shown}");
+        assert!(text.ends_with(end), "{text}");
         assert_eq!(failures(&Job::default()), "");
     }
 }

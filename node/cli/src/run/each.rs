@@ -25,7 +25,7 @@ use crate::uploads::Uploads;
 /// Number of files that are judged concurrently. The limit keeps the queue short for other users.
 const AT_ONCE: usize = 16;
 /// Maximum time for which one request is retried while nodes reject it.
-const PATIENCE: Duration = Duration::from_secs(600);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// Pause before a rejected request is retried, unless the node sends `Retry-After`.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum length of a failure in the table, in characters.
@@ -250,12 +250,12 @@ async fn ask(
         };
         // A node that does not answer may be restarting. If none answers for longer, the cluster is
         // down.
-        let patience = if error.is::<ErrorResponse>() {
-            PATIENCE
+        let timeout = if error.is::<ErrorResponse>() {
+            RETRY_TIMEOUT
         } else {
-            PATIENCE / 20
+            RETRY_TIMEOUT / 20
         };
-        if begin.elapsed() > patience {
+        if begin.elapsed() > timeout {
             return Err(error);
         }
         // Random jitter spreads the retries of concurrent requests.
@@ -351,8 +351,8 @@ mod tests {
             broken,
             file("f.txt", Err("no language".to_owned())),
         ];
-        let shown = report(&judged, &judging);
-        let lines: Vec<&str> = shown.lines().collect();
+        let text = report(&judged, &judging);
+        let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines,
             [

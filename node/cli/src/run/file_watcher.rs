@@ -72,16 +72,12 @@ mod tests {
         let mut changes = FileWatcher::of([file.as_path()].into_iter()).unwrap();
         std::fs::write(folder.path().join("other"), "1").unwrap();
         std::fs::write(&file, "2").unwrap();
-        let patience = Duration::from_secs(30);
-        tokio::time::timeout(patience, changes.next())
-            .await
-            .unwrap();
+        let timeout = Duration::from_secs(30);
+        tokio::time::timeout(timeout, changes.next()).await.unwrap();
         let new = folder.path().join("new");
         std::fs::write(&new, "3").unwrap();
         std::fs::rename(&new, &file).unwrap();
-        tokio::time::timeout(patience, changes.next())
-            .await
-            .unwrap();
+        tokio::time::timeout(timeout, changes.next()).await.unwrap();
         assert!(changes.changed.try_recv().is_err());
     }
 }

@@ -71,10 +71,10 @@ impl StdinReader {
         }
     }
 
-    /// Returns the whole input if it ends within `patience` and has at most `most` bytes. Otherwise
+    /// Returns the whole input if it ends within `timeout` and has at most `most` bytes. Otherwise
     /// returns `self`, from which the chunks can still be read.
-    async fn whole(mut self, patience: Duration, most: usize) -> Result<Vec<u8>, Self> {
-        let soon = tokio::time::sleep(patience);
+    async fn whole(mut self, timeout: Duration, most: usize) -> Result<Vec<u8>, Self> {
+        let soon = tokio::time::sleep(timeout);
         tokio::pin!(soon);
         let mut length = 0;
         loop {

@@ -241,17 +241,17 @@ fn find<'a>(
         };
         return Ok(languages.iter().find(is_it));
     }
-    let shown = file.display();
+    let label = file.display();
     let extension = file
         .extension()
         .map(|extension| extension.to_string_lossy());
     let extension = extension
-        .with_context(|| format!("{shown} has no extension; say its language with --lang"))?;
+        .with_context(|| format!("{label} has no extension; say its language with --lang"))?;
     let found = languages
         .iter()
         .find(|language| has(&language.extensions, &extension));
     found.map(Some).with_context(|| {
-        format!("{shown}: no language has the extension .{extension}; say it with --lang")
+        format!("{label}: no language has the extension .{extension}; say it with --lang")
     })
 }
 

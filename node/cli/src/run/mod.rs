@@ -355,16 +355,16 @@ pub async fn watch(client: &Client, id: &str, json: bool) -> anyhow::Result<(Val
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for signals")?;
     let mut terminate = signal(SignalKind::terminate()).context("listen for signals")?;
     let mut events = Events::of(client, id);
-    let mut told = None;
+    let mut received = None;
     loop {
         let event = tokio::select! {
             event = events.next() => event?,
             _ = interrupt.recv() => {
-                cancel(client, id, &mut told, SignalKind::interrupt()).await?;
+                cancel(client, id, &mut received, SignalKind::interrupt()).await?;
                 continue;
             }
             _ = terminate.recv() => {
-                cancel(client, id, &mut told, SignalKind::terminate()).await?;
+                cancel(client, id, &mut received, SignalKind::terminate()).await?;
                 continue;
             }
         };
@@ -372,7 +372,7 @@ pub async fn watch(client: &Client, id: &str, json: bool) -> anyhow::Result<(Val
             bail!("the end of job {id} was not seen; see: quorun logs {id}");
         };
         if event.name == "finished" {
-            return Ok((event.data, told));
+            return Ok((event.data, received));
         }
         if !json {
             show(&event)?;
@@ -385,13 +385,13 @@ pub async fn watch(client: &Client, id: &str, json: bool) -> anyhow::Result<(Val
 async fn cancel(
     client: &Client,
     id: &str,
-    told: &mut Option<i32>,
+    received: &mut Option<i32>,
     signal: SignalKind,
 ) -> anyhow::Result<()> {
-    if told.is_some() {
+    if received.is_some() {
         bail!("interrupted before job {id} had ended");
     }
-    *told = Some(signal.as_raw_value());
+    *received = Some(signal.as_raw_value());
     // The event stream reports the end of the job, whether it was cancelled or had already
     // finished.
     client

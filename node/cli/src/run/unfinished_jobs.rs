@@ -16,7 +16,7 @@ use serde_json::json;
 use super::super::table::cell;
 
 /// Time after which the user is told why a job is still queued.
-const PATIENCE: Duration = Duration::from_secs(3);
+const EXPLAIN_AFTER: Duration = Duration::from_secs(3);
 
 /// Jobs that were submitted and have not finished, oldest first.
 #[derive(Debug, Default)]
@@ -39,10 +39,10 @@ impl UnfinishedJobs {
         }
     }
 
-    /// Prints to stderr why the oldest job waits, if it is still queued after [`PATIENCE`]. Never
+    /// Prints to stderr why the oldest job waits, if it is still queued after [`EXPLAIN_AFTER`]. Never
     /// returns.
     pub async fn explain_wait(&self, client: &Client) -> Infallible {
-        tokio::time::sleep(PATIENCE).await;
+        tokio::time::sleep(EXPLAIN_AFTER).await;
         let oldest = self.ids().first().map(|id| format!("/v1/jobs/{id}"));
         if let Some(path) = oldest
             && let Ok(job) = client.ask::<Job>(Method::GET, &path, None).await

@@ -1,13 +1,13 @@
 //! Connection to the engine, configured by the environment variables of the Docker client.
 
-use bollard::errors::Error as EngineError;
+use bollard::errors::Error as DockerError;
 
 /// Timeout of a request to the engine, in seconds.
 const TIMEOUT: u64 = 120;
 
 /// Returns a client for the engine set by `DOCKER_HOST`, `DOCKER_TLS_VERIFY` and
 /// `DOCKER_CERT_PATH`. Does not send anything yet.
-pub(super) fn connect() -> Result<bollard::Docker, EngineError> {
+pub(super) fn connect() -> Result<bollard::Docker, DockerError> {
     let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     match set("DOCKER_HOST") {
         // The library only checks whether `DOCKER_TLS_VERIFY` is set, whereas Docker treats an
@@ -25,6 +25,6 @@ pub(super) fn connect() -> Result<bollard::Docker, EngineError> {
 
 /// Returns whether an error of [`connect`] is caused by wrong settings, so that retrying is
 /// useless.
-pub(super) fn is_wrong_setting(error: &EngineError) -> bool {
-    !matches!(error, EngineError::SocketNotFoundError(_))
+pub(super) fn is_wrong_setting(error: &DockerError) -> bool {
+    !matches!(error, DockerError::SocketNotFoundError(_))
 }

@@ -11,7 +11,7 @@ use quorun_warden::protocol::{self, network::NETWORK_OPTION};
 
 use super::volume::{WARDEN_NAME, warden_mount};
 use super::{Docker, LABEL_CLUSTER, LABEL_INCARNATION, LABEL_NODE, WARDEN_FOLDER};
-use crate::backend::SandboxKey;
+use crate::backend_types::SandboxKey;
 use crate::task;
 
 /// Memory of a sandbox in addition to its jobs' limit, for the warden and the frames that it

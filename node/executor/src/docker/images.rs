@@ -1,11 +1,11 @@
 //! Images of the container engine.
 
-use bollard::errors::Error as EngineError;
+use bollard::errors::Error as DockerError;
 use bollard::query_parameters::CreateImageOptionsBuilder;
 use futures::StreamExt;
 
 use super::{Docker, PING_TIMEOUT, describe};
-use crate::backend::{Image, Presence};
+use crate::backend_types::{Image, Presence};
 
 impl Docker {
     /// Returns whether the engine has an image.
@@ -20,11 +20,11 @@ impl Docker {
                 digest: digest_of(name, &found.repo_digests.unwrap_or_default()),
             }),
             // The image was not found, or its name is invalid.
-            Ok(Err(EngineError::DockerResponseServerError {
+            Ok(Err(DockerError::DockerResponseServerError {
                 status_code: 400 | 404,
                 message,
             })) => Presence::Missing(message),
-            Ok(Err(EngineError::DockerResponseServerError { message, .. })) => {
+            Ok(Err(DockerError::DockerResponseServerError { message, .. })) => {
                 Presence::Unknown(message)
             }
             Ok(Err(error)) => Presence::Unknown(describe(&error)),
@@ -57,8 +57,8 @@ impl Docker {
         tokio::pin!(pulled);
         while let Some(step) = pulled.next().await {
             let step = step.map_err(|error| match error {
-                EngineError::DockerResponseServerError { message, .. } => message,
-                EngineError::DockerStreamError { error } => error,
+                DockerError::DockerResponseServerError { message, .. } => message,
+                DockerError::DockerStreamError { error } => error,
                 other => describe(&other),
             })?;
             let Some(status) = step.status else { continue };

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use bollard::errors::Error as EngineError;
+use bollard::errors::Error as DockerError;
 use bollard::query_parameters::{ListContainersOptionsBuilder, RemoveContainerOptionsBuilder};
 
 use super::{Docker, LABEL_CLUSTER, LABEL_INCARNATION, LABEL_NODE, describe};
-use crate::backend::SandboxHandle;
+use crate::backend_types::SandboxHandle;
 
 /// Time during which a removal is retried while the engine reports a conflict, usually because it
 /// is already removing the container.
@@ -128,10 +128,10 @@ pub(super) async fn remove_container(client: &bollard::Docker, id: &str) -> bool
     loop {
         match client.remove_container(id, Some(options.clone())).await {
             Ok(())
-            | Err(EngineError::DockerResponseServerError {
+            | Err(DockerError::DockerResponseServerError {
                 status_code: 404, ..
             }) => return true,
-            Err(EngineError::DockerResponseServerError {
+            Err(DockerError::DockerResponseServerError {
                 status_code: 409, ..
             }) if waited < REMOVE_TIMEOUT => {
                 tokio::time::sleep(REMOVE_PAUSE).await;

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::time::Duration;
 
-use bollard::errors::Error as EngineError;
+use bollard::errors::Error as DockerError;
 use bollard::models::{ContainerCreateBody, HostConfig, Mount, MountType, MountVolumeOptions};
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, DownloadFromContainerOptionsBuilder,
@@ -34,7 +34,7 @@ impl Docker {
         &self,
         client: &bollard::Docker,
         image: &str,
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), DockerError> {
         let mut filled = self.volume.lock().await;
         if *filled {
             return Ok(());
@@ -63,7 +63,7 @@ impl Docker {
         &self,
         client: &bollard::Docker,
         image: &str,
-    ) -> Result<String, EngineError> {
+    ) -> Result<String, DockerError> {
         let name = format!("quorun-warden-helper-{}", *warden::HASH);
         let body = ContainerCreateBody {
             image: Some(image.to_owned()),
@@ -81,7 +81,7 @@ impl Docker {
         loop {
             let options = CreateContainerOptionsBuilder::default().name(&name).build();
             match client.create_container(Some(options), body.clone()).await {
-                Err(EngineError::DockerResponseServerError {
+                Err(DockerError::DockerResponseServerError {
                     status_code: 409, ..
                 }) => {
                     if waited >= HELPER_TIMEOUT {

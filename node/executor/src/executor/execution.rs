@@ -6,15 +6,15 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::Executor;
-use crate::cases::Cases;
-use crate::engine::Engine;
+use crate::backend::Backend;
 use crate::health::Unavailable;
 use crate::input::{Input, Interaction};
 use crate::job_run::{self, Helpers, JobRun, NextStep};
-use crate::judge::Judge;
+use crate::judging::cases::Cases;
+use crate::judging::judge::Judge;
 use crate::output_log::OutputLog;
 use crate::pool::Lease;
-use crate::program::Program;
+use crate::program::JobProgram;
 use crate::sandboxes::{RunResult, TRIES};
 use crate::task::Task;
 use crate::{java, noop};
@@ -59,7 +59,7 @@ impl Executor {
                 input: streams.interaction.map_or_else(Input::none, Input::from),
                 cancel: &cancel,
             };
-            if let Engine::Noop = self.sandboxes.pool.engine() {
+            if let Backend::Noop = self.sandboxes.pool.backend() {
                 return Ok(noop::result());
             }
             let mut task = task;
@@ -107,7 +107,7 @@ impl Executor {
                     no_sandbox = false;
                     // If the engine has stopped, its warm sandboxes break one after the other. It
                     // is therefore checked before the next try.
-                    if let Err(reason) = self.sandboxes.pool.engine().check().await {
+                    if let Err(reason) = self.sandboxes.pool.backend().check().await {
                         return Err(self.sandboxes.health.set_unavailable(reason));
                     }
                 }
@@ -120,7 +120,7 @@ impl Executor {
             }
             if io.input.is_used() {
                 return Ok(JobResult::internal_error(format!(
-                    "{reason}; what the program had been told cannot be told again"
+                    "{reason}; the input that the program has received cannot be repeated"
                 )));
             }
         }
@@ -156,7 +156,7 @@ impl Executor {
         {
             return match judge.or_judged(Err(run_result)) {
                 Ok(checked) => {
-                    let program = Program::new(task, None, None);
+                    let program = JobProgram::new(task, None, None);
                     let mut job_run = JobRun::new(task, program, &cases, Helpers::None);
                     let result = JobResult::internal_error("no further test case is run");
                     let ended = job_run.ended_early(result.clone(), Some(checked)).await;
@@ -174,7 +174,7 @@ impl Executor {
             Box::pin(self.run_task(&cases, &mut judge, input, first, Helpers::None)).await
         } else {
             let (helpers, program) = oneshot::channel();
-            let beside = self.run_beside((task, checker.as_ref()), &cases, program, spare);
+            let beside = self.run_beside(task, checker.as_ref(), &cases, program, spare);
             let run = async {
                 let helpers = Helpers::Start(helpers);
                 let run = self.run_task(&cases, &mut judge, input, first, helpers);
@@ -209,7 +209,7 @@ impl Executor {
             self.sandboxes.end(ended);
         }
         let (lease, program) = match waiting {
-            Some((lease, left)) => (lease, Program::new(task, None, None).continuing(left)),
+            Some((lease, left)) => (lease, JobProgram::new(task, None, None).continuing(left)),
             None => match self.sandboxes.prepare(task, first, cancel).await {
                 Ok(prepared) => prepared,
                 Err(run_result) => return run_result,

@@ -1,6 +1,6 @@
 //! Configuration of the pool.
 
-use crate::backend::SandboxKey;
+use crate::backend_types::SandboxKey;
 
 /// Configuration of the pool.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::Pool;
 use super::discard::DiscardReason;
 use super::sandbox::Sandbox;
-use crate::backend::SandboxKey;
+use crate::backend_types::SandboxKey;
 use crate::warden_client::Link;
 
 /// A sandbox that is assigned to a job. If the lease is dropped, the sandbox is discarded.

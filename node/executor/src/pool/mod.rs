@@ -34,8 +34,8 @@ use self::lease::{Delivery, SandboxRequest};
 pub(crate) use self::sandbox::Owner;
 use self::sandbox::Sandbox;
 use self::state::{Decision, PoolState};
-use crate::backend::{CreateError, SandboxHandle, SandboxKey};
-use crate::engine::Engine;
+use crate::backend::Backend;
+use crate::backend_types::{CreateError, SandboxHandle, SandboxKey};
 
 /// Handle to the pool. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ pub(crate) struct Pool {
 
 #[derive(Debug)]
 struct Shared {
-    engine: Engine,
+    backend: Backend,
     config: RwLock<Arc<PoolConfig>>,
     state: Mutex<PoolState>,
     /// Signals a change to the jobs that wait for a sandbox.
@@ -60,11 +60,11 @@ struct Shared {
 type OrderedSandbox = oneshot::Receiver<Result<Delivery, CreateError>>;
 
 impl Pool {
-    pub(crate) fn new(engine: Engine, config: PoolConfig) -> Self {
+    pub(crate) fn new(backend: Backend, config: PoolConfig) -> Self {
         let state = PoolState::new(&config, Instant::now());
         Self {
             shared: Arc::new(Shared {
-                engine,
+                backend,
                 config: RwLock::new(Arc::new(config)),
                 state: Mutex::new(state),
                 changed: Notify::new(),
@@ -75,8 +75,8 @@ impl Pool {
         }
     }
 
-    pub(crate) fn engine(&self) -> &Engine {
-        &self.shared.engine
+    pub(crate) fn backend(&self) -> &Backend {
+        &self.shared.backend
     }
 
     /// Returns the current configuration.
@@ -214,7 +214,7 @@ impl Pool {
         let pool = self.clone();
         let (order, sender) = order.unzip();
         self.shared.tasks.spawn(async move {
-            let answer = match pool.shared.engine.create(&key).await {
+            let answer = match pool.shared.backend.create(&key).await {
                 Ok(handle) => {
                     let sandbox = pool
                         .state()
@@ -247,7 +247,7 @@ impl Pool {
     fn remove(&self, handle: SandboxHandle) {
         let pool = self.clone();
         self.shared.tasks.spawn(async move {
-            pool.shared.engine.remove(handle).await;
+            pool.shared.backend.remove(handle).await;
         });
     }
 
@@ -283,9 +283,9 @@ impl Pool {
         for key in missing {
             self.create(key, None);
         }
-        if self.shared.engine.has_leftovers() {
+        if self.shared.backend.has_leftovers() {
             let pool = self.clone();
-            self.spawn(async move { pool.shared.engine.retry_removals().await });
+            self.spawn(async move { pool.shared.backend.retry_removals().await });
         }
     }
 
@@ -323,15 +323,15 @@ impl Pool {
         let idle = self.state().clear();
         self.remove_all(idle);
         // This also removes busy sandboxes. Their jobs notice it.
-        self.shared.engine.remove_all().await;
+        self.shared.backend.remove_all().await;
         self.shared.tasks.close();
         self.shared.tasks.wait().await;
         // These sandboxes were being created in the meantime.
         let late = self.state().clear();
         for handle in late {
-            self.shared.engine.remove(handle).await;
+            self.shared.backend.remove(handle).await;
         }
-        self.shared.engine.remove_all().await;
+        self.shared.backend.remove_all().await;
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::backend::{SandboxHandle, SandboxKey};
+use crate::backend_types::{SandboxHandle, SandboxKey};
 
 /// Owner of the jobs that a sandbox serves.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,7 +12,7 @@ use super::config::PoolConfig;
 use super::demand::{Peak, WINDOW};
 use super::discard::DiscardReason;
 use super::sandbox::{Owner, Sandbox};
-use crate::backend::{SandboxHandle, SandboxKey};
+use crate::backend_types::{SandboxHandle, SandboxKey};
 
 /// Idle time after which a surplus sandbox is removed.
 const IDLE: Duration = Duration::from_secs(60);

@@ -255,13 +255,13 @@ mod tests {
         connections.receive(traffic(7, Message::Open)).unwrap();
         connections.receive(data(7, b"hello")).unwrap();
         connections.receive(traffic(7, Message::End)).unwrap();
-        let mut told = Vec::new();
-        while told.len() < 3 {
-            told.push(connections.next().await);
+        let mut sent = Vec::new();
+        while sent.len() < 3 {
+            sent.push(connections.next().await);
         }
-        assert!(told.contains(&traffic(7, Message::Taken { bytes: 5 })));
-        told.retain(|one| !matches!(one.message, Message::Taken { .. }));
-        assert_eq!(told, [data(7, b"hello"), traffic(7, Message::End)]);
+        assert!(sent.contains(&traffic(7, Message::Taken { bytes: 5 })));
+        sent.retain(|one| !matches!(one.message, Message::Taken { .. }));
+        assert_eq!(sent, [data(7, b"hello"), traffic(7, Message::End)]);
     }
 
     #[tokio::test]

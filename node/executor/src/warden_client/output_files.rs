@@ -43,7 +43,8 @@ impl OutputFiles {
     /// Handles a part of a file. Files arrive in the order in which they were requested.
     pub(super) async fn receive(
         &mut self,
-        (index, found): (u32, Option<String>),
+        index: u32,
+        found: Option<String>,
         size: Result<u64, String>,
         data: Vec<u8>,
     ) -> Result<(), SandboxError> {

@@ -90,7 +90,7 @@ impl RunProgress {
                 found,
                 size,
                 data,
-            } => self.files.receive((index, found), size, data).await?,
+            } => self.files.receive(index, found, size, data).await?,
             Event::Held { refused } => self.held = Some(refused.map_or(Ok(()), Err)),
             Event::Done(end) => {
                 if let End::Ran(report) = &end {

@@ -153,17 +153,17 @@ async fn partial_frame_is_completed_before_next_request() {
         // The program ends after the warden has read the run request and part of the next
         // request.
         let mut ended = false;
-        let mut heard = Vec::new();
+        let mut received = Vec::new();
         loop {
             let length = from_node.read(&mut buffer).await.unwrap();
             if length == 0 {
-                return heard;
+                return received;
             }
             decoder.extend(&buffer[..length]);
             while let Some(request) = decoder.frame::<Request>().unwrap() {
-                heard.push(request);
+                received.push(request);
             }
-            if heard.len() == 1 && !decoder.is_empty() && !ended {
+            if received.len() == 1 && !decoder.is_empty() && !ended {
                 ended = true;
                 let done = Event::Done(End::Ran(Report::default()));
                 to_node.write_all(&bytes(&[done])).await.unwrap();
@@ -187,14 +187,14 @@ async fn partial_frame_is_completed_before_next_request() {
         link.forget().await.unwrap();
         drop(link);
     };
-    let (heard, ()) = tokio::join!(warden, node);
+    let (received, ()) = tokio::join!(warden, node);
     assert!(
         matches!(
-            &heard[..],
+            &received[..],
             [Request::Run(_), Request::Stdin { data }, Request::Forget] if data.len() == 10_000
         ),
         "{} requests",
-        heard.len()
+        received.len()
     );
 }
 
@@ -260,8 +260,8 @@ async fn pattern_yields_several_files() {
         (2, None, "12", true),
         (1, Some("z.png"), "", false),
     ] {
-        let name = (index, found.map(ToOwned::to_owned));
-        let received = files.receive(name, Ok(2), data.into()).await;
+        let found = found.map(ToOwned::to_owned);
+        let received = files.receive(index, found, Ok(2), data.into()).await;
         assert_eq!(received.is_ok(), allowed, "{index} {found:?}");
     }
     let names = files.finish().await.into_iter().map(|file| file.name);
@@ -314,7 +314,7 @@ async fn files_without_room_in_the_result_are_stored() {
         (4, 50, "few"),
         (5, 200, ""),
     ] {
-        let received = files.receive((index, None), Ok(size), data.into()).await;
+        let received = files.receive(index, None, Ok(size), data.into()).await;
         received.unwrap();
     }
     let more = files.receive((5, None), Ok(200), b"x".to_vec()).await;

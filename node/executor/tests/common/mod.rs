@@ -8,7 +8,7 @@
     clippy::unwrap_used
 )]
 
-pub mod engine;
+pub mod docker;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -35,7 +35,7 @@ pub const IMAGE: &str = match option_env!("QUORUN_TEST_IMAGE") {
 };
 
 /// Timeout for all operations. It is so long that only a hang reaches it.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Returns a language with these commands.
 pub fn language(name: &str, compile: Option<&[&str]>, run: &[&str]) -> Language {
@@ -184,7 +184,7 @@ pub fn task(language: Language, source: impl Into<Bytes>) -> Task {
 /// Runs a task without following its output.
 pub async fn run(executor: &Executor, task: Task) -> JobResult {
     tokio::time::timeout(
-        PATIENCE,
+        TIMEOUT,
         executor.execute(task, JobStreams::default(), CancellationToken::new()),
     )
     .await
@@ -195,7 +195,7 @@ pub async fn run(executor: &Executor, task: Task) -> JobResult {
 /// Runs a task repeatedly until its artefact is cached. The artefact is only fetched after the job
 /// has its result.
 pub async fn until_cached(executor: &Executor, task: Task) -> JobResult {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + TIMEOUT;
     loop {
         let result = run(executor, task.clone()).await;
         if result.output.compile.as_ref().is_some_and(|c| c.cached) {
@@ -243,7 +243,7 @@ pub async fn run_watched(executor: &Executor, task: Task) -> (JobResult, Vec<Chu
         all
     };
     let job = executor.execute(task, streams, CancellationToken::new());
-    let (result, chunks) = tokio::time::timeout(PATIENCE, async { tokio::join!(job, collect) })
+    let (result, chunks) = tokio::time::timeout(TIMEOUT, async { tokio::join!(job, collect) })
         .await
         .expect("the job came to an end");
     (result.expect("the executor is available"), chunks)
@@ -335,7 +335,7 @@ where
         let upkeep = tokio::spawn(upkeep);
         ready(&executor).await;
         let result = tokio::spawn(test(executor.clone())).await;
-        tokio::time::timeout(PATIENCE, executor.shutdown())
+        tokio::time::timeout(TIMEOUT, executor.shutdown())
             .await
             .expect("the executor shuts down");
         upkeep.await.expect("the upkeep ends by itself");
@@ -348,7 +348,7 @@ where
 /// Waits until jobs can run.
 pub async fn ready(executor: &Executor) {
     let mut health = executor.health();
-    tokio::time::timeout(PATIENCE, health.wait_for(|health| *health == Health::Ready))
+    tokio::time::timeout(TIMEOUT, health.wait_for(|health| *health == Health::Ready))
         .await
         .expect("the executor gets ready")
         .expect("the executor lives");
@@ -362,7 +362,7 @@ pub async fn sandboxes(executor: &Executor, wanted: impl Fn(&BTreeMap<String, u6
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait)
+    tokio::time::timeout(TIMEOUT, wait)
         .await
         .unwrap_or_else(|_| panic!("sandboxes: {:?}", executor.sandboxes()));
 }

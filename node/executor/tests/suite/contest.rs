@@ -85,8 +85,8 @@ macro_rules! contest {
                 let result = common::run(&executor, task).await;
                 use Verdict::{Accepted, WrongAnswer};
                 assert_eq!(verdicts(&result), [Some(Accepted), Some(WrongAnswer), Some(Accepted)], "{result:?}");
-                let said: Vec<_> = result.output.tests.iter().map(|t| t.checker.as_deref()).collect();
-                assert_eq!(said, [Some("1 yes 1 own"), Some("2 no 2 own"), Some("3 half 3 a b c")]);
+                let messages: Vec<_> = result.output.tests.iter().map(|t| t.checker.as_deref()).collect();
+                assert_eq!(messages, [Some("1 yes 1 own"), Some("2 no 2 own"), Some("3 half 3 a b c")]);
                 assert!(result.output.tests.iter().all(|t| t.team_message.as_deref() == Some("try")));
                 let judged = result.outcome.judged.unwrap();
                 assert_eq!(judged.earned.unwrap().points.get(), 1.5);
@@ -245,8 +245,8 @@ macro_rules! contest {
                     let result = common::run(&executor, task).await;
                     assert_eq!(result.outcome.verdict, verdict, "{result:?}");
                     if verdict == Verdict::Accepted {
-                        let said = Some("pass 4\npass 2\npass 1");
-                        assert!(result.output.tests.iter().all(|test| test.checker.as_deref() == said));
+                        let messages = Some("pass 4\npass 2\npass 1");
+                        assert!(result.output.tests.iter().all(|test| test.checker.as_deref() == messages));
                     } else {
                         let message = result.outcome.message.unwrap();
                         assert_eq!(message, "test 1 of 2: pass 3 was asked for, but the job has at most 2");

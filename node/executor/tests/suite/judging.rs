@@ -46,8 +46,8 @@ macro_rules! judging {
                 let result = common::run(&executor, task).await;
                 use Verdict::{Accepted, WrongAnswer};
                 assert_eq!(verdicts(&result), [Accepted, WrongAnswer, WrongAnswer], "{result:?}");
-                let said: Vec<_> = result.output.tests.iter().map(|t| t.checker.as_deref()).collect();
-                assert_eq!(said, [
+                let messages: Vec<_> = result.output.tests.iter().map(|t| t.checker.as_deref()).collect();
+                assert_eq!(messages, [
                     Some("'a b\\n' 'a b\\n' 'b a'"),
                     Some("'c\\n' 'c\\n' 'd'"),
                     // `read` fails without a newline, but the program still prints the text and
@@ -79,11 +79,11 @@ macro_rules! judging {
                 let task = judged(program, language, checker, &cases);
                 let result = common::run(&executor, task).await;
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
-                let said: Vec<_> = result.output.tests.iter().map(|t| t.checker.clone().unwrap()).collect();
-                assert_eq!(said[0], said[1]);
-                assert_eq!(said[0], said[2]);
+                let messages: Vec<_> = result.output.tests.iter().map(|t| t.checker.clone().unwrap()).collect();
+                assert_eq!(messages[0], messages[1]);
+                assert_eq!(messages[0], messages[2]);
                 // The compiler did not see the files of the case.
-                let lines: Vec<_> = said[0].lines().skip(1).collect();
+                let lines: Vec<_> = messages[0].lines().skip(1).collect();
                 assert_eq!(lines, ["main", "seen", "compiled", "expected", "input", "main", "output", "seen"]);
             });
         }
@@ -189,7 +189,7 @@ macro_rules! judging {
                     common::sandboxes(&executor, |counts| counts["busy"] == 2).await;
                     cancel.cancel();
                 };
-                let (result, ()) = tokio::time::timeout(common::PATIENCE, async {
+                let (result, ()) = tokio::time::timeout(common::TIMEOUT, async {
                     tokio::join!(job, stop)
                 })
                 .await

@@ -344,13 +344,13 @@ macro_rules! suite {
                 assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
                 let printed = String::from_utf8(result.output.stdout.to_vec()).unwrap();
                 let (pid, sandbox) = printed.trim().split_once(' ').unwrap();
-                let look = format!(
+                let probe = format!(
                     "echo $(uname -n):$HOME; ls -A; ls -A $TMPDIR; [ -d /proc/{pid} ] && echo alive; exit 0"
                 );
                 // The next job may run in another warm sandbox, where a process with the same id
                 // means nothing.
                 for _ in 0..50 {
-                    let next = common::run(&executor, common::task(common::bash(), look.clone())).await;
+                    let next = common::run(&executor, common::task(common::bash(), probe.clone())).await;
                     let seen = String::from_utf8(next.output.stdout.to_vec()).unwrap();
                     if seen.starts_with(&format!("{sandbox}\n")) {
                         assert_eq!(seen, format!("{sandbox}\nmain\n"), "{next:?}");
@@ -408,7 +408,7 @@ macro_rules! suite {
                     assert_eq!(chunk.data, &b"started\n"[..]);
                     cancel.cancel();
                 };
-                let (result, ()) = tokio::time::timeout(common::PATIENCE, async {
+                let (result, ()) = tokio::time::timeout(common::TIMEOUT, async {
                     tokio::join!(job, stop)
                 })
                 .await
@@ -750,7 +750,7 @@ macro_rules! suite {
                     drop(to_stdin);
                     while common::next_output(&mut chunks).await.is_some() {}
                 };
-                let (result, ()) = tokio::time::timeout(common::PATIENCE, async {
+                let (result, ()) = tokio::time::timeout(common::TIMEOUT, async {
                     tokio::join!(job, talk)
                 })
                 .await
@@ -794,7 +794,7 @@ macro_rules! suite {
                     to_signals.send(15).await.unwrap();
                     while common::next_output(&mut chunks).await.is_some() {}
                 };
-                let (result, ()) = tokio::time::timeout(common::PATIENCE, async {
+                let (result, ()) = tokio::time::timeout(common::TIMEOUT, async {
                     tokio::join!(job, talk)
                 })
                 .await
@@ -816,15 +816,15 @@ macro_rules! suite {
                         ..Default::default()
                     })
                     .to_vec();
-                let (streams, mut told) = common::followed();
+                let (streams, mut reader) = common::followed();
                 let result = executor
                     .execute(task, streams, CancellationToken::new())
                     .await
                     .unwrap();
-                let mut heard = Vec::new();
-                while let Some(LogChunk::Case(case)) = told.next().await {
-                    assert_eq!(case.index as usize, heard.len());
-                    heard.push(case.result);
+                let mut received = Vec::new();
+                while let Some(LogChunk::Case(case)) = reader.next().await {
+                    assert_eq!(case.index as usize, received.len());
+                    received.push(case.result);
                 }
                 let mut tests = result.output.tests;
                 assert!(tests.iter().any(|test| !test.stdout.is_empty()));
@@ -833,11 +833,11 @@ macro_rules! suite {
                     test.stdout.clear();
                     test.stderr.clear();
                 }
-                assert_eq!(heard, tests);
-                assert_eq!(heard[1].outcome.exit_code, Some(3));
+                assert_eq!(received, tests);
+                assert_eq!(received[1].outcome.exit_code, Some(3));
                 let verdict = quorun_ledger::job::Verdict::WrongAnswer;
-                assert_eq!(heard[0].outcome.verdict, verdict);
-                assert_eq!(heard.len(), 3);
+                assert_eq!(received[0].outcome.verdict, verdict);
+                assert_eq!(received.len(), 3);
             });
         }
 
@@ -869,17 +869,17 @@ macro_rules! suite {
                     drop(to_stdin);
                     while common::next_output(&mut chunks).await.is_some() {}
                 };
-                let (result, ()) = tokio::time::timeout(common::PATIENCE, async {
+                let (result, ()) = tokio::time::timeout(common::TIMEOUT, async {
                     tokio::join!(job, talk)
                 })
                 .await
                 .unwrap();
                 let result = result.unwrap();
-                let shown = String::from_utf8_lossy(&result.output.stdout);
+                let printed = String::from_utf8_lossy(&result.output.stdout);
                 // The terminal echoes input when it arrives, which may be before or after the
                 // program's output.
                 for line in ["[True, True, True]\r\n", "12 34\r\n", "named\r\n", "typed\r\n", "got typed\r\n"] {
-                    assert!(shown.contains(line), "{line:?} in {shown:?} {:?}", result.outcome);
+                    assert!(printed.contains(line), "{line:?} in {printed:?} {:?}", result.outcome);
                 }
                 assert!(result.output.stderr.is_empty(), "{result:?}");
                 assert_eq!(result.outcome.exit_code, Some(0));

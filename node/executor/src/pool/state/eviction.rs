@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::PoolState;
-use crate::backend::SandboxHandle;
+use crate::backend_types::SandboxHandle;
 use crate::pool::config::PoolConfig;
 use crate::pool::discard::DiscardReason;
 use crate::pool::sandbox::Sandbox;

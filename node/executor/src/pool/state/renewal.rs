@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use super::PoolState;
-use crate::backend::SandboxKey;
+use crate::backend_types::SandboxKey;
 use crate::pool::config::PoolConfig;
 
 /// Time without jobs after which a node is considered idle. It is also the minimum time between two

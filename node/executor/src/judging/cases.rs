@@ -12,7 +12,7 @@ use quorun_ledger::job::{GroupTree, JobResult, Limits, Points, TestCase, TestRes
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::judge::CheckResult;
+use super::judge::CheckResult;
 use crate::output_log::OutputLog;
 use crate::task::Task;
 use crate::text;

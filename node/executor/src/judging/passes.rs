@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use quorun_ledger::job::{JobResult, JobSpec, Outcome, Reason};
 
-use crate::judge::{self, CheckResult};
+use super::judge::{self, CheckResult};
 
 /// Passes of the current test case that have ended.
 #[derive(Debug, Default)]
@@ -12,8 +12,12 @@ pub(crate) struct Passes {
     ended: u32,
     /// Input of the next pass. `None` for that of the test case.
     input: Option<Bytes>,
-    /// Highest CPU time, wall-clock time and memory.
-    most: (u64, u64, u64),
+    /// Highest CPU time, in microseconds.
+    cpu_us: u64,
+    /// Highest wall-clock time, in microseconds.
+    wall_us: u64,
+    /// Highest memory, in KiB.
+    memory_kb: u64,
 }
 
 impl Passes {
@@ -56,18 +60,16 @@ impl Passes {
     }
 
     fn add(&mut self, outcome: &Outcome) {
-        let (cpu_us, wall_us, memory_kb) = self.most;
-        self.most = (
-            cpu_us.max(outcome.cpu_us),
-            wall_us.max(outcome.wall_us),
-            memory_kb.max(outcome.memory_kb),
-        );
+        self.cpu_us = self.cpu_us.max(outcome.cpu_us);
+        self.wall_us = self.wall_us.max(outcome.wall_us);
+        self.memory_kb = self.memory_kb.max(outcome.memory_kb);
     }
 
     /// Ends the test case. Its outcome gets the highest figures of all passes.
     pub(crate) fn finish(&mut self, outcome: &mut Outcome) {
         self.add(outcome);
-        (outcome.cpu_us, outcome.wall_us, outcome.memory_kb) = self.most;
+        (outcome.cpu_us, outcome.wall_us, outcome.memory_kb) =
+            (self.cpu_us, self.wall_us, self.memory_kb);
         *self = Self::default();
     }
 }

@@ -8,10 +8,10 @@ use quorun_warden::protocol::End;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::judge::{CheckResult, Judge, Pass};
 use crate::input::Input;
-use crate::judge::{CheckResult, Judge, Pass};
 use crate::output_log::{LogChunk, OutputLog};
-use crate::program::{Program, RunParams};
+use crate::program::{JobProgram, RunParams};
 use crate::sandboxes::RunResult;
 use crate::warden_client::{Interrupted, Link, Transcript};
 
@@ -45,7 +45,7 @@ impl Dialogue {
 
 /// Runs a program with the interactor of its job. Returns the program's input as well.
 pub(crate) async fn run(
-    program: &mut Program<'_>,
+    program: &mut JobProgram<'_>,
     mut params: RunParams,
     link: &mut Link,
     output: &OutputLog,

@@ -25,7 +25,7 @@ use self::kattis::Feedback;
 use crate::input::Input;
 use crate::output_log::OutputLog;
 use crate::pool::{DiscardReason, Lease};
-use crate::program::{Program, RunParams};
+use crate::program::{JobProgram, RunParams};
 use crate::sandboxes::{RunResult, Sandboxes, TRIES};
 use crate::task::{self, Task};
 use crate::verdict::failure;
@@ -67,7 +67,7 @@ pub(crate) struct Judge<'a> {
     further: bool,
     /// The next try starts from a cached artefact, if there is one.
     from_artefact: bool,
-    program: Option<Program<'a>>,
+    program: Option<JobProgram<'a>>,
     /// The sandbox of the next run, or else that of the last one, which is being cleaned.
     lease: Option<Lease>,
     /// The sandbox is clean and has the next run.
@@ -99,15 +99,15 @@ impl<'a> Judge<'a> {
     }
 
     /// Uses a compiled checker that another judge of the job has [shared](Self::share).
-    pub(crate) fn with_program(mut self, program: Option<Program<'a>>) -> Self {
+    pub(crate) fn with_program(mut self, program: Option<JobProgram<'a>>) -> Self {
         self.program = program;
         self
     }
 
     /// Returns a copy of the compiled checker. Returns `None` if there is none yet, or if it cannot be
     /// had; the next check then finds the reason.
-    pub(crate) async fn share(&mut self, cancel: &CancellationToken) -> Option<Program<'a>> {
-        if self.program.as_ref().is_none_or(Program::is_source) {
+    pub(crate) async fn share(&mut self, cancel: &CancellationToken) -> Option<JobProgram<'a>> {
+        if self.program.as_ref().is_none_or(JobProgram::is_source) {
             return None;
         }
         self.prepare(cancel).await.ok()?;

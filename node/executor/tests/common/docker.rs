@@ -11,7 +11,7 @@ use super::{IMAGE, options, ready, with_executor};
 pub const AT_ONCE: usize = 4;
 
 /// Looks for an engine with the image. It is [`required`] for the test.
-pub fn engine() {
+pub fn require_docker() {
     let answer = Command::new("docker")
         .args(["image", "inspect", IMAGE])
         .output();
@@ -42,7 +42,7 @@ pub fn with_labels<F>(
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    engine();
+    require_docker();
     let folder = tempfile::tempdir().expect("a folder");
     let mut settings = options(Kind::Docker, folder.path().to_path_buf());
     change(&mut settings);
@@ -60,7 +60,7 @@ pub fn with_two<F>(
 ) where
     F: Future<Output = ()> + Send + 'static,
 {
-    engine();
+    require_docker();
     let folder = tempfile::tempdir().expect("a folder");
     let second = options(Kind::Docker, folder.path().to_path_buf());
     with_options(change, |first| async move {

@@ -1,0 +1,62 @@
+//! Types that all backends share: sandboxes, images, and errors.
+
+use crate::warden_client::Link;
+
+/// Properties of a sandbox. Sandboxes with the same key are interchangeable.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct SandboxKey {
+    pub(crate) image: String,
+    pub(crate) memory_kb: u64,
+    /// Programs in the sandbox have a network. It serves one job.
+    pub(crate) network: bool,
+}
+
+/// A sandbox whose warden is ready, with its id at the engine and the connection to the warden.
+#[derive(Debug)]
+pub(crate) struct SandboxHandle {
+    pub(crate) id: String,
+    /// Identifier of the image's content. As long as it is the same, the image's tools produce the
+    /// same output from the same input. `None` if it is unknown.
+    pub(crate) image_id: Option<String>,
+    pub(crate) link: Link,
+    /// The warden's process, if it is a child of the node. It must live as long as the sandbox.
+    pub(crate) child: Option<tokio::process::Child>,
+}
+
+/// Reason why a sandbox cannot be created.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum CreateError {
+    /// The engine does not answer, so no job can run on this node.
+    #[error("the container engine cannot be reached: {0}")]
+    Unreachable(String),
+    /// The engine does not have the image.
+    #[error(
+        "the image {0} is not on this node's engine; get it with `docker pull {0}`, or build it (`./deploy.sh` builds the standard image)"
+    )]
+    ImageMissing(String),
+    /// Any other error.
+    #[error("a sandbox could not be made: {0}")]
+    Other(String),
+}
+
+/// Availability of a language's image or commands on this node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Presence {
+    /// They are available.
+    Present(Image),
+    /// They are missing, for the given reason.
+    Missing(String),
+    /// Their availability cannot be determined now, for the given reason.
+    Unknown(String),
+}
+
+/// An image that this node's engine has.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Image {
+    /// Identifier of the image's content on this engine.
+    pub id: String,
+    /// Name of the image with its digest, if the engine has one. Some engines also assign a digest
+    /// to images built on the machine. Only a registry can confirm that every other node would get
+    /// the same image.
+    pub digest: Option<String>,
+}

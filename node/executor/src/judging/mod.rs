@@ -1,0 +1,60 @@
+//! Judging: how a program with test cases gets its verdict.
+//!
+//! # What is judged
+//!
+//! A job's [`JobSpec`](quorun_ledger::JobSpec) has the test cases, their groups and the checker. A
+//! submission to a problem has only a reference to the problem's manifest, from which the engine's
+//! worker fills them in. So the executor knows no problems. All judging happens in one attempt on one
+//! node, and reaches the ledger as one result. If the node is lost, another one starts over.
+//!
+//! # The way of a test case
+//!
+//! 1. **Compile, once.** The warden archives the box after the compile step
+//!    ([`program`](crate::program)). Every case starts from that archive in a wiped box, so no case
+//!    sees what another has left.
+//! 2. **Run.** A [`JobRun`](crate::job_run::JobRun) takes the next case from [`cases`], and runs the
+//!    program with its input and limits.
+//! 3. **Classify.** [`verdict`](crate::verdict) turns the warden's report into an outcome. A program
+//!    that has exceeded a limit or failed has its verdict now, and its output is not checked.
+//! 4. **Check,** in one of three ways:
+//!    - A [`built_in`] checker compares the output with the expected one, in the node's own process.
+//!    - A checker that is a program runs afterwards in a sandbox of its own. [`judge`] runs it, and
+//!      reads its exit code and files by the protocol of testlib or Kattis.
+//!    - An interactor runs in its own sandbox at the same time, and [`interaction`] relays between
+//!      the two.
+//!
+//!    A checker or interactor can ask for further [`passes`], which repeat steps 2 to 4 with an input
+//!    of its making.
+//! 5. **Record.** [`cases`] records the result, announces it to clients that follow the job, and
+//!    skips the cases that the groups or `stop_on_failure` rule out.
+//!
+//! The job then takes the outcome of its first failed case, and the highest times and memory of all.
+//! [`Judged::of`](quorun_ledger::Judged::of) adds up scores and points, in integers, so that every
+//! machine computes the same.
+//!
+//! # Whose fault
+//!
+//! Every failure has a [`Cause`](quorun_ledger::Cause): the party that failed, and the reason. The
+//! verdict [follows from it](quorun_ledger::Verdict::of). Only the program and its compiler can earn a
+//! verdict against the submitter. A checker that crashes, exceeds a limit or breaks its protocol gives
+//! `internal_error`, because a broken checker must not fail a right program. Such a case ends the job
+//! and decides its outcome even after an earlier failure, since the job was not judged completely.
+//!
+//! A sandbox that breaks is nobody's verdict at first. The executor tries again in another one, and
+//! blames the cluster only when its tries are used up.
+//!
+//! The message of an outcome explains its cause to people. No code may depend on it.
+//!
+//! # Invariants
+//!
+//! - Expected outputs, the checker and its files never enter the program's sandbox.
+//! - The output of a test case is not streamed, because the case may be hidden.
+//! - Results do not depend on how many cases run at once. [Spare slots](crate::spare) can run later
+//!   cases early, but results are recorded in the order of the cases, and one that would have been
+//!   skipped counts as skipped.
+
+pub(crate) mod built_in;
+pub(crate) mod cases;
+pub(crate) mod interaction;
+pub(crate) mod judge;
+pub(crate) mod passes;
