@@ -217,12 +217,13 @@ finish_program() {
 
 # Builds the program and notes where it is.
 build_program() {
-    local reason
+    local reason options=()
     reason=$(why_not_on_host)
     if [[ -z $reason ]]; then
         find_cargo
+        (($(nproc) < 4)) || options=(--config .cargo/parallel.toml)
         say "building the program with cargo"
-        cargo build --release --locked -p quorun || die "cargo could not build the program"
+        cargo build --release --locked -p quorun "${options[@]}" || die "cargo could not build the program"
         cargo metadata --format-version 1 --no-deps --locked \
             | sed -n 's/.*"target_directory":"\([^"]*\)".*/\1\/release\/quorun/p' > "$WORK/program"
         return

@@ -80,6 +80,37 @@ async fn sandboxes_are_managed() {
 }
 
 #[test]
+async fn timeout_and_pause_do_not_wait_for_a_run() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let id = create(client, &json!({})).await;
+    let (session, endless) = (
+        format!("/v1/sessions/{id}"),
+        json!({ "command": "sleep 1000" }),
+    );
+    let run = client
+        .post_json(&format!("{session}/runs?wait=0"), &endless)
+        .await
+        .expect(202);
+    for call in ["timeout", "pause"] {
+        let path = format!("/e2b/sandboxes/{id}/{call}");
+        assert_eq!(
+            client
+                .post_json(&path, &json!({ "timeout": 900 }))
+                .await
+                .status,
+            204
+        );
+    }
+    let session_now = client.get(&session).await.expect(200);
+    assert_eq!(
+        (&session_now["job"], &session_now["expires_at"]),
+        (&run["id"], &Value::Null)
+    );
+    assert_eq!(client.delete(&session).await.status, 204);
+}
+
+#[test]
 async fn sandboxes_are_listed() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();

@@ -139,6 +139,7 @@ async fn audit_log_names_token_that_can_be_revoked() {
     .await;
     let (admin, user) = (cluster.any(), cluster.any().bearing(&user));
     user.lang("bash", "true").await;
+    user.get("/about").await.expect(200);
     for client in [&user, &admin.bearing("invalid"), admin] {
         client.delete("/v1/cluster/nodes/9").await;
         client.delete("/v1/jobs?label=a").await;

@@ -5,6 +5,7 @@ mod early;
 mod requests;
 mod state;
 mod tools;
+mod upgrade;
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;

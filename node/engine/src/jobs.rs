@@ -45,6 +45,7 @@ pub use details::{Details, QueueWait, Submitted, stream_of};
 pub use error::{Error, OwnerBusy};
 pub use runs::RunSubmitter;
 pub(crate) use runs::early_node;
+pub(crate) use submit::NewSession;
 pub use submit::{Accepted, SubmissionPermit};
 
 pub use crate::ledger::DEADLINE;
@@ -178,7 +179,9 @@ impl Jobs {
                     return Ok(Some(details));
                 }
                 // The job existed and has been purged.
-                None if watch.finished().is_some() => return Err(Error::NotFound(job)),
+                None if watch.finished().is_some() || self.inner.was_purged(job).await? => {
+                    return Err(Error::NotFound(job));
+                }
                 _ => watch.ended().await,
             }
         }
@@ -390,6 +393,15 @@ impl Jobs {
         })
     }
 
+    /// Proposes a command that concerns `job`, and returns the ledger's reply.
+    pub(crate) fn propose(
+        &self,
+        command: Command,
+        job: JobId,
+    ) -> BoxFuture<'_, Result<Reply, Error>> {
+        Box::pin(self.inner.propose(command, job))
+    }
+
     pub(crate) fn watch(&self, job: JobId) -> Watch {
         self.inner.watchers.watch(job)
     }
@@ -422,6 +434,10 @@ impl Inner {
             .propose(command, deadline.into())
             .await
             .map_err(|error| Error::of_proposal(error, job))
+    }
+
+    async fn was_purged(&self, job: JobId) -> Result<bool, Error> {
+        Ok(ledger::read_few(&self.consensus, move |view| view.was_purged(job)).await?)
     }
 
     async fn linearize(&self) -> Result<(), Error> {

@@ -4,6 +4,7 @@
 //!
 //! - `submission` validates the draft of a job, whichever API has built it.
 //! - `jobs` submits, finds, follows and cancels jobs.
+//! - `sessions` creates, continues and removes sessions.
 //! - `files` stores files, and keeps copies of them on the nodes.
 //! - `problems` keeps the problems that submissions are judged by.
 //! - `rejudgings` judges finished jobs again.
@@ -49,6 +50,7 @@ pub mod network;
 pub mod peer_service;
 pub mod problems;
 pub mod rejudgings;
+pub mod sessions;
 #[cfg(test)]
 mod simulation;
 pub mod streams;

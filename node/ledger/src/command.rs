@@ -18,6 +18,7 @@ use crate::node::NodeId;
 use crate::problem::ProblemContent;
 use crate::rejudging::{NewJob, RejudgingId, Selection};
 use crate::requirement::Labels;
+use crate::session::SessionSettings;
 use crate::settings::Settings;
 
 pub use self::batch::Batch;
@@ -392,6 +393,50 @@ pub enum Command {
         /// and removed again.
         until_ms: u64,
     },
+    /// Creates a session together with its first run, or joins the one that has the run's idempotency
+    /// key. This command and the next three need the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
+    CreateSession {
+        /// Run 0. It names the session and the owner.
+        first: Box<Submission>,
+        /// Settings of the session.
+        settings: Box<SessionSettings>,
+        /// Maximum number of the owner's sessions.
+        max_sessions: u64,
+    },
+    /// Replaces the settings of a session, and so pauses or resumes it. Its retention begins anew.
+    ChangeSession {
+        /// The session.
+        id: Uuid,
+        /// The version that the settings must have for the change to apply.
+        expected: u64,
+        /// The new settings.
+        settings: Box<SessionSettings>,
+        /// Quota of the owner, in bytes.
+        max_bytes: u64,
+    },
+    /// Removes a session with its last run, which is cancelled if it has not finished. Also removes
+    /// its earlier runs, even if the session is gone already.
+    RemoveSession {
+        /// The session.
+        id: Uuid,
+        /// Maximum number of earlier runs to remove. The others expire like any finished job.
+        limit: u32,
+    },
+    /// Converts the runs of a session without a record, oldest first. With the last one, the session
+    /// gets its record.
+    AdoptSession {
+        /// The session.
+        id: Uuid,
+        /// Its owner.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        owner: Option<String>,
+        /// Its settings. They are in a file of its last run, which the ledger cannot read.
+        settings: Box<SessionSettings>,
+        /// Quota of the owner, in bytes.
+        max_bytes: u64,
+        /// Maximum number of runs to convert.
+        limit: u32,
+    },
 }
 
 impl Command {
@@ -450,6 +495,10 @@ impl Command {
             Self::ContinueRejudging { .. } => "continue_rejudging",
             Self::Identify { .. } => "identify",
             Self::ForgetFiles { .. } => "forget_files",
+            Self::CreateSession { .. } => "create_session",
+            Self::ChangeSession { .. } => "change_session",
+            Self::RemoveSession { .. } => "remove_session",
+            Self::AdoptSession { .. } => "adopt_session",
         }
     }
 }

@@ -78,8 +78,8 @@ pub struct Counters {
     /// Number of queued jobs that are [deferred](crate::Command::Defer).
     #[serde(default, skip_serializing_if = "is_zero")]
     pub deferred: u64,
-    /// Stored size of the last runs of sessions that count towards the quotas of their owners, in
-    /// bytes.
+    /// Stored size of the sessions and their last runs, in bytes. It counts towards the quotas of
+    /// their owners.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub session_bytes: u64,
     /// State hash over all records except this one.

@@ -12,7 +12,6 @@
 use crate::callback::{Callback, CallbackFormat};
 use crate::command::{Command, Submission};
 use crate::content::Content;
-use crate::job::session::InSession;
 use crate::job::{
     Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged, Outcome,
     Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup, TestResult, Words,
@@ -22,6 +21,7 @@ use crate::owner::Owner;
 use crate::problem::ProblemContent;
 use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::rejudging::{NewJob, Selection};
+use crate::session::{InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
 use crate::versions::{RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_TEMPLATES};
 
@@ -91,6 +91,11 @@ unchanged_since! { RULES_FILES:
     Words { tolerance, ignore_case, same_space }
 }
 
+unchanged_since! { RULES_KEEPING:
+    Recorded { id, max_bytes }
+    SessionLimits { cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
+}
+
 impl Command {
     /// Returns the rules that must have begun before the command is proposed.
     #[must_use]
@@ -143,8 +148,14 @@ impl Command {
             Self::Defer { job: _, attempt: _, node: _, reason: _ }
             | Self::ForgetFiles { files: _, until_ms: _ }
             | Self::Identify { identity: _ }
+            | Self::RemoveSession { id: _, limit: _ }
             | Self::Resume { limit: _ }
             | Self::Vacate { job: _, attempt: _, node: _, reason: _ } => RULES_KEEPING,
+            Self::AdoptSession { id: _, owner: _, settings, max_bytes: _, limit: _ }
+            | Self::ChangeSession { id: _, expected: _, settings, max_bytes: _ } => settings.rules(),
+            Self::CreateSession { first, settings, max_sessions: _ } => {
+                first.rules().max(settings.rules())
+            }
         }
     }
 }
@@ -327,9 +338,27 @@ impl Gated for InSession {
             after: _,
             interpreter: _,
             key: _,
-            max_bytes,
+            recorded,
         } = self;
-        newest([RULES_FILES, if_used(max_bytes.is_some(), RULES_KEEPING)])
+        recorded.rules().max(RULES_FILES)
+    }
+}
+
+impl Gated for SessionSettings {
+    fn rules(&self) -> u32 {
+        let Self {
+            language: _,
+            image: _,
+            limits,
+            env: _,
+            network: _,
+            labels: _,
+            retention_ms: _,
+            idle_s: _,
+            paused: _,
+            data: _,
+        } = self;
+        limits.rules().max(RULES_KEEPING)
     }
 }
 

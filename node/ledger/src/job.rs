@@ -7,7 +7,7 @@ pub mod network;
 mod references;
 pub(crate) mod released;
 mod result;
-pub mod session;
+pub(crate) mod run;
 mod spec;
 
 use std::borrow::Cow;
@@ -27,7 +27,7 @@ pub use self::references::{
     IdempotencyKey, JobProblem, Judgement, Rejudge, RejudgingId, Replacement,
 };
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
-use self::session::Run;
+use self::run::{Run, RunId};
 pub use self::spec::{JobSpec, Terminal};
 use crate::codec::is_false;
 use crate::language;
@@ -222,11 +222,18 @@ impl Job {
         self.run.as_ref().is_some_and(|run| run.last)
     }
 
+    /// Returns the job's place in its session, if it is a run.
+    #[must_use]
+    pub fn run_id(&self) -> Option<RunId> {
+        let recorded = self.run.as_ref()?.recorded.map(|recorded| recorded.id);
+        recorded.or_else(|| RunId::of_chain_key(self.key.as_ref()?))
+    }
+
     /// Returns the bytes with which the job counts towards its owner's quota. Only the finished last
     /// run of a session does.
     #[must_use]
     pub fn quota_bytes(&self) -> u64 {
-        let counts = |run: &Run| run.last && run.max_bytes.is_some();
+        let counts = |run: &Run| run.last && run.recorded.is_some();
         match self.state == JobState::Finished && self.run.as_deref().is_some_and(counts) {
             true => self.weight,
             false => 0,

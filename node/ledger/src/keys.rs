@@ -6,7 +6,7 @@
 //! | `A` | owner, 0, name | hash of the owner's file with this name |
 //! | `B` | file hash, owner, 0, name | empty; names of a file |
 //! | `C` | owner | number of the owner's sessions |
-//! | `C` | owner, 0 | stored size of the last runs of the owner's sessions |
+//! | `C` | owner, 0 | stored size of the owner's sessions and of their last runs |
 //! | `a` | node, job | attempt number; attempts that hold a slot of the node |
 //! | `b` | file hash, owner | [`StoredFile`] |
 //! | `c` | – | [`Counters`], the only record outside the state hash |
@@ -45,6 +45,9 @@
 //! | `I` | – | random identity of the cluster |
 //! | `R` | rejudging | [`Rejudging`] |
 //! | `S` | rejudging, job | [`RejudgedJob`] |
+//! | `T` | session | [`Session`] |
+//! | `U` | owner, 0, session | empty; sessions by owner |
+//! | `V` | session, number | job ID; runs of a session |
 //!
 //! The requirement of a queued job is what a node must meet to run it, see [`Job::needs`]. The queue
 //! key determines the job's position within the queue and contains its level, see [`Priority`]. The
@@ -70,14 +73,18 @@
 //! [`Problem`]: crate::problem::Problem
 //! [`RejudgedJob`]: crate::rejudging::RejudgedJob
 //! [`Rejudging`]: crate::rejudging::Rejudging
+//! [`Session`]: crate::session::Session
 //! [`Settings`]: crate::settings::Settings
 //! [`StoredFile`]: crate::file::StoredFile
+
+use uuid::Uuid;
 
 use crate::file::FileHash;
 use crate::job::JobId;
 use crate::node::NodeId;
 use crate::priority::Priority;
 use crate::rejudging::RejudgingId;
+use crate::session::RunId;
 
 /// Key of the counters.
 pub const COUNTERS: &[u8] = b"c";
@@ -628,13 +635,44 @@ pub fn file_totals(owner: &str) -> Vec<u8> {
     key(b'y', &[owner.as_bytes()])
 }
 
+/// Key of a session's record.
+#[must_use]
+pub fn session(id: Uuid) -> Vec<u8> {
+    key(b'T', &[id.as_bytes()])
+}
+
+/// Key of a session in the index by owner.
+#[must_use]
+pub fn owned_session(owner: &str, id: Uuid) -> Vec<u8> {
+    key(b'U', &[owner.as_bytes(), &[0], id.as_bytes()])
+}
+
+/// Returns the ID in a [`session`] or [`owned_session`] key.
+#[must_use]
+pub fn id_of_session(key: &[u8]) -> Option<Uuid> {
+    key.last_chunk().copied().map(Uuid::from_bytes)
+}
+
+/// Key of a run in the index of its session.
+#[must_use]
+pub fn run(id: RunId) -> Vec<u8> {
+    key(b'V', &[id.session.as_bytes(), &id.number.to_be_bytes()])
+}
+
+/// Range of the runs of a session, oldest first.
+#[must_use]
+pub fn runs(session: Uuid) -> Range {
+    let session = session.as_bytes();
+    (key(b'V', &[session]), key(b'V', &[session, &[u8::MAX; 5]]))
+}
+
 /// Key of the number of an owner's sessions.
 #[must_use]
 pub fn sessions(owner: Option<&str>) -> Vec<u8> {
     key(b'C', &[owner.unwrap_or_default().as_bytes()])
 }
 
-/// Key of the stored size of the last runs of an owner's sessions.
+/// Key of the stored size of an owner's sessions and of their last runs.
 #[must_use]
 pub fn session_bytes(owner: &str) -> Vec<u8> {
     key(b'C', &[owner.as_bytes(), &[0]])

@@ -27,6 +27,7 @@
 //!
 //! - [`job`], [`program`], [`callback`], [`file`], [`problem`], [`node`], [`owner`], [`language`] and
 //!   [`settings`] define the data types.
+//! - [`session`] defines the records of sessions.
 //! - [`rejudging`] defines what is known of jobs that are judged again.
 //! - [`requirement`] defines the labels of nodes, and what jobs require of them.
 //! - [`priority`] and [`fair_queue`] define the order of the queue. [`counters`] holds their state.
@@ -67,6 +68,7 @@ mod records;
 pub mod rejudging;
 pub mod requirement;
 mod rules;
+pub mod session;
 pub mod settings;
 pub mod store;
 pub mod stored_size;
@@ -90,7 +92,6 @@ pub use fair_queue::{FairQueue, OwnerQueue};
 pub use file::{FileHash, FileTotals, StoredFile};
 pub use gate::NewField;
 pub use hash::StateHash;
-pub use job::session;
 pub use job::{
     Aggregation, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree, Job,
     JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Party, Points,

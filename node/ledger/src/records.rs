@@ -13,6 +13,7 @@ use crate::node::{Admission, Node};
 use crate::owner::OwnerLoad;
 use crate::problem::{Manifest, Problem};
 use crate::rejudging::{RejudgedJob, Rejudging};
+use crate::session::Session;
 use crate::settings::Settings;
 use crate::view::KeyRecord;
 
@@ -56,6 +57,7 @@ records! {
     RejudgedJob,
     Rejudging,
     Reply,
+    Session,
     Settings,
     StoredFile,
     Submission,

@@ -14,6 +14,7 @@ use serde::Serialize;
 use crate::callback::{Callback, DeliveryAttempt};
 use crate::codec;
 use crate::job::{JobSpec, Outcome, Output};
+use crate::session::SessionSettings;
 
 /// Overhead of a record besides its key and value, in bytes: lengths, a checksum, its share of an
 /// index.
@@ -98,6 +99,12 @@ pub fn of_submission(spec: &JobSpec, key: Option<&str>) -> u64 {
 fn of_delivery(callback: &Callback) -> u64 {
     let url = text(&callback.url);
     (RECORD + JOB_KEY + DELIVERY + url) + (RECORD + TIME_KEY + url)
+}
+
+/// Returns the size of a session's record and of its entry in the index by owner, in bytes.
+#[must_use]
+pub fn of_session(settings: &SessionSettings) -> u64 {
+    2 * (RECORD + JOB_KEY) + encoded(settings)
 }
 
 /// Returns the size that a result adds to a job's records, in bytes.

@@ -1,5 +1,6 @@
 //! Queries on the ledger.
 
+mod chains;
 mod expired;
 mod file_users;
 mod files;
@@ -8,6 +9,7 @@ mod list;
 mod problems;
 mod queue;
 mod rejudgings;
+mod sessions;
 
 use serde::{Deserialize, Serialize};
 
@@ -171,56 +173,6 @@ impl<S: Store> View<S> {
     /// Returns an error if the store cannot be read.
     pub fn key(&self, owner: Option<&str>, key: &str) -> Result<Option<KeyRecord>, StoreError> {
         self.read(&keys::idempotency(owner, key))
-    }
-
-    /// Returns the last idempotency key that begins with `prefix` and precedes `before`, without the
-    /// prefix, and its job.
-    ///
-    /// # Errors
-    /// Returns an error if the store cannot be read.
-    pub fn last_key(
-        &self,
-        owner: Option<&str>,
-        prefix: &str,
-        before: Option<&str>,
-    ) -> Result<Option<(String, JobId)>, StoreError> {
-        let from = keys::idempotency(owner, prefix);
-        let mut to = from.clone();
-        match before {
-            Some(before) => to.extend_from_slice(before.as_bytes()),
-            // Keys are UTF-8, which does not contain this byte.
-            None => to.push(u8::MAX),
-        }
-        let Some((key, value)) = self.store.last(&from, &to)? else {
-            return Ok(None);
-        };
-        let record: KeyRecord = decode(&key, &value)?;
-        let rest = std::str::from_utf8(&key[from.len()..]).map_err(|_| malformed(&key))?;
-        Ok(Some((rest.to_owned(), record.job)))
-    }
-
-    /// Returns the number of an owner's sessions.
-    ///
-    /// # Errors
-    /// Returns an error if the store cannot be read.
-    pub fn sessions(&self, owner: Option<&str>) -> Result<u64, StoreError> {
-        Ok(self.read(&keys::sessions(owner))?.unwrap_or_default())
-    }
-
-    /// Returns the owners that have idempotency keys, as all owners of sessions do.
-    ///
-    /// # Errors
-    /// Returns an error if the store cannot be read.
-    pub fn owners_with_keys(&self) -> Result<Vec<String>, StoreError> {
-        let mut owners: Vec<String> = Vec::new();
-        loop {
-            let (from, to) = keys::owned_keys(owners.last().map(String::as_str));
-            let Some((key, _)) = self.store.first(&from, &to)? else {
-                return Ok(owners);
-            };
-            let owner = keys::owner_of_key(&key).ok_or_else(|| malformed(&key))?;
-            owners.push(owner.to_owned());
-        }
     }
 
     /// Returns the unfinished jobs of an owner.

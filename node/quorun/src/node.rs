@@ -67,6 +67,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         Base::start(&config, incarnation, peer_listener, &stop, &mut tasks).await?;
     let services = Services::start(&config, &base, notices, &closing, &mut tasks).await?;
     let app = api::state(&config, &base, &services, &closing);
+    tasks.spawn(app.sessions.clone().convert_chains());
     let server = api::serve(routes, app, http_listener, &mut tasks)?;
 
     let result = take_part(&config, &base, &services, object_storage.as_ref(), &stop).await;

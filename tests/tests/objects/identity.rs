@@ -7,7 +7,7 @@ use quorun_harness::ignore;
 use quorun_tests::{Cluster, Node, Plan, eventually, program};
 use tempfile::TempDir;
 
-use super::{cluster, plan};
+use super::plan;
 use crate::files::{content, has, path, put, sha256};
 
 /// An object storage in a folder.
@@ -74,7 +74,7 @@ fn text(path: &Path) -> &str {
 #[test]
 async fn empty_twin_is_refused() {
     let storage = Folder::new();
-    let mut cluster = cluster(storage.used_by(plan().nodes(1))).await;
+    let mut cluster = Cluster::start(storage.used_by(plan().nodes(1))).await;
     let (id, file) = (cluster.id().await, content(1, 1_000));
     storage.knows(&cluster).await;
     put(cluster.any(), &file).await.expect(201);
@@ -101,7 +101,7 @@ async fn empty_twin_is_refused() {
 #[test]
 async fn files_newer_than_a_backup_stay_until_they_are_pruned() {
     let (storage, folder) = (Folder::new(), tempfile::tempdir().expect("a folder"));
-    let mut cluster = cluster(storage.used_by(plan().nodes(1))).await;
+    let mut cluster = Cluster::start(storage.used_by(plan().nodes(1))).await;
     let first = storage.knows(&cluster).await;
     let [kept, older, newer] = [1, 2, 3].map(|seed| content(seed, 1_000));
     for file in [&kept, &older] {
@@ -144,7 +144,7 @@ async fn files_newer_than_a_backup_stay_until_they_are_pruned() {
 #[test]
 async fn nodes_join_a_cluster_with_an_identity() {
     let storage = Folder::new();
-    let mut cluster = cluster(storage.used_by(plan().nodes(1))).await;
+    let mut cluster = Cluster::start(storage.used_by(plan().nodes(1))).await;
     let identity = storage.knows(&cluster).await;
     let file = content(1, 1_000);
     put(cluster.any(), &file).await.expect(201);
@@ -168,7 +168,7 @@ async fn upgraded_cluster_keeps_its_storage() {
         ignore("the older program has no object storage");
     }
     let storage = Folder::new();
-    let mut cluster = cluster(storage.used_by(plan().program(old))).await;
+    let mut cluster = Cluster::start(storage.used_by(plan().program(old))).await;
     let files = [1, 2, 3].map(|seed| content(seed, 1_000));
     for (id, file) in (1..).zip(&files) {
         put(cluster.client(id), file).await.expect(201);

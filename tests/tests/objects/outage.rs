@@ -1,10 +1,10 @@
 //! Jobs during an outage of the object storage: they wait without a slot, and say what for.
 
-use quorun_tests::{Client, eventually};
+use quorun_tests::{Client, Cluster, eventually};
 use serde_json::{Value, json};
 
 use super::server::{Fault, S3};
-use super::{cluster, forget, objects, plan};
+use super::{forget, objects, plan};
 use crate::files::{content, has, put, sha256};
 
 /// Waits until a job in this state says that it waits for the storage.
@@ -41,7 +41,7 @@ async fn jobs_wait_for_their_input_without_a_slot() {
     let s3 = S3::start().await;
     // A silent server never answers a request that it has received.
     let plan = s3.used_by(plan().nodes(1).slots(1));
-    let mut cluster = cluster(plan.env("AWS_TIMEOUT", "8s")).await;
+    let mut cluster = Cluster::start(plan.env("AWS_TIMEOUT", "8s")).await;
     let file = b"input";
     put(cluster.client(1), file).await.expect(201);
     let job = json!({ "language": "bash", "source": "cat", "stdin_sha256": sha256(file) });
@@ -86,7 +86,7 @@ async fn jobs_wait_for_their_input_without_a_slot() {
 #[test]
 async fn results_wait_for_the_storage_without_a_slot() {
     let s3 = S3::start().await;
-    let cluster = cluster(s3.used_by(plan().nodes(1).slots(1))).await;
+    let cluster = Cluster::start(s3.used_by(plan().nodes(1).slots(1))).await;
     let client = cluster.client(1);
     let source = "head -c 600000 /dev/zero > large";
     let job = json!({ "language": "bash", "source": source, "outputs": ["large"] });
@@ -110,7 +110,7 @@ async fn results_wait_for_the_storage_without_a_slot() {
 #[test]
 async fn damaged_object_ends_its_job() {
     let s3 = S3::start().await;
-    let mut cluster = cluster(s3.used_by(plan().nodes(1))).await;
+    let mut cluster = Cluster::start(s3.used_by(plan().nodes(1))).await;
     let file = content(1, 1_000);
     put(cluster.client(1), &file).await.expect(201);
     cluster.node(1).kill();

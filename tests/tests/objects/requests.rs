@@ -1,9 +1,9 @@
 //! Servers that lack parts of S3 or lose requests, and settings for a proxy.
 
-use quorun_tests::eventually;
+use quorun_tests::{Cluster, eventually};
 
 use super::server::{Fault, S3};
-use super::{cluster, objects, plan};
+use super::{objects, plan};
 use crate::files::{content, path, put};
 
 #[test]
@@ -12,7 +12,7 @@ async fn server_without_conditions_and_bulk_requests_works() {
     s3.fail(Fault::Basic);
     let proxy = s3.variables()[4].1.clone();
     let plan = s3.used_by(plan().nodes(1)).env("AWS_PROXY_URL", &proxy);
-    let mut cluster = cluster(plan).await;
+    let mut cluster = Cluster::start(plan).await;
     let file = content(1, 1_000);
     put(cluster.any(), &file).await.expect(201);
     assert_eq!(cluster.any().delete(&path(&file)).await.status, 204);
@@ -30,7 +30,7 @@ async fn server_without_conditions_and_bulk_requests_works() {
 async fn failed_requests_are_counted() {
     const ERRORS: &str = "quorun_object_storage_errors_total";
     let s3 = S3::start().await;
-    let cluster = cluster(s3.used_by(plan().nodes(1))).await;
+    let cluster = Cluster::start(s3.used_by(plan().nodes(1))).await;
     let figures = cluster.any().figures().await;
     let counter = figures.all.iter().find(|figure| figure.name == ERRORS);
     assert_eq!(counter.map(|figure| figure.value), Some(0.0));

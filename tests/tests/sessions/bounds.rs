@@ -41,6 +41,16 @@ async fn owner_has_bounded_number_of_sessions() {
 }
 
 #[test]
+async fn concurrent_requests_stay_within_the_number_of_sessions() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).arg("--sessions-per-owner=2")).await;
+    let sent = (0..9).map(|n| cluster.client(n % 3 + 1).post("/v1/sessions", ""));
+    let answers = futures::future::join_all(sent).await;
+    let mut statuses = Vec::from_iter(answers.iter().map(|answer| answer.status.as_u16()));
+    statuses.sort_unstable();
+    assert_eq!(statuses, [201, 201, 409, 409, 409, 409, 409, 409, 409]);
+}
+
+#[test]
 async fn image_is_that_of_a_language() {
     let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let client = cluster.any();

@@ -4,28 +4,27 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use axum::body::Body;
-use axum::extract::Path;
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode, header};
 use quorun_engine::jobs::Details;
+use quorun_engine::languages::registry::LanguageRegistry;
+use quorun_engine::sessions::{self, LANGUAGES, Sessions, Step};
 use quorun_executor::Stream as Std;
 use quorun_ledger::Verdict;
+use quorun_ledger::session::SessionSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::output::{Event, Followed, take_text};
+use super::output::{Event, Followed, Runs, take_text};
 use super::sandbox::Sandbox;
 use super::{Answer, Failure, files, inside};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
-use quorun_http::request::admission;
-use quorun_http::v1::sessions::Guest;
-use quorun_http::v1::sessions::chain::Head;
-use quorun_http::v1::sessions::run::{self, LANGUAGES, Settings, Step};
-use quorun_http::v1::sessions::{self, patience};
+use quorun_http::v1::sessions::SessionClient;
 
 /// Forms of a result, by media type.
 const FORMS: [(&str, &str); 6] = [
@@ -56,9 +55,9 @@ impl Context {
     }
 
     /// Returns the name of a language that may be called by an alias, such as `js`.
-    fn language(guest: &Guest, asked: Option<&str>) -> String {
+    fn language(languages: &LanguageRegistry, asked: Option<&str>) -> String {
         let asked = asked.unwrap_or("python").to_lowercase();
-        let known = guest.app.languages.current();
+        let known = languages.current();
         let known = known.find(&asked);
         known.map_or(asked, |known| known.language.name.clone())
     }
@@ -93,31 +92,41 @@ struct Cell {
     env_vars: Option<BTreeMap<String, String>>,
 }
 
-pub async fn execute(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
-    let cell: Cell = sessions::read(&guest, &headers, body).await?;
-    let found = inside(&guest, &headers).await?;
+pub async fn execute(
+    State(runs): State<Runs>,
+    State(languages): State<LanguageRegistry>,
+    client: SessionClient,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let cell: Cell = client.read(&headers, body).await?;
+    let found = inside(&client, &headers).await?;
     let context = match (&cell.context_id, &cell.language) {
         (Some(_), Some(_)) => {
             let text = "send either context_id or language";
             return Err(Failure::new(StatusCode::BAD_REQUEST, text));
         }
         (Some(id), None) => Context::find(&found.sandbox, id)?,
-        (None, language) => Context::of_language(&Context::language(&guest, language.as_deref())),
+        (None, language) => {
+            Context::of_language(&Context::language(&languages, language.as_deref()))
+        }
     };
-    let step = |_: &mut Settings| Step {
-        code: Some(cell.code.clone()),
-        env: cell.env_vars.clone().unwrap_or_default(),
+    let step = Step {
+        code: Some(cell.code),
+        env: cell.env_vars.unwrap_or_default(),
         ..context.step()
     };
-    let waits = admission::waiting_slot(&guest.app, guest.client)?;
-    let head = run::advance(&guest, &found.id(), step, patience()).await?;
+    let waits = client.requester.waiting_slot()?;
+    let run = client
+        .sessions
+        .run(&client.user, &found.id(), step, sessions::deadline())
+        .await?;
     let running = Running {
-        followed: Followed::new(&guest.app, head.job, true, waits),
+        followed: Followed::new(&runs, run.job, true, waits),
         unsent: Default::default(),
-        guest,
-        head,
+        sessions: client.sessions,
     };
-    let begun = line(&json!({ "type": "number_of_executions", "execution_count": head.run }));
+    let begun = line(&json!({ "type": "number_of_executions", "execution_count": run.id.number }));
     let lines = stream::unfold(Some(running), |running| async move {
         let mut running = running?;
         let (lines, is_over) = running.next().await;
@@ -134,8 +143,7 @@ fn line(message: &Value) -> String {
 
 /// A cell that runs.
 struct Running {
-    guest: Guest,
-    head: Head,
+    sessions: Sessions,
     followed: Followed,
     /// Beginning of a character at the end of each stream.
     unsent: [Vec<u8>; 2],
@@ -156,10 +164,7 @@ impl Running {
                     String::from_utf8_lossy(&std::mem::take(bytes)).into_owned()
                 };
                 let rest = Std::ALL.map(|stream| self.printed(stream, all)).concat();
-                (
-                    rest + &results(&self.guest, self.head, &details).await,
-                    true,
-                )
+                (rest + &results(&self.sessions, &details).await, true)
             }
             Event::Lost(why) => (line(&error("Lost", &why, "")), true),
         }
@@ -174,19 +179,19 @@ impl Running {
             Std::Stdout => "stdout",
             Std::Stderr => "stderr",
         };
-        let now = values::time(self.guest.app.consensus.time_ms());
+        let now = values::time(self.sessions.time_ms());
         line(&json!({ "type": name, "text": text, "timestamp": now }))
     }
 }
 
 /// Returns what a cell has shown, and how it has failed.
-async fn results(guest: &Guest, head: Head, details: &Details) -> String {
-    let shown = match run::shown(guest, head, details).await {
-        Ok(shown) => shown,
-        Err(problem) => return line(&error("Lost", problem.detail(), "")),
+async fn results(sessions: &Sessions, details: &Details) -> String {
+    let report = match sessions.report(details).await {
+        Ok(report) => report,
+        Err(cause) => return line(&error("Lost", &cause.to_string(), "")),
     };
-    let results = shown.results.iter().enumerate().map(|(index, forms)| {
-        let is_main = shown.value == Some(index);
+    let results = report.results.iter().enumerate().map(|(index, forms)| {
+        let is_main = report.value == Some(index);
         let mut result = json!({ "type": "result", "is_main_result": is_main });
         for (kind, name) in FORMS {
             if let Some(form) = forms.get(kind) {
@@ -196,14 +201,14 @@ async fn results(guest: &Guest, head: Head, details: &Details) -> String {
         line(&result)
     });
     let mut lines: String = results.collect();
-    if let Some(raised) = &shown.error {
+    if let Some(raised) = &report.error {
         lines += &line(&error(&raised.name, &raised.value, &raised.traceback));
     } else if let Some(outcome) = &details.job.outcome
         && outcome.verdict != Verdict::Accepted
     {
         let code = outcome.exit_code.map(|code| format!("exit code {code}"));
         let why = outcome.message.clone().or(code).into_iter();
-        let why: Vec<String> = why.chain(shown.not_saved).collect();
+        let why: Vec<String> = why.chain(report.not_saved).collect();
         lines += &line(&error(outcome.verdict.as_str(), &why.join("; "), ""));
     }
     lines
@@ -213,8 +218,8 @@ fn error(name: &str, value: &str, traceback: &str) -> Value {
     json!({ "type": "error", "name": name, "value": value, "traceback": traceback })
 }
 
-pub async fn contexts(guest: Guest, headers: HeaderMap) -> Answer {
-    let found = inside(&guest, &headers).await?;
+pub async fn contexts(client: SessionClient, headers: HeaderMap) -> Answer {
+    let found = inside(&client, &headers).await?;
     let mut contexts = vec![Context::of_language("python")];
     contexts.extend(found.sandbox.contexts);
     Ok(Json(contexts).into_response())
@@ -227,48 +232,80 @@ struct NewContext {
     cwd: Option<String>,
 }
 
-pub async fn create_context(guest: Guest, headers: HeaderMap, body: Body) -> Answer {
-    let request: NewContext = sessions::read(&guest, &headers, body).await?;
-    let found = inside(&guest, &headers).await?;
+pub async fn create_context(
+    State(languages): State<LanguageRegistry>,
+    client: SessionClient,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let request: NewContext = client.read(&headers, body).await?;
+    let found = inside(&client, &headers).await?;
     let context = Context {
         id: Uuid::now_v7().to_string(),
-        language: Context::language(&guest, request.language.as_deref()),
+        language: Context::language(&languages, request.language.as_deref()),
         cwd: request.cwd.unwrap_or_else(|| files::HOME.to_owned()),
     };
-    let step = |settings: &mut Settings| {
-        Sandbox::change(settings, |sandbox| sandbox.contexts.push(context.clone()));
-        context.step()
+    // The run fails if the language or the folder is wrong.
+    client
+        .sessions
+        .apply(&client.user, &found.id(), context.step())
+        .await?;
+    let add = |settings: &mut SessionSettings| {
+        Sandbox::change(settings, |sandbox| {
+            sandbox.contexts.retain(|known| *known != context);
+            sandbox.contexts.push(context.clone());
+        });
     };
-    sessions::change(&guest, &found.id(), step).await?;
+    client
+        .sessions
+        .change(&client.user, &found.id(), &add)
+        .await?;
     Ok(Json(context).into_response())
 }
 
 /// Removes the variables of a context, and the context unless it is kept.
 async fn reset(
-    guest: &Guest,
+    client: &SessionClient,
     headers: &HeaderMap,
     id: &str,
     keep: bool,
 ) -> Result<Response, Failure> {
-    let found = inside(guest, headers).await?;
+    let found = inside(client, headers).await?;
     let context = Context::find(&found.sandbox, id)?;
-    let step = |settings: &mut Settings| {
-        Sandbox::change(settings, |sandbox| {
-            sandbox.contexts.retain(|known| keep || *known != context);
-        });
-        Step {
-            reset: true,
-            ..context.step()
-        }
+    if !keep && found.sandbox.contexts.contains(&context) {
+        let remove = |settings: &mut SessionSettings| {
+            Sandbox::change(settings, |sandbox| {
+                sandbox.contexts.retain(|known| *known != context)
+            });
+        };
+        client
+            .sessions
+            .change(&client.user, &found.id(), &remove)
+            .await?;
+    }
+    let step = Step {
+        reset: true,
+        ..context.step()
     };
-    sessions::change(guest, &found.id(), step).await?;
+    client
+        .sessions
+        .apply(&client.user, &found.id(), step)
+        .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-pub async fn remove_context(guest: Guest, Path(id): Path<String>, headers: HeaderMap) -> Answer {
-    reset(&guest, &headers, &id, false).await
+pub async fn remove_context(
+    client: SessionClient,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Answer {
+    reset(&client, &headers, &id, false).await
 }
 
-pub async fn restart_context(guest: Guest, Path(id): Path<String>, headers: HeaderMap) -> Answer {
-    reset(&guest, &headers, &id, true).await
+pub async fn restart_context(
+    client: SessionClient,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+) -> Answer {
+    reset(&client, &headers, &id, true).await
 }

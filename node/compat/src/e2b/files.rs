@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use axum::body::Body;
-use axum::extract::{FromRef as _, Path, Query};
+use axum::extract::{Path, Query, State};
 use axum::response::IntoResponse;
 use http::{HeaderMap, StatusCode, header};
-use quorun_api::bounded::BoundedVec;
-use quorun_api::submission::FileRequest;
+use quorun_engine::files::Files;
+use quorun_engine::sessions::{Entry, Step};
+use quorun_engine::submission::{Data, DraftFile};
+use quorun_http::v1::sessions::files::send;
 use quorun_ledger::FileHash;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -17,10 +19,7 @@ use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::files::{Uploads, receive};
-use quorun_http::v1::sessions;
-use quorun_http::v1::sessions::Guest;
-use quorun_http::v1::sessions::archive::Entry;
-use quorun_http::v1::sessions::run::{Settings, Step};
+use quorun_http::v1::sessions::SessionClient;
 
 /// Home folder of a sandbox in E2B, which is the folder of the session here.
 pub const HOME: &str = "/home/user";
@@ -83,20 +82,26 @@ pub struct Named {
     path: Option<String>,
 }
 
-pub async fn read(guest: Guest, Query(Named { path }): Query<Named>, headers: HeaderMap) -> Answer {
-    let found = inside(&guest, &headers).await?;
+pub async fn read(
+    client: SessionClient,
+    Query(Named { path }): Query<Named>,
+    headers: HeaderMap,
+) -> Answer {
+    let found = inside(&client, &headers).await?;
     let path = path.unwrap_or_default();
     let own = local(&path).ok_or_else(|| missing(&path))?;
-    Ok(sessions::files::send(&guest, &found.id(), &own).await?)
+    Ok(send(&client, &found.id(), &own).await?)
 }
 
 pub async fn write(
-    guest: Guest,
+    State(uploads): State<Uploads>,
+    State(stored): State<Files>,
+    client: SessionClient,
     Query(Named { path }): Query<Named>,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let found = inside(&guest, &headers).await?;
+    let found = inside(&client, &headers).await?;
     let mut files = BTreeMap::new();
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
@@ -113,25 +118,29 @@ pub async fn write(
             let name = path.as_deref().or(part.file_name()).unwrap_or_default();
             let name = own(name)?;
             let content = Body::from_stream(part);
-            files.insert(name, store(&guest, &HeaderMap::new(), content).await?);
+            files.insert(
+                name,
+                store(&uploads, &stored, &client, &HeaderMap::new(), content).await?,
+            );
         }
     } else {
         let name = own(&path.unwrap_or_default())?;
-        files.insert(name, store(&guest, &headers, body).await?);
+        files.insert(
+            name,
+            store(&uploads, &stored, &client, &headers, body).await?,
+        );
     }
-    let step = |_: &mut Settings| {
-        let files = files.iter().map(|(name, hash)| FileRequest {
-            name: name.clone(),
-            content: None,
-            content_base64: None,
-            sha256: Some(hash.to_string()),
-        });
-        Step {
-            files: Some(BoundedVec(files.collect())),
-            ..Step::default()
-        }
+    let stored = files
+        .iter()
+        .map(|(name, hash)| DraftFile::new(name, Data::Stored(*hash)));
+    let step = Step {
+        files: stored.collect(),
+        ..Step::default()
     };
-    sessions::change(&guest, &found.id(), step).await?;
+    client
+        .sessions
+        .apply(&client.user, &found.id(), step)
+        .await?;
     let written = files.keys().map(
         |name| json!({ "name": last(name), "path": format!("{HOME}/{name}"), "type": "file" }),
     );
@@ -139,11 +148,17 @@ pub async fn write(
 }
 
 /// Stores a file, which may be too large for the memory.
-async fn store(guest: &Guest, headers: &HeaderMap, mut body: Body) -> Result<FileHash, Failure> {
-    let (app, owner) = (&guest.app, guest.principal().owner_name().to_owned());
-    let uploads = Uploads::from_ref(app);
-    let (hash, size) = receive(&uploads, guest.client, &owner, None, headers, &mut body).await?;
-    app.files.add(&owner, hash, size).await?;
+async fn store(
+    uploads: &Uploads,
+    stored: &Files,
+    client: &SessionClient,
+    headers: &HeaderMap,
+    mut body: Body,
+) -> Result<FileHash, Failure> {
+    let owner = client.user.principal.owner_name();
+    let (hash, size) =
+        receive(uploads, client.user.client, owner, None, headers, &mut body).await?;
+    stored.add(owner, hash, size).await?;
     Ok(hash)
 }
 
@@ -163,17 +178,17 @@ struct Request {
 
 /// Answers a call of the service `filesystem.Filesystem`.
 pub async fn call(
-    guest: Guest,
+    client: SessionClient,
     Path(call): Path<String>,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let request: Request = sessions::read(&guest, &headers, body).await?;
-    let id = inside(&guest, &headers).await?.id();
+    let request: Request = client.read(&headers, body).await?;
+    let id = inside(&client, &headers).await?.id();
     let path = &request.path;
     let answer = match call.as_str() {
         "ListDir" => {
-            let files = list(&guest, &id).await?;
+            let files = list(&client, &id).await?;
             let folder = local(path).ok_or_else(|| missing(path))?;
             if !find(&files, &folder, path)?.is_folder() {
                 let text = format!("{} is not a folder", quoted(path));
@@ -183,39 +198,37 @@ pub async fn call(
             let inside = files
                 .iter()
                 .filter(|file| is_below(&file.path, &folder, depth));
-            json!({ "entries": inside.map(shown).collect::<Vec<_>>() })
+            json!({ "entries": inside.map(render).collect::<Vec<_>>() })
         }
         "Stat" => {
-            let files = list(&guest, &id).await?;
+            let files = list(&client, &id).await?;
             let own = local(path).ok_or_else(|| missing(path))?;
-            json!({ "entry": shown(find(&files, &own, path)?) })
+            json!({ "entry": render(find(&files, &own, path)?) })
         }
         "MakeDir" => {
             let own = own(path)?;
-            if find(&list(&guest, &id).await?, &own, path).is_ok() {
+            if find(&list(&client, &id).await?, &own, path).is_ok() {
                 let text = format!("{} exists already", quoted(path));
                 return Err(Failure::new(StatusCode::CONFLICT, text));
             }
-            run(&guest, &id, &["mkdir", "-p", "--", &own]).await?;
-            json!({ "entry": shown(find(&list(&guest, &id).await?, &own, path)?) })
+            run(&client, &id, &["mkdir", "-p", "--", &own]).await?;
+            json!({ "entry": render(find(&list(&client, &id).await?, &own, path)?) })
         }
         "Move" => {
             let (from, to) = (own(&request.source)?, own(&request.destination)?);
-            find(&list(&guest, &id).await?, &from, &request.source)?;
+            find(&list(&client, &id).await?, &from, &request.source)?;
             if let Some((parent, _)) = to.rsplit_once('/') {
-                run(&guest, &id, &["mkdir", "-p", "--", parent]).await?;
+                run(&client, &id, &["mkdir", "-p", "--", parent]).await?;
             }
-            run(&guest, &id, &["mv", "-T", "--", &from, &to]).await?;
-            let files = list(&guest, &id).await?;
-            json!({ "entry": shown(find(&files, &to, &request.destination)?) })
+            run(&client, &id, &["mv", "-T", "--", &from, &to]).await?;
+            let files = list(&client, &id).await?;
+            json!({ "entry": render(find(&files, &to, &request.destination)?) })
         }
         "Remove" => {
-            let own = own(path)?;
-            let step = |_: &mut Settings| Step {
-                removed: vec![own.clone()],
-                ..Step::default()
-            };
-            sessions::change(&guest, &id, step).await?;
+            client
+                .sessions
+                .remove_file(&client.user, &id, own(path)?)
+                .await?;
             json!({})
         }
         call => {
@@ -227,8 +240,8 @@ pub async fn call(
 }
 
 /// Returns all files, beginning with the home folder.
-async fn list(guest: &Guest, id: &str) -> Result<Vec<Entry>, Failure> {
-    let (_, files) = sessions::files::all(guest, id).await?;
+async fn list(client: &SessionClient, id: &str) -> Result<Vec<Entry>, Failure> {
+    let (_, files) = client.sessions.files(&client.user.principal, id).await?;
     Ok([Entry::home()].into_iter().chain(files).collect())
 }
 
@@ -249,7 +262,7 @@ fn is_below(path: &str, folder: &str, depth: usize) -> bool {
 }
 
 /// Returns a file as clients see it.
-fn shown(file: &Entry) -> Value {
+fn render(file: &Entry) -> Value {
     let (kind, letter) = match (file.is_file(), file.is_folder()) {
         (true, _) => ("FILE_TYPE_FILE", '-'),
         (_, true) => ("FILE_TYPE_DIRECTORY", 'd'),
@@ -275,15 +288,15 @@ fn shown(file: &Entry) -> Value {
 }
 
 /// Runs a command that changes files.
-async fn run(guest: &Guest, id: &str, words: &[&str]) -> Result<(), Failure> {
+async fn run(client: &SessionClient, id: &str, words: &[&str]) -> Result<(), Failure> {
     let command = shlex::try_join(words.iter().copied());
     let command =
         command.map_err(|_| Failure::new(StatusCode::BAD_REQUEST, "a path has a null byte"))?;
-    let step = |_: &mut Settings| Step {
-        command: Some(command.clone()),
+    let step = Step {
+        command: Some(command),
         ..Step::default()
     };
-    sessions::change(guest, id, step).await?;
+    client.sessions.apply(&client.user, id, step).await?;
     Ok(())
 }
 

@@ -10,12 +10,11 @@ use url::form_urlencoded::parse;
 use uuid::Uuid;
 
 use super::Answer;
-use super::sandbox::{Found, load};
+use super::sandbox::Found;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::v1::jobs::list::moment;
-use quorun_http::v1::sessions::Guest;
-use quorun_http::v1::sessions::chain;
+use quorun_http::v1::sessions::SessionClient;
 
 /// Maximum number of sandboxes on a page.
 const PAGE: usize = 100;
@@ -79,15 +78,15 @@ impl Filter {
         Ok(filter)
     }
 
-    fn admits(&self, found: &Found, shown: &Value) -> bool {
-        let of_state = |state: &String| shown["state"] == **state;
+    fn admits(&self, found: &Found, rendered: &Value) -> bool {
+        let of_state = |state: &String| rendered["state"] == **state;
         let mut metadata = self.metadata.iter();
         (self.states.is_empty() || self.states.iter().any(of_state))
             && self
                 .template
                 .iter()
                 .all(|template| *template == found.sandbox.template)
-            && found.head.created_ms() >= self.from_ms
+            && found.session.created_ms() >= self.from_ms
             && metadata.all(|(name, value)| found.sandbox.metadata.get(name) == Some(value))
     }
 }
@@ -99,30 +98,32 @@ fn metadata(text: &str) -> BTreeMap<String, String> {
     parse(once.join("&").as_bytes()).into_owned().collect()
 }
 
-pub async fn list(guest: Guest, RawQuery(query): RawQuery) -> Answer {
+pub async fn list(client: SessionClient, RawQuery(query): RawQuery) -> Answer {
     let filter = Filter::read(query.as_deref().unwrap_or_default())?;
     let mut behind = filter.behind;
     let mut page = Vec::new();
     let mut next = None;
     'page: loop {
-        let heads = chain::newest(&guest, PAGE, behind).await?;
-        if heads.is_empty() {
+        let sessions = client
+            .sessions
+            .list(&client.user.principal, behind, PAGE)
+            .await?;
+        if sessions.is_empty() {
             break;
         }
-        for head in heads {
-            // A session may expire meanwhile.
-            let found = load(&guest, head).await.ok().flatten();
-            let shown = found.map(|found| (found.shown(&guest), found));
-            if let Some((shown, found)) = shown
-                && filter.admits(&found, &shown)
+        for session in sessions {
+            let id = session.id;
+            let found = Found::of(&client, session).map(|found| (found.render(&client), found));
+            if let Some((rendered, found)) = found
+                && filter.admits(&found, &rendered)
             {
                 if page.len() == filter.limit {
                     next = behind;
                     break 'page;
                 }
-                page.push(shown);
+                page.push(rendered);
             }
-            behind = Some(head.session);
+            behind = Some(id);
         }
     }
     let mut response = Json(page).into_response();

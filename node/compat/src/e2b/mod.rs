@@ -1,7 +1,8 @@
 //! The API of E2B, under `/e2b`: sandboxes that keep files and variables.
 //!
-//! A sandbox is a session whose settings hold a [`Sandbox`](sandbox::Sandbox). Each call that changes it
-//! is a run of the session, so any node takes the next call.
+//! A sandbox is a session whose settings hold a [`Sandbox`](sandbox::Sandbox). Cells, commands and
+//! changes of files are runs of the session, and the other calls change its record. Any node therefore
+//! takes the next call.
 //!
 //! - `sandbox` creates, finds and ends sandboxes, and `list` lists them.
 //! - `code` runs cells in their contexts.
@@ -27,7 +28,7 @@ use crate::Form;
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, Explanation};
 use quorun_http::render::json::Json;
-use quorun_http::v1::sessions::Guest;
+use quorun_http::v1::sessions::SessionClient;
 use sandbox::Found;
 
 /// Lifetime of a sandbox without a timeout, in seconds. The first version of the call has a shorter one.
@@ -36,9 +37,11 @@ const FIRST_LIFETIME_S: u64 = 15;
 
 pub fn routes() -> Router<App> {
     let create = |lifetime| {
-        post(move |guest: Guest, headers: HeaderMap, body: Body| {
-            sandbox::create(guest, headers, body, lifetime)
-        })
+        post(
+            move |client: SessionClient, headers: HeaderMap, body: Body| {
+                sandbox::create(client, headers, body, lifetime)
+            },
+        )
         .get(list::list)
     };
     let all = Router::new()
@@ -131,18 +134,18 @@ async fn missing() -> Failure {
 }
 
 /// Returns the sandbox that a request is sent to. Its clients take the status 502 as its end.
-async fn inside(guest: &Guest, headers: &HeaderMap) -> Result<Found, Failure> {
+async fn inside(client: &SessionClient, headers: &HeaderMap) -> Result<Found, Failure> {
     let id = headers.get("e2b-sandbox-id");
     let id = id.and_then(|id| id.to_str().ok()).ok_or_else(|| {
         let text = "the header E2b-Sandbox-Id is missing; set E2B_SANDBOX_URL";
         Failure::new(StatusCode::BAD_REQUEST, text)
     })?;
-    let found = sandbox::find(guest, id).await?;
-    let running = found.filter(|found| found.sandbox.is_running(guest));
+    let found = sandbox::find(client, id).await?;
+    let running = found.filter(|found| found.is_running(client));
     running.ok_or_else(|| sandbox::unknown(StatusCode::BAD_GATEWAY, id))
 }
 
-async fn health(guest: Guest, headers: HeaderMap) -> Answer {
-    inside(&guest, &headers).await?;
+async fn health(client: SessionClient, headers: HeaderMap) -> Answer {
+    inside(&client, &headers).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -3,22 +3,39 @@
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use axum::extract::FromRef;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
-use quorun_engine::jobs::{Details, Error};
+use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::streams::input_connection::InputConnection;
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, JobState, NodeId};
 
-use quorun_http::app::App;
+use quorun_http::app::{App, Shutdown};
 
 /// Time without output after which the client gets a sign of life. Writing it also shows whether the
 /// client is still there.
 const QUIET: Duration = Duration::from_secs(5);
+
+/// Services with which a client follows a run.
+#[derive(Clone)]
+pub struct Runs {
+    pub jobs: Jobs,
+    shutdown: Shutdown,
+}
+
+impl FromRef<App> for Runs {
+    fn from_ref(app: &App) -> Self {
+        Self {
+            jobs: Jobs::from_ref(app),
+            shutdown: Shutdown::from_ref(app),
+        }
+    }
+}
 
 /// Event of a run.
 pub enum Event {
@@ -35,7 +52,7 @@ pub enum Event {
 /// If its node dies, another one repeats the run. Clients cannot take output back, so of the output of
 /// the new attempt they get what is behind the output that they have.
 pub struct Followed {
-    app: App,
+    runs: Runs,
     job: JobId,
     events: Pin<Box<dyn Stream<Item = Result<StreamEvent, Error>> + Send>>,
     /// Number of bytes that the client has of each stream.
@@ -51,20 +68,20 @@ pub struct Followed {
 }
 
 impl Followed {
-    pub fn new(app: &App, job: JobId, ends_with_client: bool, waits: Permit) -> Self {
-        let app = app.clone();
+    pub fn new(runs: &Runs, job: JobId, ends_with_client: bool, waits: Permit) -> Self {
+        let runs = runs.clone();
         let cursor = StreamCursor::from_id(None);
-        let events = app.jobs.follow(job, cursor, FollowUntil::End);
-        let closing = app.clone();
+        let events = runs.jobs.follow(job, cursor, FollowUntil::End);
+        let closing = runs.clone();
         Self {
             events: Box::pin(events),
-            app,
+            runs,
             job,
             sent: [0; 2],
             ends_with_client,
             input: None,
             is_interactive: false,
-            closing: async move { closing.shutdown_grace_over().await }.boxed(),
+            closing: async move { closing.shutdown.grace_over().await }.boxed(),
             over: false,
             _waits: waits,
         }
@@ -114,7 +131,7 @@ impl Followed {
                     attempt,
                     node: Some(node),
                 } if self.is_interactive && self.input.is_none() => {
-                    self.input = open_input(&self.app, self.job, (node, attempt)).await;
+                    self.input = open_input(&self.runs, self.job, node, attempt).await;
                 }
                 JobEvent::Finished(details) => {
                     self.over = true;
@@ -128,25 +145,26 @@ impl Followed {
 
 /// Opens the input of an attempt, unless it is over before.
 async fn open_input(
-    app: &App,
+    runs: &Runs,
     job: JobId,
-    (node, attempt): (NodeId, u32),
+    node: NodeId,
+    attempt: u32,
 ) -> Option<InputConnection> {
-    let opened = app.jobs.open_input(node, (job, attempt));
+    let opened = runs.jobs.open_input(node, (job, attempt));
     tokio::time::timeout(QUIET, opened).await.ok()?.ok()
 }
 
 /// Opens the input of a run once it has begun. Returns `None` if it has ended.
-pub async fn input(app: &App, job: JobId) -> Option<InputConnection> {
+pub async fn input(runs: &Runs, job: JobId) -> Option<InputConnection> {
     let cursor = StreamCursor::from_id(None);
-    let mut events = pin!(app.jobs.follow(job, cursor, FollowUntil::End));
+    let mut events = pin!(runs.jobs.follow(job, cursor, FollowUntil::End));
     while let Some(Ok((event, _))) = events.next().await {
         match event {
             JobEvent::State {
                 state: JobState::Running,
                 attempt,
                 node: Some(node),
-            } => return open_input(app, job, (node, attempt)).await,
+            } => return open_input(runs, job, node, attempt).await,
             JobEvent::Finished(_) => return None,
             _ => {}
         }
@@ -170,8 +188,8 @@ impl Drop for Followed {
         if self.over || !self.ends_with_client {
             return;
         }
-        let (app, job) = (self.app.clone(), self.job);
-        tokio::spawn(async move { app.jobs.cancel(job).await.map(drop) });
+        let (runs, job) = (self.runs.clone(), self.job);
+        tokio::spawn(async move { runs.jobs.cancel(job).await.map(drop) });
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use axum::body::Body;
-use axum::extract::Path;
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -14,24 +14,21 @@ use quorun_api::submission::LimitsRequest;
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::Details;
 use quorun_engine::limits::LEAST;
+use quorun_engine::sessions::{self, Run, Sessions, Step};
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobId, JobState, Verdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::output::{Event, Followed, input};
+use super::output::{Event, Followed, Runs, input};
 use super::sandbox::Found;
 use super::{Answer, Failure, connect, files, inside};
 use crate::ended::Ended;
-use quorun_http::app::App;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
-use quorun_http::request::{admission, body};
-use quorun_http::v1::sessions::Guest;
-use quorun_http::v1::sessions::chain::{self, Head};
-use quorun_http::v1::sessions::run::{self, Settings, Step};
-use quorun_http::v1::sessions::{self, patience};
+use quorun_http::request::body;
+use quorun_http::v1::sessions::SessionClient;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -62,43 +59,43 @@ struct Request {
 
 /// Answers a call of the service `process.Process`.
 pub async fn call(
-    guest: Guest,
+    State(runs): State<Runs>,
+    client: SessionClient,
     Path(call): Path<String>,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
     let is_stream = matches!(call.as_str(), "Start" | "Connect");
     let request: Request = if is_stream {
-        let limit = guest.app.options.ceilings.largest_json();
+        let limit = client.requester.largest_body();
         connect::read(&body::whole(&headers, body, limit).await?)?
     } else {
-        sessions::read(&guest, &headers, body).await?
+        client.read(&headers, body).await?
     };
-    let found = inside(&guest, &headers).await?;
-    let waits = || admission::waiting_slot(&guest.app, guest.client);
+    let found = inside(&client, &headers).await?;
+    let waits = || client.requester.waiting_slot();
     match call.as_str() {
-        "Start" => start(&guest, &headers, &found, request, waits()?).await,
+        "Start" => start(&runs, &client, &headers, &found, request, waits()?).await,
         "Connect" => {
-            let job = job(&guest, found.head, &request).await?;
-            let run = request.process.pid.unwrap_or_default();
-            Ok(follow(&guest.app, (run, job), false, waits()?))
+            let run = run_of(&client, &found, &request).await?;
+            Ok(follow(&runs, run, false, waits()?))
         }
-        "List" => list(&guest, found.head).await,
+        "List" => list(&client.sessions, Run::last_of(&found.session)).await,
         "SendInput" => {
-            let job = job(&guest, found.head, &request).await?;
+            let job = run_of(&client, &found, &request).await?.job;
             let input = request.input.stdin;
             let input = input.and_then(|input| BASE64.decode(input).ok());
             let wrong = || ApiError::invalid("input.stdin", "input.stdin is missing or not base64");
             let input = input.ok_or_else(wrong)?;
-            send(&guest, job, InputEvent::Stdin(input.into())).await
+            send(&runs, job, InputEvent::Stdin(input.into())).await
         }
         "CloseStdin" => {
-            let job = job(&guest, found.head, &request).await?;
-            send(&guest, job, InputEvent::Eof).await
+            let job = run_of(&client, &found, &request).await?.job;
+            send(&runs, job, InputEvent::Eof).await
         }
         "SendSignal" => {
-            let job = job(&guest, found.head, &request).await?;
-            guest.app.jobs.cancel(job).await.map_err(|_| ended())?;
+            let job = run_of(&client, &found, &request).await?.job;
+            runs.jobs.cancel(job).await.map_err(|_| ended())?;
             Ok(Json(json!({})).into_response())
         }
         call => {
@@ -115,10 +112,12 @@ fn ended() -> Failure {
     )
 }
 
-/// Returns the job of the process that a request names.
-async fn job(guest: &Guest, head: Head, request: &Request) -> Result<JobId, Failure> {
+/// Returns the run of the process that a request names.
+async fn run_of(client: &SessionClient, found: &Found, request: &Request) -> Result<Run, Failure> {
     let pid = request.process.pid.ok_or_else(ended)?;
-    chain::job_of(guest, head, "pid", pid)
+    client
+        .sessions
+        .run_of(&found.session, "pid", pid)
         .await
         .map_err(|_| ended())
 }
@@ -135,7 +134,8 @@ fn command(process: &Process) -> Result<String, ApiError> {
 }
 
 async fn start(
-    guest: &Guest,
+    runs: &Runs,
+    client: &SessionClient,
     headers: &HeaderMap,
     found: &Found,
     request: Request,
@@ -146,13 +146,13 @@ async fn start(
         return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
     }
     let command = command(&request.process)?;
-    let most = guest.app.options.ceilings.limits.wall_ms;
+    let most = client.sessions.most_limits().wall_ms;
     let asked = headers.get("connect-timeout-ms");
     let asked = asked.and_then(|asked| asked.to_str().ok()?.parse::<u64>().ok());
     let wall_ms = asked.map(|asked| asked.clamp(LEAST.wall_ms, most));
-    let step = |_: &mut Settings| Step {
-        command: Some(command.clone()),
-        env: request.process.envs.clone(),
+    let step = Step {
+        command: Some(command),
+        env: request.process.envs,
         cwd: files::cwd(request.process.cwd.as_deref()),
         interactive: request.stdin,
         limits: LimitsRequest {
@@ -161,35 +161,33 @@ async fn start(
         },
         ..Step::default()
     };
-    let head = run::advance(guest, &found.id(), step, patience()).await?;
-    Ok(follow(
-        &guest.app,
-        (head.run, head.job),
-        request.stdin,
-        waits,
-    ))
+    let run = client
+        .sessions
+        .run(&client.user, &found.id(), step, sessions::deadline())
+        .await?;
+    Ok(follow(runs, run, request.stdin, waits))
 }
 
 /// Answers with what a run prints. It goes on if the client leaves.
-fn follow(app: &App, (run, job): (u32, JobId), is_interactive: bool, waits: Permit) -> Response {
-    let followed = Followed::new(app, job, false, waits);
+fn follow(runs: &Runs, run: Run, is_interactive: bool, waits: Permit) -> Response {
+    let followed = Followed::new(runs, run.job, false, waits);
     let followed = if is_interactive {
         followed.interactive()
     } else {
         followed
     };
-    let begun = connect::message(&json!({ "event": { "start": { "pid": run } } }));
+    let begun = connect::message(&json!({ "event": { "start": { "pid": run.id.number } } }));
     let frames = stream::unfold(Some(followed), |followed| async move {
         let mut followed = followed?;
         let event = followed.next().await;
         let is_over = matches!(event, Event::Ended(_) | Event::Lost(_));
-        Some((shown(event), (!is_over).then_some(followed)))
+        Some((render(event), (!is_over).then_some(followed)))
     });
     let frames = stream::iter([begun]).chain(frames).map(Ok::<_, Infallible>);
     connect::stream(Body::from_stream(frames))
 }
 
-fn shown(event: Event) -> bytes::Bytes {
+fn render(event: Event) -> bytes::Bytes {
     let event = match event {
         Event::Output(stream, data) => {
             let name = match stream {
@@ -236,28 +234,26 @@ fn end(details: &Details) -> bytes::Bytes {
     [last, connect::end(None)].concat().into()
 }
 
-async fn list(guest: &Guest, head: Head) -> Answer {
-    let jobs = &guest.app.jobs;
+async fn list(sessions: &Sessions, last: Run) -> Answer {
     let mut processes = Vec::new();
-    if jobs.get(head.job, true).await?.job.state != JobState::Finished {
-        let spec = jobs.submitted(head.job).await?;
-        let command = run::request(guest, &spec).await?.command;
+    if sessions.details(last).await?.job.state != JobState::Finished {
+        let command = sessions.source(last).await?.command;
         processes.extend(command.map(|command| {
             let config = json!({ "cmd": "/bin/bash", "args": ["-l", "-c", command] });
-            json!({ "pid": head.run, "config": config })
+            json!({ "pid": last.id.number, "config": config })
         }));
     }
     Ok(Json(json!({ "processes": processes })).into_response())
 }
 
 /// Sends input to a command, once it runs.
-async fn send(guest: &Guest, job: JobId, event: InputEvent) -> Answer {
-    let jobs = &guest.app.jobs;
+async fn send(runs: &Runs, job: JobId, event: InputEvent) -> Answer {
+    let jobs = &runs.jobs;
     if jobs.is_interactive(job).await? != Some(true) {
         let text = "the command was started without stdin";
         return Err(Failure::new(StatusCode::BAD_REQUEST, text));
     }
-    let input = input(&guest.app, job).await;
+    let input = input(runs, job).await;
     let sent = input.ok_or_else(ended)?.send(event).await;
     sent.map_err(|lost| Failure::new(StatusCode::SERVICE_UNAVAILABLE, lost.to_string()))?;
     Ok(Json(json!({})).into_response())

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
+use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -23,14 +24,13 @@ use quorun_ledger::{IdempotencyKey, JobId, JobState};
 use serde_json::{Map, Value, json};
 
 use quorun_http::access::Caller;
-use quorun_http::app::App;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
-use quorun_http::request::{admission, body, idempotency};
-use quorun_http::v1::sessions::Guest;
+use quorun_http::request::{body, idempotency};
+use quorun_http::v1::sessions::SessionClient;
 use request::{Fault, LEGACY, Request, TASKS};
-use tools::{Call, Tool};
+use tools::{Call, Services, Tool};
 
 /// Time for which clients may keep lists, in milliseconds.
 const TTL_MS: u64 = 60_000;
@@ -42,17 +42,26 @@ const TASK_AFTER: Duration = Duration::from_secs(5);
 const INSTRUCTIONS: &str = "Runs code in isolated sandboxes without network. Use run_code for a program that stands alone, and a session for several steps that share files and variables.";
 
 /// Handles a message.
-pub async fn serve(guest: Guest, headers: HeaderMap, body: Body) -> Result<Response, ApiError> {
-    let app = &guest.app;
-    let waits = admission::waiting_slot(app, guest.client)?;
-    let bytes = body::whole(&headers, body, app.options.ceilings.largest_json()).await?;
+pub async fn serve(
+    State(services): State<Services>,
+    client: SessionClient,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Response, ApiError> {
+    let waits = client.requester.waiting_slot()?;
+    let bytes = body::whole(
+        &headers,
+        body,
+        services.submissions.ceilings().largest_json(),
+    )
+    .await?;
     let Ok(message) = serde_json::from_slice::<Value>(&bytes) else {
         let fault = Fault::new(StatusCode::BAD_REQUEST, -32700, "the body is not JSON");
         return Ok(fault.answer(&Value::Null));
     };
     drop(bytes);
     if let Value::Array(messages) = message {
-        let answers = batch(&guest, &headers, messages).await;
+        let answers = batch(&services, &client, &headers, messages).await;
         return Ok(answers.unwrap_or_else(|fault| fault.answer(&Value::Null)));
     }
     if is_notification(&message) {
@@ -68,7 +77,7 @@ pub async fn serve(guest: Guest, headers: HeaderMap, body: Body) -> Result<Respo
         key = idempotency::idempotency(&headers, || message["params"].clone())?;
         token = message["params"]["_meta"].get("progressToken").cloned();
     }
-    let result = match begin(guest, request, key) {
+    let result = match begin(services.clone(), client, request, key) {
         Ok(result) => match token {
             Some(token) => return Ok(with_progress(result, id, token, waits)),
             None => result.await,
@@ -84,19 +93,25 @@ pub async fn serve(guest: Guest, headers: HeaderMap, body: Body) -> Result<Respo
 /// Result of a request that is under way.
 type Pending = BoxFuture<'static, Result<Value, Fault>>;
 
-fn begin(guest: Guest, request: Request, key: Option<IdempotencyKey>) -> Result<Pending, Fault> {
+fn begin(
+    services: Services,
+    client: SessionClient,
+    request: Request,
+    key: Option<IdempotencyKey>,
+) -> Result<Pending, Fault> {
     if request.method == "tools/call" {
-        return call(guest, request, key);
+        return call(services, client, request, key);
     }
     Ok(Box::pin(async move {
-        let result = answer(&guest.app, &guest.caller, &request).await?;
+        let result = answer(&services, &client.requester.caller, &request).await?;
         Ok(request.complete(result))
     }))
 }
 
 /// Handles the messages of a batch one after the other. Only the oldest revision has batches.
 async fn batch(
-    guest: &Guest,
+    services: &Services,
+    client: &SessionClient,
     headers: &HeaderMap,
     messages: Vec<Value>,
 ) -> Result<Response, Fault> {
@@ -116,7 +131,15 @@ async fn batch(
     }
     let mut answers = Vec::new();
     for message in messages.iter().filter(|message| !is_notification(message)) {
-        let result = async { begin(guest.clone(), Request::new(message, headers)?, None)?.await };
+        let result = async {
+            begin(
+                services.clone(),
+                client.clone(),
+                Request::new(message, headers)?,
+                None,
+            )?
+            .await
+        };
         answers.push(match result.await {
             Ok(result) => response(&message["id"], &result),
             Err(fault) => fault.into_message(&message["id"]),
@@ -137,7 +160,7 @@ fn server_info() -> Value {
 }
 
 /// Returns the result of a request that calls no tool.
-async fn answer(app: &App, caller: &Caller, request: &Request) -> Result<Value, Fault> {
+async fn answer(services: &Services, caller: &Caller, request: &Request) -> Result<Value, Fault> {
     let params = &request.params;
     match (request.method.as_str(), request.modern) {
         ("initialize", false) => {
@@ -160,7 +183,7 @@ async fn answer(app: &App, caller: &Caller, request: &Request) -> Result<Value, 
             "cacheScope": "public",
         })),
         ("tools/list", modern) => {
-            let mut list = json!({ "tools": tools::list(app) });
+            let mut list = json!({ "tools": tools::list(services) });
             if modern {
                 list["ttlMs"] = TTL_MS.into();
                 list["cacheScope"] = "public".into();
@@ -173,13 +196,13 @@ async fn answer(app: &App, caller: &Caller, request: &Request) -> Result<Value, 
             }
             let id = params.get("taskId").and_then(Value::as_str);
             let id: JobId = id.and_then(|id| id.parse().ok()).ok_or_else(unknown_task)?;
-            let details = app.jobs.get(id, false).await.map_err(task_fault)?;
+            let details = services.jobs.get(id, false).await.map_err(task_fault)?;
             if !caller.sees(&details.job) {
                 return Err(unknown_task());
             }
             match request.method.as_str() {
                 "tasks/get" => Ok(task(&details)),
-                "tasks/cancel" => match app.jobs.cancel(id).await {
+                "tasks/cancel" => match services.jobs.cancel(id).await {
                     Ok(_) | Err(JobError::AlreadyFinished(_)) => Ok(json!({})),
                     Err(error) => Err(task_fault(error)),
                 },
@@ -239,7 +262,7 @@ fn task(details: &quorun_engine::jobs::Details) -> Value {
 
 /// Cancels the job of a call whose client has left.
 struct Guard {
-    app: App,
+    services: Services,
     job: Arc<Mutex<Option<JobId>>>,
 }
 
@@ -251,14 +274,19 @@ impl Drop for Guard {
             .unwrap_or_else(PoisonError::into_inner)
             .take();
         if let Some(job) = job {
-            let app = self.app.clone();
-            tokio::spawn(async move { app.jobs.cancel(job).await.map(drop) });
+            let services = self.services.clone();
+            tokio::spawn(async move { services.jobs.cancel(job).await.map(drop) });
         }
     }
 }
 
 /// Calls a tool. With an idempotency key, the client can repeat the call at another node.
-fn call(guest: Guest, mut request: Request, key: Option<IdempotencyKey>) -> Result<Pending, Fault> {
+fn call(
+    services: Services,
+    client: SessionClient,
+    mut request: Request,
+    key: Option<IdempotencyKey>,
+) -> Result<Pending, Fault> {
     let name = request
         .params
         .get("name")
@@ -274,12 +302,12 @@ fn call(guest: Guest, mut request: Request, key: Option<IdempotencyKey>) -> Resu
     let started = Arc::<Mutex<Option<JobId>>>::default();
     // Only in this revision does a closed connection mean that the call is to end.
     let guard = request.modern.then(|| Guard {
-        app: guest.app.clone(),
+        services: services.clone(),
         job: Arc::clone(&started),
     });
-    let app = guest.app.clone();
     let call = Call {
-        guest,
+        services: services.clone(),
+        client,
         key,
         started: Arc::clone(&started),
         until: request.knows_tasks().then(|| Instant::now() + TASK_AFTER),
@@ -287,7 +315,7 @@ fn call(guest: Guest, mut request: Request, key: Option<IdempotencyKey>) -> Resu
     Ok(Box::pin(async move {
         let result = tokio::select! {
             biased;
-            () = app.closing.cancelled() => None,
+            () = services.shutdown.begun() => None,
             result = call.run(tool, arguments) => Some(result),
         };
         // What has ended, or goes on without this node, is not cancelled.

@@ -4,24 +4,46 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorun_api::session::RunRequest;
+use axum::extract::FromRef;
 use quorun_api::submission::LimitsRequest;
-use quorun_engine::jobs::Details;
-use quorun_engine::submission::{Data, Draft, DraftFile};
+use quorun_engine::jobs::{Details, Jobs};
+use quorun_engine::languages::registry::LanguageRegistry;
+use quorun_engine::sessions::{LANGUAGES, Step};
+use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_ledger::{IdempotencyKey, JobId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::results::{of_job, of_run, shortened, text};
-use quorun_http::app::App;
+use quorun_http::app::{App, Shutdown};
 use quorun_http::error::ApiError;
-use quorun_http::v1::sessions::{self, Guest, run};
+use quorun_http::v1::sessions::{SessionClient, render_run};
 
 /// Maximum size of a file that a tool reads, in bytes.
 const MAX_READ: u64 = 8 << 20;
 /// Maximum time for a tool.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Services that the tools use beside sessions.
+#[derive(Clone)]
+pub struct Services {
+    pub jobs: Jobs,
+    pub languages: LanguageRegistry,
+    pub submissions: Submissions,
+    pub shutdown: Shutdown,
+}
+
+impl FromRef<App> for Services {
+    fn from_ref(app: &App) -> Self {
+        Self {
+            jobs: app.jobs.clone(),
+            languages: app.languages.clone(),
+            submissions: app.submissions.clone(),
+            shutdown: Shutdown::from_ref(app),
+        }
+    }
+}
 
 /// A tool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +120,7 @@ impl Tool {
                 &["language", "code"],
             ),
             Self::CreateSession => (
-                json!({ "language": { "type": "string", "enum": run::LANGUAGES, "default": "python" } }),
+                json!({ "language": { "type": "string", "enum": LANGUAGES, "default": "python" } }),
                 &[],
             ),
             Self::RunInSession => (
@@ -121,8 +143,8 @@ impl Tool {
 }
 
 /// Returns the descriptions of all tools.
-pub fn list(app: &App) -> Vec<Value> {
-    let current = app.languages.current();
+pub fn list(services: &Services) -> Vec<Value> {
+    let current = services.languages.current();
     let languages: Vec<&str> = current
         .all()
         .filter(|known| !known.disabled)
@@ -170,7 +192,8 @@ pub enum Answer {
 
 /// A call of a tool.
 pub struct Call {
-    pub guest: Guest,
+    pub services: Services,
+    pub client: SessionClient,
     /// Key by which the client repeats the call.
     pub key: Option<IdempotencyKey>,
     /// Job of the call, once it has one.
@@ -198,7 +221,7 @@ impl Call {
     }
 
     fn limits(&self, timeout_ms: Option<u64>) -> LimitsRequest {
-        let most = &self.guest.app.options.ceilings.limits;
+        let most = &self.services.submissions.ceilings().limits;
         let wall_ms = timeout_ms.unwrap_or(10_000).clamp(1, most.wall_ms);
         LimitsRequest {
             cpu_ms: Some(wall_ms.min(most.cpu_ms)),
@@ -208,9 +231,9 @@ impl Call {
     }
 
     async fn run_code(&self, arguments: RunCode) -> Result<Answer, ApiError> {
-        let guest = &self.guest;
-        let source = guest
-            .app
+        let requester = &self.client.requester;
+        let source = self
+            .services
             .submissions
             .rules()
             .language(&arguments.language)?
@@ -227,25 +250,25 @@ impl Call {
             labels: vec!["mcp".to_owned()],
             ..Draft::default()
         };
-        let permit = guest.admit_without_body(false).await?.place;
-        let (submissions, caller) = (&guest.app.submissions, guest.principal());
+        let permit = requester.admit_without_body(false).await?.place;
+        let (submissions, caller) = (&self.services.submissions, requester.principal());
         let accepted = submissions
             .submit(&caller, permit, draft, self.key.clone())
             .await?;
         self.start(accepted.job);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let deadline = self.until.unwrap_or(deadline);
-        match self.guest.app.jobs.wait(accepted.job, deadline).await? {
+        match self.services.jobs.wait(accepted.job, deadline).await? {
             Some(details) => Ok(Answer::Result(of_job(&details))),
             None if self.until.is_none() => {
                 let job = accepted.job;
                 let late = format!(
-                    "the program has not ended within {PATIENCE:?}, and goes on as job {job}"
+                    "the program has not ended within {TIMEOUT:?}, and goes on as job {job}"
                 );
                 Ok(Answer::Result(text(&late, true)))
             }
             None => Ok(Answer::Task(Box::new(
-                self.guest.app.jobs.get(accepted.job, true).await?,
+                self.services.jobs.get(accepted.job, true).await?,
             ))),
         }
     }
@@ -255,44 +278,46 @@ impl Call {
     }
 
     async fn in_session(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
-        let guest = &self.guest;
+        let SessionClient { sessions, user, .. } = &self.client;
         let id = arguments.session_id.as_str();
         match tool {
             Tool::CreateSession => {
-                let settings = run::Settings {
-                    language: arguments.language.unwrap_or_else(|| "python".to_owned()),
-                    idle_s: sessions::IDLE_S,
-                    labels: vec!["mcp".to_owned()],
-                    ..run::Settings::default()
-                };
-                let head = run::create(guest, settings, run::Step::default()).await?;
-                run::finished(guest, head.job, Instant::now() + PATIENCE).await?;
-                let id = head.session.to_string();
+                let mut settings = sessions.default_settings();
+                settings.language = arguments.language.unwrap_or(settings.language);
+                settings.labels = vec!["mcp".to_owned()];
+                let id = sessions
+                    .create(user, settings, Step::default())
+                    .await?
+                    .id
+                    .to_string();
                 let mut result = text(&format!("session_id: {id}"), false);
                 result["structuredContent"] = json!({ "session_id": id });
                 Ok(result)
             }
             Tool::RunInSession => {
-                let request = RunRequest {
+                let step = Step {
                     code: Some(arguments.code),
                     limits: self.limits(arguments.timeout_ms),
-                    ..RunRequest::default()
+                    key: self.key.clone(),
+                    ..Step::default()
                 };
-                let deadline = Instant::now() + PATIENCE;
-                let key = self.key.clone();
-                let head = sessions::begin(guest, id, request, key, deadline).await?;
-                self.start(head.job);
-                let details = sessions::run_at(guest, head, deadline).await?;
-                Ok(of_run(&run::shown(guest, head, &details).await?, &details))
+                let deadline = Instant::now() + TIMEOUT;
+                let run = sessions.run(user, id, step, deadline).await?;
+                self.start(run.job);
+                let details = sessions.wait(run, deadline).await?;
+                Ok(of_run(
+                    &render_run(sessions, run, &details).await?,
+                    &details,
+                ))
             }
             Tool::ReadFile => {
-                let (archive, file) = sessions::files::find(guest, id, &arguments.path).await?;
+                let (archive, file) = sessions.file(&user.principal, id, &arguments.path).await?;
                 if file.size > MAX_READ {
-                    let said = format!(
+                    let hint = format!(
                         "the file has {} bytes; run code that reads a part of it",
                         file.size
                     );
-                    return Ok(text(&said, true));
+                    return Ok(text(&hint, true));
                 }
                 let content = archive.content(&file, 0, file.size).await?;
                 Ok(match std::str::from_utf8(&content) {
@@ -303,18 +328,20 @@ impl Call {
             Tool::WriteFile => {
                 let content = arguments.content.into_bytes();
                 let size = content.len();
-                sessions::files::write_file(guest, id, &arguments.path, content.into()).await?;
+                sessions
+                    .write_file(user, id, &arguments.path, content.into())
+                    .await?;
                 Ok(text(
                     &format!("{size} bytes written to {}", arguments.path),
                     false,
                 ))
             }
             Tool::CloseSession => {
-                sessions::close(guest, id).await?;
+                sessions.remove(&user.principal, id).await?;
                 Ok(text("the session is closed", false))
             }
             Tool::ListLanguages | Tool::RunCode => {
-                let current = self.guest.app.languages.current();
+                let current = self.services.languages.current();
                 let known = current.all().filter(|known| !known.disabled);
                 let lines =
                     known.map(|known| format!("{}: {}", known.language.name, known.language.title));

@@ -178,8 +178,10 @@ impl Jobs {
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
                 // Propose all jobs at once. The proposer batches what is there, in this order.
-                let submitted =
-                    join_all(jobs.into_iter().map(|(spec, key)| inner.submit(spec, key)));
+                let submitted = join_all(
+                    jobs.into_iter()
+                        .map(|(spec, key)| inner.submit(spec, key, None)),
+                );
                 let submitted = submitted.await;
                 for error in submitted.iter().filter_map(|item| item.as_ref().err()) {
                     inner.count_failure(error);

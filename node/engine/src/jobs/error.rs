@@ -52,6 +52,22 @@ pub enum Error {
     /// The owner has reached a limit of its token.
     #[error(transparent)]
     OwnerBusy(#[from] OwnerBusy),
+    /// The owner has the maximum number of sessions.
+    #[error("this owner has {limit} sessions, which is the most (--sessions-per-owner)")]
+    TooManySessions {
+        /// Maximum number of sessions.
+        limit: u64,
+    },
+    /// The owner's files and sessions exceed their quota, so no run can begin.
+    #[error(
+        "the files and sessions of this owner hold {bytes} bytes, which is more than {limit} (--files-per-owner-mb); remove some of them"
+    )]
+    SessionQuota {
+        /// Their size, in bytes.
+        bytes: u64,
+        /// Maximum size, in bytes.
+        limit: u64,
+    },
     /// The disk of this node's data folder has too little free space.
     #[error(transparent)]
     DiskFull(#[from] Low),
@@ -142,6 +158,8 @@ impl Error {
             Rejection::OwnerBusy { jobs, limit } => busy("jobs", jobs, limit),
             Rejection::OwnerQueueFull { jobs, limit } => busy("queue.jobs", jobs, limit),
             Rejection::OwnerQueueHeavy { bytes, limit } => busy("queue.bytes", bytes, limit),
+            Rejection::TooManySessions { limit } => Self::TooManySessions { limit },
+            Rejection::FileQuota { bytes, limit } => Self::SessionQuota { bytes, limit },
             _ => return None,
         })
     }

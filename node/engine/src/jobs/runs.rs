@@ -16,7 +16,7 @@ use crate::ledger;
 
 /// Time after which this node proposes the run itself, because the other one may have failed. The
 /// ledger accepts a job once, whoever proposes it.
-const PATIENCE: Duration = Duration::from_millis(250);
+const FORWARD_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Proposes the runs of sessions whose interpreter is on this node. The worker does that.
 pub trait RunSubmitter: Send + Sync {
@@ -68,7 +68,7 @@ impl Inner {
     }
 
     async fn forward(&self, node: NodeId, run: &Submission) -> Forwarded {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + FORWARD_TIMEOUT;
         let open = async {
             let mut peer = self.consensus.peer(node)?;
             let opened = Exchange::open(node, |requests| peer.submit_runs(requests));
@@ -103,12 +103,12 @@ impl Inner {
         tokio::select! {
             forwarded = asked => forwarded.unwrap_or(Forwarded::Unknown),
             // This node often applies the entry before the reply arrives.
-            Some(reply) = self.shown(run.id, &mut watch) => Forwarded::Answered(reply),
+            Some(reply) = self.until_accepted(run.id, &mut watch) => Forwarded::Answered(reply),
         }
     }
 
     /// Waits until this node's ledger has accepted a job.
-    async fn shown(&self, job: JobId, watch: &mut Watch) -> Option<Reply> {
+    async fn until_accepted(&self, job: JobId, watch: &mut Watch) -> Option<Reply> {
         loop {
             watch.changed().await;
             let found = ledger::read_few(&self.consensus, move |view| view.job(job));

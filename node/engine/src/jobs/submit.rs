@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use futures::future::BoxFuture;
+use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{
     Command, IdempotencyKey, JobId, JobSpec, Owner, Priority, Rejection, Reply, Submission,
     SubmissionResult,
@@ -13,6 +14,7 @@ use tracing::info;
 
 use super::{Error, Inner, Jobs, early_node, key_of_item};
 use crate::admission::Permit;
+use crate::caller::Principal;
 use crate::jobs::watchers::Watch;
 use crate::languages::registry::Refused;
 use crate::ledger;
@@ -26,6 +28,20 @@ pub struct Accepted {
     /// Watch that was registered before the job was proposed, so that it misses no event. `None` if
     /// the submission joined an earlier job.
     pub(super) watch: Option<Watch>,
+}
+
+impl Accepted {
+    /// Returns whether the submission has joined an earlier job.
+    pub(crate) const fn joined(&self) -> bool {
+        self.watch.is_none()
+    }
+}
+
+/// Session that is created together with a job, its first run.
+pub(crate) struct NewSession {
+    pub settings: SessionSettings,
+    /// Maximum number of the owner's sessions.
+    pub max_sessions: u64,
 }
 
 /// Reservation for a submission on its way to the queue. It is held from the arrival of the
@@ -97,8 +113,19 @@ impl Jobs {
     pub fn submit(
         &self,
         permit: SubmissionPermit,
+        spec: JobSpec,
+        key: Option<IdempotencyKey>,
+    ) -> BoxFuture<'_, Result<Accepted, Error>> {
+        self.submit_with(permit, spec, key, None)
+    }
+
+    /// Like [`submit`](Self::submit), for a job that may create a session.
+    pub(crate) fn submit_with(
+        &self,
+        permit: SubmissionPermit,
         mut spec: JobSpec,
         key: Option<IdempotencyKey>,
+        session: Option<NewSession>,
     ) -> BoxFuture<'_, Result<Accepted, Error>> {
         Box::pin(async move {
             permit.set_owner(&mut spec);
@@ -106,7 +133,7 @@ impl Jobs {
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
                 let _span = permit.trace.map(|trace| trace.span("commit submission"));
-                let submitted = inner.submit(spec, key).await;
+                let submitted = inner.submit(spec, key, session).await;
                 drop(permit);
                 submitted
             });
@@ -129,12 +156,13 @@ impl Jobs {
     pub fn admit<'a>(
         &'a self,
         began: Instant,
-        (owner, max_priority): (Option<Owner>, Priority),
+        caller: &'a Principal,
         key: Option<&'a str>,
         bytes: u64,
         body: Permit,
     ) -> BoxFuture<'a, Result<SubmissionPermit, Error>> {
         Box::pin(async move {
+            let (owner, max_priority) = (caller.owner(), caller.max_priority());
             let granted = self.inner.admit(owner.as_ref(), key, bytes).await;
             if let Err(error) = granted {
                 self.inner.count_failure(&error);
@@ -214,15 +242,24 @@ impl Inner {
         &self,
         spec: JobSpec,
         key: Option<IdempotencyKey>,
+        session: Option<NewSession>,
     ) -> Result<Accepted, Error> {
         self.check_language(&spec, key.as_ref()).await?;
         let id = JobId::new(uuid::Uuid::now_v7());
         let language = spec.language.clone();
         let owner = spec.owner.clone();
         let watch = self.watchers.watch(id);
-        let reply = match early_node(&spec) {
-            Some(node) => self.submit_run(node, Submission { id, spec, key }).await?,
-            None => self.propose(Command::Submit { id, spec, key }, id).await?,
+        let reply = match (session, early_node(&spec)) {
+            (Some(session), _) => {
+                let command = Command::CreateSession {
+                    first: Box::new(Submission { id, spec, key }),
+                    settings: Box::new(session.settings),
+                    max_sessions: session.max_sessions,
+                };
+                self.propose(command, id).await?
+            }
+            (None, Some(node)) => self.submit_run(node, Submission { id, spec, key }).await?,
+            (None, None) => self.propose(Command::Submit { id, spec, key }, id).await?,
         };
         let reply = match reply {
             Reply::SubmittedAll { jobs } => match jobs[..] {

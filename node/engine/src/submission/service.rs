@@ -298,7 +298,9 @@ impl Submissions {
         mut draft: ProblemDraft,
     ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
         Box::pin(async move {
-            let title = draft.title.take();
+            let title = draft.title.clone();
+            // Clients send an empty title for none.
+            draft.title.take_if(|title| title.is_empty());
             let mut manifest = self.rules().problem(draft)?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             let problems = &self.inner.problems;

@@ -29,7 +29,7 @@ use crate::ledger;
 /// Time for which the submission waits for the result.
 const SHORT: Duration = Duration::from_millis(10);
 /// Time after the reply to its submission within which an early run must be assigned to this node.
-const PATIENCE: Duration = Duration::from_secs(2);
+const ASSIGN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Report of an early run, with the time of the run's end.
 type SharedReport = Shared<BoxFuture<'static, (Report, Instant)>>;
@@ -122,7 +122,7 @@ impl RunSubmitter for Worker {
             // The receiver may be gone.
             let _ = reply.send(submitted);
             if is_accepted {
-                let _ = timeout(PATIENCE, inner.shown(job)).await;
+                let _ = timeout(ASSIGN_TIMEOUT, inner.until_accepted(job)).await;
             }
         });
         Box::pin(async { replied.await.unwrap_or(Err(ProposeError::Unknown)) })
@@ -166,7 +166,7 @@ impl Inner {
         } else if !removed.is_cancelled() {
             let inner = Arc::clone(self);
             tokio::spawn(async move {
-                match timeout(PATIENCE, removed.cancelled()).await {
+                match timeout(ASSIGN_TIMEOUT, removed.cancelled()).await {
                     Ok(()) => {}
                     Err(_) if is_committed => drop(inner.early.runs().remove(&job)),
                     Err(_) => inner.discard(job).await,
@@ -188,7 +188,7 @@ impl Inner {
     }
 
     /// Waits until this node's ledger has a job.
-    async fn shown(&self, job: JobId) {
+    async fn until_accepted(&self, job: JobId) {
         let mut applied = self.consensus.applied();
         let look = || ledger::read_few(&self.consensus, move |view| view.job(job));
         while matches!(look().await, Ok(None)) && applied.changed().await.is_ok() {}

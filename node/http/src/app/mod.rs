@@ -8,7 +8,6 @@ mod state;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use axum::extract::FromRef as _;
 use quorun_consensus::Handle;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
@@ -24,6 +23,7 @@ use quorun_engine::monitoring::Exporter;
 use quorun_engine::monitoring::history::History;
 use quorun_engine::problems::Problems;
 use quorun_engine::rejudgings::Rejudgings;
+use quorun_engine::sessions::Sessions;
 use quorun_engine::submission::Submissions;
 use quorun_ledger::NodeId;
 use tokio_util::sync::CancellationToken;
@@ -47,8 +47,6 @@ pub struct Options {
     pub access: Access,
     /// Upper bounds of what a submission may request.
     pub ceilings: Ceilings,
-    /// Maximum number of sessions of an owner.
-    pub sessions_per_owner: u64,
     /// File to which administrative calls are appended.
     pub audit_log: Option<std::path::PathBuf>,
     /// Share of the requests without a `traceparent` that are traced. `None` disables traces.
@@ -69,6 +67,8 @@ pub struct AppState {
     pub submissions: Submissions,
     /// Submission and lookup of jobs.
     pub jobs: Jobs,
+    /// Sessions.
+    pub sessions: Sessions,
     /// Stored files.
     pub files: Files,
     /// Problems that submissions are judged by.
@@ -109,13 +109,5 @@ impl Deref for App {
 impl From<AppState> for App {
     fn from(state: AppState) -> Self {
         Self(Arc::new(state))
-    }
-}
-
-impl App {
-    /// Returns when the grace period of the shutdown is over and a client that still waits needs a
-    /// response.
-    pub async fn shutdown_grace_over(&self) {
-        Shutdown::from_ref(self).grace_over().await;
     }
 }

@@ -134,9 +134,10 @@ pub(crate) async fn count(
     let matched = request.extensions().get::<MatchedPath>().cloned();
     let response = next.run(request).await;
     let status = response.status();
-    let route = matched.and_then(|matched| match response.extensions().get() {
-        Some(&RouteLabel(api)) => Some(Text::Fixed(api)),
-        None => (status != StatusCode::METHOD_NOT_ALLOWED).then_some(Text::Route(matched)),
+    let matched = matched.filter(|_| status != StatusCode::METHOD_NOT_ALLOWED);
+    let route = matched.map(|matched| match response.extensions().get() {
+        Some(&RouteLabel(api)) => Text::Fixed(api),
+        None => Text::Route(matched),
     });
     metrics.record(method, route, status, began.elapsed());
     response

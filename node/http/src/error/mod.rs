@@ -15,7 +15,7 @@ use http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use quorun_engine::admission::{LimitExceeded, Resource, Scope};
 use quorun_engine::submission::{self, Invalid, InvalidKind};
 use quorun_engine::wording::QUOTED;
-use quorun_engine::{files, jobs};
+use quorun_engine::{files, jobs, sessions};
 use serde_json::{Map, Value};
 
 use types::PAGES;
@@ -376,6 +376,10 @@ impl From<jobs::Error> for ApiError {
             .with("value", busy.value)
             .with("limit", busy.limit)
             .retry_after(busy.retry_s),
+            jobs::Error::TooManySessions { limit } => Self::new(ErrorType::TooManySessions, detail).with("limit", limit),
+            jobs::Error::SessionQuota { bytes, limit } => Self::new(ErrorType::FileQuota, detail)
+                .with("value", bytes)
+                .with("limit", limit),
             jobs::Error::DiskFull(low) => Self::new(ErrorType::DiskFull,
                 format!("{detail}; other nodes may still take jobs"),
             )
@@ -433,6 +437,32 @@ impl From<jobs::Error> for ApiError {
                 format!("{detail}; try another node"),
             )
             .retry(),
+        }
+    }
+}
+
+impl From<sessions::Error> for ApiError {
+    fn from(error: sessions::Error) -> Self {
+        use sessions::Error;
+
+        let detail = error.to_string();
+        match error {
+            Error::Unknown(id) => Self::new(ErrorType::UnknownSession, detail).with("session", id),
+            Error::Busy(job) => {
+                Self::new(ErrorType::SessionBusy, detail).with("job", job.to_string())
+            }
+            Error::UnknownFile(path) => {
+                let detail = format!("the session has no file {}", quoted(&path));
+                Self::new(ErrorType::UnknownSessionFile, detail).with("path", path)
+            }
+            Error::AttemptsLost(_) => Self::new(ErrorType::AttemptsLost, detail).retry(),
+            Error::Damaged(_) => Self::new(ErrorType::Internal, detail),
+            Error::Overloaded(full) => full.into(),
+            Error::Invalid(error) => error.into(),
+            Error::Submission(error) => error.into(),
+            Error::Rejected(error) => error.into(),
+            Error::Jobs(error) => error.into(),
+            Error::Files(error) => error.into(),
         }
     }
 }

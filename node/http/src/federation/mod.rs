@@ -6,7 +6,7 @@ mod many;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::extract::{FromRequestParts as _, MatchedPath, Request, State};
+use axum::extract::{FromRef as _, FromRequestParts as _, MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -21,11 +21,10 @@ use quorun_engine::admission::Resource;
 use quorun_ledger::JobId;
 use uuid::Uuid;
 
-use crate::app::App;
 use crate::app::clusters::{Cluster, PASSED_TO};
+use crate::app::{App, Shutdown};
 use crate::error::{ApiError, ErrorType};
 use crate::request::{Requester, body};
-use crate::v1::sessions::{Guest, chain};
 
 pub use crate::app::clusters::Federation;
 
@@ -49,7 +48,7 @@ pub(crate) async fn route(
             }
             return Ok(next.run(Request::from_parts(head, body)).await);
         }
-        let guest = Guest::from_request_parts(&mut head, &app).await?;
+        let requester = Requester::from_request_parts(&mut head, &app).await?;
         let route = head
             .extensions
             .get::<MatchedPath>()
@@ -70,12 +69,12 @@ pub(crate) async fn route(
                 .get(IDEMPOTENCY_KEY)
                 .and_then(|key| federation.home(key.as_bytes())),
             (&Method::POST, "/v1/jobs/wait" | "/v1/jobs/cancel") => {
-                return many::ask_all(&guest, &federation, &head, body).await;
+                return many::ask_all(&requester, &federation, &head, body).await;
             }
-            _ => locate(&guest, &federation, &head).await?,
+            _ => locate(&app, &requester, &federation, &head).await?,
         };
         match other {
-            Some(cluster) => pass_on(&app, &guest, cluster, head, body).await,
+            Some(cluster) => pass_on(&app, &requester, cluster, head, body).await,
             None => Ok(next.run(Request::from_parts(head, body)).await),
         }
     };
@@ -84,7 +83,8 @@ pub(crate) async fn route(
 
 /// Returns the other cluster that has the job or session in the path, if there is one.
 async fn locate<'a>(
-    guest: &Guest,
+    app: &App,
+    requester: &Requester,
     federation: &'a Federation,
     head: &Parts,
 ) -> Result<Option<&'a Cluster>, ApiError> {
@@ -103,15 +103,19 @@ async fn locate<'a>(
     };
     let is_here = async || -> Result<bool, ApiError> {
         if kind == "sessions" {
-            return Ok(chain::before(guest, id, u32::MAX).await?.is_some());
+            return Ok(app
+                .sessions
+                .local(&requester.principal(), id)
+                .await?
+                .is_some());
         }
-        let job = chain::look(guest, move |view, _| view.job(JobId::new(id))).await?;
-        Ok(job.is_some_and(|job| guest.caller.sees(&job)))
+        let job = app.jobs.local(JobId::new(id)).await?;
+        Ok(job.is_some_and(|details| requester.principal().sees(&details.job)))
     };
     if is_here().await? {
         return Ok(None);
     }
-    let _waits = guest.waiting_slot()?;
+    let _waits = requester.waiting_slot()?;
     let (path, headers) = (&format!("/v1/{kind}/{id}"), &credentials(head));
     let mut asked = FuturesUnordered::new();
     for cluster in &federation.others {
@@ -134,7 +138,7 @@ async fn locate<'a>(
         }
     }
     if let Some(cluster) = silent {
-        guest.app.jobs.linearize().await?;
+        app.jobs.linearize().await?;
         if !is_here().await? {
             return Err(cluster.unreachable());
         }
@@ -182,9 +186,10 @@ async fn pass_on(
         head.headers.remove(header::CONNECTION);
     }
     let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
+    let shutdown = Shutdown::from_ref(app);
     let mut answer = tokio::select! {
         answer = cluster.send(&head.method, path, &head.headers, body) => answer?,
-        () = app.shutdown_grace_over() => return Err(quorun_engine::jobs::Error::Stopped.into()),
+        () = shutdown.grace_over() => return Err(quorun_engine::jobs::Error::Stopped.into()),
     };
     if let Some(near) = upgrade.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS) {
         let far = hyper::upgrade::on(&mut answer);

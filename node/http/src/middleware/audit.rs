@@ -15,7 +15,7 @@ use quorun_engine::clock::now_ms;
 use serde::Serialize;
 use tracing::error;
 
-use super::authorization;
+use super::authorization::{self, NeededRole};
 use crate::access::Caller;
 use crate::access::tokens::Role;
 use crate::app::Options;
@@ -80,7 +80,8 @@ fn describe<'a>(options: &'a Options, request: &Request) -> Option<Call<'a>> {
         request.method(),
         request.extensions().get::<MatchedPath>()?.as_str(),
     );
-    let is_admins = authorization::role(method, route) == Some(Role::Admin);
+    let needed = request.extensions().get().map(|NeededRole(role)| *role);
+    let is_admins = needed.or_else(|| authorization::role(method, route)) == Some(Role::Admin);
     let reaches_others = method == Method::DELETE
         || method == Method::POST
             && (route == "/v1/jobs/cancel" || route.starts_with("/v1/rejudgings"));

@@ -158,8 +158,8 @@ impl Requester {
         let memory = self.acquire(Resource::BodyBytes, bytes)?;
         let announced = body::length(headers).map_or(0, |_| bytes);
         let key = headers.get("idempotency-key").and_then(|k| k.to_str().ok());
-        let owner = (self.caller.owner(), self.caller.max_priority());
-        let place = self.app.jobs.admit(began, owner, key, announced, memory);
+        let caller = self.principal();
+        let place = self.app.jobs.admit(began, &caller, key, announced, memory);
         Ok(Admission {
             place: place.await?,
             waits,

@@ -102,6 +102,11 @@ pub enum Reply {
     RejudgingChanged,
     /// The command was rejected and changed nothing.
     Rejected(Rejection),
+    /// The session was changed, removed or adopted.
+    Session {
+        /// True if the command has not dealt with all runs yet, and should be repeated.
+        more: bool,
+    },
 }
 
 /// Result of a report about an attempt.
@@ -259,6 +264,18 @@ pub enum Rejection {
     /// A job, a session, a problem or a rejudging needs the file.
     #[error("the file is needed")]
     FileNeeded,
+    /// The session does not exist.
+    #[error("no such session")]
+    UnknownSession,
+    /// The owner has the maximum number of sessions.
+    #[error("the owner has {limit} sessions, which is the most")]
+    TooManySessions {
+        /// Maximum number of sessions.
+        limit: u64,
+    },
+    /// The session's settings do not have the expected version.
+    #[error("the session has been changed meanwhile")]
+    SessionChanged,
 }
 
 /// Result of one of several submissions.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::TestGroup;
 use super::judging::{Checker, TestCase, is_lines};
-use super::session::InSession;
+use super::run::InSession;
 use super::{JobProblem, Rejudge};
 use crate::callback::Callback;
 use crate::codec::is_false;

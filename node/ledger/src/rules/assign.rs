@@ -6,7 +6,7 @@ use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::{jobs, sessions};
+use super::{jobs, runs};
 
 pub(super) fn assign<S: Store>(
     tx: &mut Transaction<S>,
@@ -22,7 +22,7 @@ pub(super) fn assign<S: Store>(
     let Some(record) = tx.nodes.get(&node) else {
         return Ok(Reply::Rejected(Rejection::UnknownNode));
     };
-    let fits = record.has_room() || sessions::home(tx, &job)? == Some(node);
+    let fits = record.has_room() || runs::home(tx, &job)? == Some(node);
     if !fits || !record.can_run(&job.needs()) {
         return Ok(Reply::Rejected(Rejection::NoRoom));
     }

@@ -6,7 +6,7 @@ use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::{files, identity, jobs, sessions};
+use super::{files, identity, jobs, runs};
 
 /// Accepts a result if it comes from the current attempt. A worker may report the same result again
 /// if it does not know that the first report was committed. It then gets the same reply.
@@ -26,7 +26,7 @@ pub(super) fn complete<S: Store>(
     let uploaded: Vec<_> = files.filter_map(|file| file.stored).collect();
     let completion = match job {
         Some(job) if is_current(&job, attempt, node) => {
-            sessions::limit_output(tx, &job, &mut result.output)?;
+            runs::limit_output(tx, &job, &mut result.output)?;
             if let Some(max_bytes) = max_bytes {
                 files::store_outputs(tx, &job, &mut result.output, max_bytes)?;
             }

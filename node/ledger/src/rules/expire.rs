@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{callback, files, owners, purge, released, sessions};
+use super::{callback, files, owners, purge, released, runs};
 
 /// Removes finished jobs in the order of their expiry, while they have expired or all finished jobs
 /// together exceed `keep_bytes`.
@@ -93,6 +93,19 @@ pub(super) fn missing(id: JobId) -> StoreError {
     StoreError::Inconsistent(format!("job {id} is to expire but is not there"))
 }
 
+/// Moves the expiry of a finished job from `expires_ms` to the later time `until_ms`.
+pub(super) fn postpone<S: Store>(
+    tx: &mut Transaction<S>,
+    mut job: Job,
+    expires_ms: u64,
+    until_ms: u64,
+) -> Result<(), StoreError> {
+    tx.remove(keys::expiry(expires_ms, job.id))?;
+    job.retention_ms += until_ms - expires_ms;
+    tx.put(keys::expiry(until_ms, job.id), &())?;
+    tx.put(keys::job(job.id), &job)
+}
+
 /// Removes a finished job and everything that belongs to it.
 pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
     let id = job.id;
@@ -101,7 +114,7 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(),
     if let Some(value) = &job.key {
         tx.remove(keys::idempotency(job.owner.as_deref(), value))?;
     }
-    sessions::removed(tx, job)?;
+    runs::removed(tx, job)?;
     files::forget_finished(tx, job)?;
     owners::expired(tx, job)?;
     callback::remove(tx, job)?;
@@ -120,7 +133,7 @@ pub(super) fn add_finished<S: Store>(
     undelivered: bool,
 ) -> Result<(), StoreError> {
     if job.is_last_run() {
-        return sessions::count_bytes(tx, job);
+        return runs::count_bytes(tx, job);
     }
     tx.counters.finished_bytes += job.weight;
     let Some(finished_ms) = job.finished_ms else {
@@ -152,7 +165,7 @@ pub(super) fn remove_finished<S: Store>(
     job: &Job,
 ) -> Result<(), StoreError> {
     if job.is_last_run() {
-        return sessions::uncount_bytes(tx, job);
+        return runs::uncount_bytes(tx, job);
     }
     tx.counters.finished_bytes -= job.weight;
     let Some(finished_ms) = job.finished_ms else {

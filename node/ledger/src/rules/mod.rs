@@ -5,6 +5,7 @@ mod assign;
 mod begin;
 mod callback;
 mod cancel;
+mod chains;
 mod complete;
 mod expire;
 mod files;
@@ -20,6 +21,7 @@ mod rejudge;
 mod released;
 mod requirements;
 mod restore;
+mod runs;
 mod sessions;
 mod storage_wait;
 mod submit;
@@ -208,5 +210,24 @@ fn apply<S: Store>(
         Command::ContinueRejudging { id, limit } => rejudge::proceed(tx, id, limit),
         Command::Identify { identity } => identity::identify(tx, identity),
         Command::ForgetFiles { files, until_ms } => identity::forget_files(tx, files, until_ms),
+        Command::CreateSession {
+            first,
+            settings,
+            max_sessions,
+        } => sessions::create(tx, *first, *settings, max_sessions, queue),
+        Command::ChangeSession {
+            id,
+            expected,
+            settings,
+            max_bytes,
+        } => sessions::change(tx, id, expected, *settings, max_bytes),
+        Command::RemoveSession { id, limit } => sessions::remove(tx, id, limit),
+        Command::AdoptSession {
+            id,
+            owner,
+            settings,
+            max_bytes,
+            limit,
+        } => chains::adopt(tx, id, owner, *settings, max_bytes, limit),
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! The job goes to the least busy node that can run it, measured as attempts divided by slots. Ties
 //! are broken round-robin, starting after the node that was assigned a job last. Only a run of a
-//! session goes back to the node of its interpreter, see [`sessions::home`].
+//! session goes back to the node of its interpreter, see [`runs::home`].
 //!
 //! Placement does not read the whole queue, but the first job of each distinct
 //! [`Job::needs`](crate::Job::needs) in each level, and one more for each assignment. The number of
@@ -24,7 +24,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{jobs, sessions};
+use super::{jobs, runs};
 
 pub(super) fn place<S: Store>(
     tx: &mut Transaction<S>,
@@ -54,7 +54,7 @@ pub(super) fn place<S: Store>(
         let job = tx.view().job(id)?.ok_or_else(|| {
             StoreError::Inconsistent(format!("the queue names job {id}, which is not there"))
         })?;
-        let home = sessions::home(tx, &job)?.filter(|home| heads[head].runners.contains(home));
+        let home = runs::home(tx, &job)?.filter(|home| heads[head].runners.contains(home));
         jobs::serve(tx, job, home.unwrap_or(node), first)?;
         served = Some(head);
     }

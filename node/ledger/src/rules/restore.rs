@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{files, jobs, purge};
+use super::{expire, files, jobs, purge};
 
 impl<S: Store> Transaction<S> {
     /// Removes all nodes, including the markers of removed ones, and returns the jobs that they
@@ -73,14 +73,11 @@ impl<S: Store> Transaction<S> {
             if expires >= until_ms {
                 return Ok(false);
             }
-            let Some(mut job) = self.view().job(id)? else {
+            let Some(job) = self.view().job(id)? else {
                 purge::forget(self, id, expires)?;
                 continue;
             };
-            self.remove(key.to_vec())?;
-            job.retention_ms += until_ms - expires;
-            self.put(keys::expiry(until_ms, id), &())?;
-            self.put(keys::job(id), &job)?;
+            expire::postpone(self, job, expires, until_ms)?;
         }
         Ok(true)
     }

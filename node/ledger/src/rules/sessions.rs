@@ -1,176 +1,204 @@
-//! Runs of sessions: which one is the last, how many sessions and bytes an owner has, and where a run
-//! goes.
+//! Records of sessions: creation within the owner's quotas, changes, and removal.
 
-use bytes::Bytes;
+use uuid::Uuid;
 
-use crate::job::{Job, JobState, Output};
+use crate::command::{QueueBound, Rejection, Reply, Submission};
+use crate::job::{Job, JobId};
 use crate::keys;
-use crate::node::{Node, NodeId};
-use crate::session::{InSession, RUNS_PER_SLOT, Run};
+use crate::session::{RunId, Session, SessionSettings};
 use crate::store::{Store, StoreError};
+use crate::stored_size;
 use crate::transaction::Transaction;
-use crate::view::KeyRecord;
+use crate::view;
 
-use super::{expire, files};
+use super::{cancel, expire, purge, submit};
 
-/// Age from which an attempt holds up the runs behind it, in milliseconds.
-const HELD_UP_MS: u64 = 500;
+/// Creates a session with its first run. A repeated command or request joins that run, as with any
+/// job.
+pub(super) fn create<S: Store>(
+    tx: &mut Transaction<S>,
+    first: Submission,
+    settings: SessionSettings,
+    max_sessions: u64,
+    queue: Option<QueueBound>,
+) -> Result<Reply, StoreError> {
+    let Submission { id, spec, key } = first;
+    let Some(recorded) = spec.session.as_ref().and_then(|session| session.recorded) else {
+        return Ok(Reply::Rejected(Rejection::UnknownSession));
+    };
+    let owner = spec.owner_name();
+    if submit::find_existing(tx, id, &spec, key.as_ref())? == Ok(None) {
+        if let Some(other) = tx.view().session(recorded.id.session)? {
+            return Ok(Reply::Rejected(Rejection::KeyConflict {
+                job: other.last_job,
+            }));
+        }
+        if tx.view().sessions(owner)? >= max_sessions {
+            return Ok(Reply::Rejected(Rejection::TooManySessions {
+                limit: max_sessions,
+            }));
+        }
+        if let Some(rejection) = over_quota(tx, owner, 0, recorded.max_bytes)? {
+            return Ok(Reply::Rejected(rejection));
+        }
+    }
+    let reply = submit::submit(tx, id, &spec, key, queue)?;
+    if matches!(reply, Reply::Submitted { joined: false, .. }) {
+        insert(tx, owner, settings, recorded.id, id)?;
+    }
+    Ok(reply)
+}
 
-/// Reason for a result that was dropped. It is part of the ledger, so all versions must use the same
-/// text.
-const OVER_QUOTA: &str = "the files and sessions of the owner are over their quota, so neither the \
-                          output nor the state of this run was kept";
+/// Writes the record of a session whose last run is `job`.
+pub(super) fn insert<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: Option<&str>,
+    settings: SessionSettings,
+    run: RunId,
+    job: JobId,
+) -> Result<(), StoreError> {
+    change_bytes(tx, owner, 0, stored_size::of_session(&settings))?;
+    let session = Session {
+        id: run.session,
+        owner: owner.map(ToOwned::to_owned),
+        settings,
+        version: 1,
+        last_run: run.number,
+        last_job: job,
+    };
+    tx.put(
+        keys::owned_session(owner.unwrap_or_default(), session.id),
+        &(),
+    )?;
+    tx.put(keys::session(session.id), &session)
+}
 
-/// Makes a new job the last run of its session.
-pub(super) fn accepted<S: Store>(
+/// Reverts [`insert`].
+pub(super) fn forget<S: Store>(tx: &mut Transaction<S>, id: Uuid) -> Result<(), StoreError> {
+    let Some(session) = tx.view().session(id)? else {
+        return Ok(());
+    };
+    let owner = session.owner.as_deref();
+    change_bytes(tx, owner, stored_size::of_session(&session.settings), 0)?;
+    tx.remove(keys::owned_session(owner.unwrap_or_default(), id))?;
+    tx.remove(keys::session(id))
+}
+
+/// Adds a new run to its session. Run 0 comes before the record.
+pub(super) fn append<S: Store>(
     tx: &mut Transaction<S>,
     job: &mut Job,
-    session: &InSession,
+    run: RunId,
 ) -> Result<(), StoreError> {
-    let owner = job.owner.as_deref();
-    if let Some(key) = &session.key {
-        let record = KeyRecord {
-            job: job.id,
-            fingerprint: key.fingerprint,
-        };
-        tx.put(keys::idempotency(owner, &key.key), &record)?;
+    tx.put(keys::run(run), &job.id)?;
+    let Some(mut session) = tx.view().session(run.session)? else {
+        return Ok(());
+    };
+    // The settings may have changed since the run was made.
+    job.retention_ms = job.retention_ms.max(session.settings.retention_ms);
+    session.last_run = run.number;
+    session.last_job = job.id;
+    tx.put(keys::session(session.id), &session)
+}
+
+/// Replaces the settings of a session, and keeps it for their retention from now on. Its expiry never
+/// moves closer, so the last run is the last one to be removed.
+pub(super) fn change<S: Store>(
+    tx: &mut Transaction<S>,
+    id: Uuid,
+    expected: u64,
+    settings: SessionSettings,
+    max_bytes: u64,
+) -> Result<Reply, StoreError> {
+    let Some(mut session) = tx.view().session(id)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownSession));
+    };
+    if session.version != expected {
+        // The command may have been proposed twice.
+        return Ok(match session.settings == settings {
+            true => Reply::Session { more: false },
+            false => Reply::Rejected(Rejection::SessionChanged),
+        });
     }
-    job.run = Some(Box::new(Run {
-        interpreter: session.interpreter,
-        key: session.key.as_ref().map(|key| key.key.clone()),
-        last: true,
-        max_bytes: session.max_bytes,
-    }));
-    if let Some(after) = session.after
-        && let Some(mut before) = tx.view().job(after)?
-        && before.is_last_run()
+    let owner = session.owner.as_deref();
+    let [old, new] = [&session.settings, &settings].map(stored_size::of_session);
+    // An owner over the quota can still pause and resume its sessions.
+    let data = |settings: &SessionSettings| settings.data.as_ref().map_or(0, String::len);
+    if data(&settings) > data(&session.settings)
+        && let Some(rejection) = over_quota(tx, owner, 0, max_bytes)?
     {
-        uncount_bytes(tx, &before)?;
-        if let Some(run) = &mut before.run {
-            run.last = false;
-        }
-        if before.state == JobState::Finished {
-            expire::add_finished(tx, &before, false)?;
-        }
-        return tx.put(keys::job(after), &before);
+        return Ok(Reply::Rejected(rejection));
     }
-    count(tx, owner, 1)
+    change_bytes(tx, owner, old, new)?;
+    let last = tx.view().job(session.last_job)?;
+    let mut last = last.ok_or_else(|| expire::missing(session.last_job))?;
+    if let Some(expires) = last.expires_ms() {
+        let until = tx.counters.time_ms.saturating_add(settings.retention_ms);
+        expire::postpone(tx, last, expires, until.max(expires))?;
+    } else {
+        last.retention_ms = last.retention_ms.max(settings.retention_ms);
+        tx.put(keys::job(last.id), &last)?;
+    }
+    session.settings = settings;
+    session.version += 1;
+    tx.put(keys::session(id), &session)?;
+    Ok(Reply::Session { more: false })
 }
 
-/// Reverts [`accepted`] for a job that is removed.
-pub(super) fn removed<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
-    let Some(run) = &job.run else { return Ok(()) };
-    let owner = job.owner.as_deref();
-    if let Some(key) = &run.key {
-        tx.remove(keys::idempotency(owner, key))?;
-    }
-    if run.last {
-        count(tx, owner, -1)?;
-    }
-    files::release_for_job(tx, job)
-}
-
-/// Adds a last run that has finished to the bytes of its owner.
-pub(super) fn count_bytes<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
-    change_bytes(tx, job, |bytes, run| bytes + run)
-}
-
-/// Reverts [`count_bytes`].
-pub(super) fn uncount_bytes<S: Store>(
+/// Removes a session, and up to `limit` of its earlier runs. The oldest go first, because run 0 has the
+/// key of the request that created the session.
+pub(super) fn remove<S: Store>(
     tx: &mut Transaction<S>,
-    job: &Job,
-) -> Result<(), StoreError> {
-    change_bytes(tx, job, |bytes, run| bytes - run)
+    id: Uuid,
+    limit: u32,
+) -> Result<Reply, StoreError> {
+    if let Some(session) = tx.view().session(id)? {
+        discard(tx, session.last_job)?;
+    }
+    let (from, to) = keys::runs(id);
+    for _ in 0..limit {
+        let Some((key, job)) = tx.first(&from, &to)? else {
+            break;
+        };
+        discard(tx, view::decode(&key, &job)?)?;
+    }
+    let more = tx.first(&from, &to)?.is_some();
+    Ok(Reply::Session { more })
 }
 
-fn change_bytes<S: Store>(
+/// Removes a run in any state. It has no callback that could keep it.
+fn discard<S: Store>(tx: &mut Transaction<S>, job: JobId) -> Result<(), StoreError> {
+    cancel::cancel(tx, job)?;
+    purge::purge(tx, job).map(drop)
+}
+
+/// Returns a rejection if an owner exceeds its quota even without `freed` bytes.
+pub(super) fn over_quota<S: Store>(
+    tx: &Transaction<S>,
+    owner: Option<&str>,
+    freed: u64,
+    limit: u64,
+) -> Result<Option<Rejection>, StoreError> {
+    let bytes = tx.view().bytes_of(owner.unwrap_or_default())?;
+    let bytes = bytes.saturating_sub(freed);
+    Ok((bytes > limit).then_some(Rejection::FileQuota { bytes, limit }))
+}
+
+/// Replaces `old` bytes of an owner's sessions by `new` ones.
+pub(super) fn change_bytes<S: Store>(
     tx: &mut Transaction<S>,
-    job: &Job,
-    change: fn(u64, u64) -> u64,
+    owner: Option<&str>,
+    old: u64,
+    new: u64,
 ) -> Result<(), StoreError> {
-    let run = job.quota_bytes();
-    if run == 0 {
+    if old == new {
         return Ok(());
     }
-    tx.counters.session_bytes = change(tx.counters.session_bytes, run);
-    let key = keys::session_bytes(job.owner.as_deref().unwrap_or_default());
-    match change(tx.view().read(&key)?.unwrap_or_default(), run) {
+    tx.counters.session_bytes = tx.counters.session_bytes + new - old;
+    let key = keys::session_bytes(owner.unwrap_or_default());
+    let bytes: u64 = tx.view().read(&key)?.unwrap_or_default();
+    match bytes + new - old {
         0 => tx.remove(key),
         bytes => tx.put(key, &bytes),
     }
-}
-
-/// Drops the output and the state of a run whose owner has exceeded the quota since it was submitted.
-/// Nodes reject further runs then, but many runs can be under way at once.
-pub(super) fn limit_output<S: Store>(
-    tx: &Transaction<S>,
-    job: &Job,
-    output: &mut Output,
-) -> Result<(), StoreError> {
-    let Some(max_bytes) = job.run.as_ref().and_then(|run| run.max_bytes) else {
-        return Ok(());
-    };
-    let owner = job.owner.as_deref().unwrap_or_default();
-    if tx.view().bytes_of(owner)? <= max_bytes {
-        return Ok(());
-    }
-    output.stdout_truncated |= !std::mem::take(&mut output.stdout).is_empty();
-    output.stderr_truncated |= !std::mem::take(&mut output.stderr).is_empty();
-    output.order.clear();
-    for file in &mut output.files {
-        file.content = Bytes::new();
-        file.truncated = true;
-        file.stored = None;
-        file.not_stored = Some(OVER_QUOTA.to_owned());
-    }
-    Ok(())
-}
-
-fn count<S: Store>(
-    tx: &mut Transaction<S>,
-    owner: Option<&str>,
-    change: i64,
-) -> Result<(), StoreError> {
-    match tx.view().sessions(owner)?.saturating_add_signed(change) {
-        0 => tx.remove(keys::sessions(owner)),
-        sessions => tx.put(keys::sessions(owner), &sessions),
-    }
-}
-
-/// Returns the node of the interpreter that waits for a job, if the job should go there.
-///
-/// Elsewhere a run needs a new sandbox and its saved state, which takes as long as ten runs. If
-/// runs left every busy node, each move would cause more of them. A run therefore waits on its node,
-/// unless that is held up, the run loses no variables, and no other job needs the free slot.
-pub(super) fn home<S: Store>(tx: &Transaction<S>, job: &Job) -> Result<Option<NodeId>, StoreError> {
-    let Some(interpreter) = job.run.as_ref().and_then(|run| run.interpreter) else {
-        return Ok(None);
-    };
-    let node = tx.nodes.get(&interpreter.node);
-    let Some(node) = node.filter(|node| job.used_attempts() == 0 && !node.lost && !node.draining)
-    else {
-        return Ok(None);
-    };
-    let leaves = !interpreter.unsaved && tx.counters.queued == 1 && is_held_up(tx, node)?;
-    Ok((!leaves).then_some(node.id))
-}
-
-/// Returns whether a node has had all its places for runs taken by the same attempts for some time.
-fn is_held_up<S: Store>(tx: &Transaction<S>, node: &Node) -> Result<bool, StoreError> {
-    let places = node.slots.saturating_mul(RUNS_PER_SLOT);
-    if node.busy < places {
-        return Ok(false);
-    }
-    let since = tx.counters.time_ms.saturating_sub(HELD_UP_MS);
-    for (job, _) in tx
-        .view()
-        .attempts(node.id)?
-        .into_iter()
-        .take(places as usize)
-    {
-        if tx.view().job(job)?.and_then(|job| job.started_ms) > Some(since) {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }

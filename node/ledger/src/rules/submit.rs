@@ -10,7 +10,7 @@ use crate::stored_size;
 use crate::transaction::Transaction;
 use crate::view::KeyRecord;
 
-use super::{callback, files, jobs, owners, released, requirements, sessions};
+use super::{callback, files, jobs, owners, released, requirements, runs};
 
 /// Accepts a job, unless it was accepted before.
 ///
@@ -173,7 +173,7 @@ fn size_of<S>(tx: &Transaction<S>, spec: &JobSpec, key: Option<&IdempotencyKey>)
 
 /// Returns the existing job that a submission joins, if there is one. Rejects the submission if its
 /// key belongs to a job with a different request.
-fn find_existing<S: Store>(
+pub(super) fn find_existing<S: Store>(
     tx: &Transaction<S>,
     id: JobId,
     spec: &JobSpec,
@@ -186,20 +186,8 @@ fn find_existing<S: Store>(
     if tx.counters.purged > 0 && tx.view().was_purged(id)? {
         return Ok(Ok(Some(id)));
     }
-    // The session has been removed, or has continued with another run.
-    if let Some(after) = spec.session.as_ref().and_then(|session| session.after)
-        && !tx.view().job(after)?.is_some_and(|job| job.is_last_run())
-    {
-        return Ok(Err(Rejection::KeyConflict { job: after }));
-    }
-    // The client has repeated its request, and the first one has made a run.
-    if let Some(key) = spec
-        .session
-        .as_ref()
-        .and_then(|session| session.key.as_ref())
-        && let Some(first) = tx.view().key(spec.owner_name(), &key.key)?
-    {
-        return Ok(Err(Rejection::KeyConflict { job: first.job }));
+    if let Some(rejection) = runs::refuses(tx, id, spec)? {
+        return Ok(Err(rejection));
     }
     let Some(key) = key else {
         return Ok(Ok(None));
@@ -265,7 +253,7 @@ fn accept<S: Store>(
         storage_wait: None,
     };
     if let Some(session) = spec.session.as_ref() {
-        sessions::accepted(tx, &mut job, session)?;
+        runs::accepted(tx, &mut job, session)?;
     }
     files::hold_for_job(tx, &job, spec)?;
     jobs::enqueue_back(tx, job)

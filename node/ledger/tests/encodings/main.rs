@@ -16,6 +16,7 @@ mod common;
 mod problems;
 mod rejudgings;
 mod samples;
+mod sessions;
 mod values;
 
 use std::error::Error;

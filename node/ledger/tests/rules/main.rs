@@ -19,6 +19,7 @@ mod released;
 mod requirements;
 mod retention;
 mod session_bytes;
+mod session_records;
 mod sessions;
 mod storage_wait;
 mod submissions;

@@ -1,4 +1,4 @@
-//! Runs of sessions.
+//! Runs of sessions, in chains without a record.
 
 use crate::common::{Ledger, complete, file, id, invariants::check_hash, node_up, result, spec};
 use quorun_ledger::session::{InSession, Interpreter};
@@ -14,7 +14,7 @@ fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
         after: after.map(id),
         interpreter,
         key,
-        max_bytes: None,
+        recorded: None,
     };
     let spec = JobSpec {
         session: Some(Box::new(session)),

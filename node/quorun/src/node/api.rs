@@ -7,6 +7,7 @@ use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
 use quorun_engine::monitoring::Exporter;
+use quorun_engine::sessions::{self, Sessions};
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
 use tokio::task::JoinHandle;
@@ -40,6 +41,18 @@ pub fn state(
         languages: services.registry.clone(),
         catalogue: services.catalogue.clone(),
         submissions: services.submissions.clone(),
+        sessions: Sessions::new(sessions::Parts {
+            consensus: base.consensus.clone(),
+            jobs: services.jobs.clone(),
+            submissions: services.submissions.clone(),
+            files: services.files.clone(),
+            languages: services.registry.clone(),
+            settings: services.settings.clone(),
+            admission: admission.clone(),
+            catalogue: services.catalogue.clone(),
+            per_owner: config.settings.sessions_per_owner,
+            closing: closing.clone(),
+        }),
         jobs: services.jobs.clone(),
         files: services.files.clone(),
         problems: services.problems.clone(),
@@ -73,7 +86,6 @@ fn options(config: &Config) -> http::Options {
         id: config.id,
         access: config.access.clone(),
         ceilings: config.ceilings,
-        sessions_per_owner: config.settings.sessions_per_owner,
         audit_log: config.settings.audit_log.clone(),
         trace_percent: config
             .collector

@@ -6,7 +6,6 @@ use quorun_ledger::{FileHash, Job, StoredFile};
 use serde_json::json;
 
 use crate::error::{ApiError, ErrorType};
-use crate::v1::sessions::chain::Head;
 
 /// Returns the users that were found.
 pub fn show(users: &FileUsers) -> Vec<api::FileUser> {
@@ -15,10 +14,10 @@ pub fn show(users: &FileUsers) -> Vec<api::FileUser> {
             FileUser::Problem(name) => (FileUserKind::Problem, name.clone(), None),
             FileUser::Job(id) => (FileUserKind::Job, id.to_string(), None),
             FileUser::Rejudging(id) => (FileUserKind::Rejudging, id.to_string(), None),
-            FileUser::Run(run) => match Head::of(run) {
-                Some(head) => {
+            FileUser::Run(run) => match run.run_id() {
+                Some(id) => {
                     let job = uuid::Uuid::from_bytes(*run.id.as_bytes());
-                    (FileUserKind::Session, head.session.to_string(), Some(job))
+                    (FileUserKind::Session, id.session.to_string(), Some(job))
                 }
                 None => (FileUserKind::Job, run.id.to_string(), None),
             },

@@ -12,13 +12,12 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
 use http::header;
+use quorun_engine::sessions::{Archive, Entry, PIECE};
 use tar::{Builder, EntryType, Header};
 
-use super::archive::{Archive, Entry, PIECE};
-use super::files;
+use super::SessionClient;
 use crate::error::ApiError;
 use crate::request::path_parameters::path;
-use crate::v1::sessions::Guest;
 
 /// Size of a block, in bytes. The parts of an archive are multiples of it.
 const BLOCK: u64 = 512;
@@ -34,10 +33,13 @@ const TARGET: u64 = 4096;
     extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),
 )]
 pub async fn archive(
-    guest: Guest,
+    client: SessionClient,
     id: Result<extract::Path<String>, PathRejection>,
 ) -> Result<Response, ApiError> {
-    let (archive, entries) = files::all(&guest, &path(id)?).await?;
+    let (archive, entries) = client
+        .sessions
+        .files(&client.user.principal, &path(id)?)
+        .await?;
     let tar = Tar {
         archive,
         entries: entries.into_iter(),
@@ -97,7 +99,7 @@ impl Tar {
 
     async fn read(&self, entry: &Entry, from: u64, size: u64) -> io::Result<Bytes> {
         let read = self.archive.content(entry, from, size).await;
-        read.map_err(|problem| io::Error::other(problem.detail().to_owned()))
+        read.map_err(io::Error::other)
     }
 }
 
@@ -132,7 +134,8 @@ fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::archive::entries;
+    use quorun_engine::sessions::entries;
+
     use super::*;
 
     /// Returns whether an entry gets a head. A reader of tar must find the same entry in it.

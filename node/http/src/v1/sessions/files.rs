@@ -5,33 +5,14 @@ use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode, header};
-use quorun_api::bounded::BoundedVec;
 use quorun_api::session::{SessionFile, SessionFiles};
-use quorun_api::submission::FileRequest;
+use quorun_engine::sessions::Entry;
 
-use super::archive::{Archive, Entry};
-use super::run::{Settings, Step};
-use super::{Parts, chain, change, parts, state_of};
-use crate::error::{ApiError, ErrorType, quoted};
+use super::{Parts, SessionClient, parts};
+use crate::error::ApiError;
 use crate::render::json::Json;
 use crate::render::values;
 use crate::request::path_parameters::path;
-use crate::v1::sessions::Guest;
-
-/// Returns the files, folders and links of a session, with the archive that has them.
-pub async fn all(guest: &Guest, id: &str) -> Result<(Archive, Vec<Entry>), ApiError> {
-    guest.app.jobs.linearize().await?;
-    let head = chain::find(guest, id).await?;
-    let state = state_of(guest, head.job).await?;
-    let is_empty = state.is_empty();
-    let archive = Archive::new(guest.app.clone(), state);
-    let files = if is_empty {
-        Vec::new()
-    } else {
-        archive.entries().await?
-    };
-    Ok((archive, files))
-}
 
 /// List the files of a session
 #[utoipa::path(
@@ -42,10 +23,13 @@ pub async fn all(guest: &Guest, id: &str) -> Result<(Archive, Vec<Entry>), ApiEr
     extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),
 )]
 pub async fn list_files(
-    guest: Guest,
+    client: SessionClient,
     id: Result<Path<String>, PathRejection>,
 ) -> Result<Json<SessionFiles>, ApiError> {
-    let (_, files) = all(&guest, &path(id)?).await?;
+    let (_, files) = client
+        .sessions
+        .files(&client.user.principal, &path(id)?)
+        .await?;
     let files = files
         .into_iter()
         .filter(Entry::is_file)
@@ -69,34 +53,23 @@ pub async fn list_files(
     responses((status = 200, description = "Its content", body = String, content_type = "application/octet-stream")),
     extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "session-busy", "no-quorum", "node-failing"]))),
 )]
-pub async fn get_file(guest: Guest, of: Parts) -> Result<Response, ApiError> {
+pub async fn get_file(client: SessionClient, of: Parts) -> Result<Response, ApiError> {
     let (id, path) = parts(of)?;
-    send(&guest, &id, &path).await
+    send(&client, &id, &path).await
 }
 
 /// Returns a response with the content of a file of a session.
-pub async fn send(guest: &Guest, id: &str, path: &str) -> Result<Response, ApiError> {
-    let (archive, file) = find(guest, id, path).await?;
+pub async fn send(client: &SessionClient, id: &str, path: &str) -> Result<Response, ApiError> {
+    let (archive, file) = client
+        .sessions
+        .file(&client.user.principal, id, path)
+        .await?;
     let about = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_LENGTH, &file.size.to_string()),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
-    Ok((about, archive.body(file)).into_response())
-}
-
-/// Returns a file of a session, with the archive that has it.
-pub async fn find(guest: &Guest, id: &str, path: &str) -> Result<(Archive, Entry), ApiError> {
-    let (archive, files) = all(guest, id).await?;
-    let Some(file) = files
-        .into_iter()
-        .find(|file| file.is_file() && file.path == path)
-    else {
-        let text = format!("the session has no file {}", quoted(path));
-        let problem = ApiError::new(ErrorType::UnknownSessionFile, text);
-        return Err(problem.with("path", path));
-    };
-    Ok((archive, file))
+    Ok((about, Body::from_stream(archive.stream(file))).into_response())
 }
 
 /// Write a file of a session
@@ -112,41 +85,19 @@ pub async fn find(guest: &Guest, id: &str, path: &str) -> Result<(Archive, Entry
     extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn put_file(
-    guest: Guest,
+    client: SessionClient,
     of: Parts,
     headers: HeaderMap,
     body: Body,
 ) -> Result<StatusCode, ApiError> {
     let (id, path) = parts(of)?;
-    chain::find(&guest, &id).await?;
-    let (_admission, content) = guest.admit_bytes(&headers, body, false).await?;
-    write_file(&guest, &id, &path, content).await?;
-    Ok(StatusCode::NO_CONTENT)
-}
-
-/// Writes a file of a session.
-pub async fn write_file(
-    guest: &Guest,
-    id: &str,
-    path: &str,
-    content: bytes::Bytes,
-) -> Result<(), ApiError> {
-    let stored = guest
-        .app
-        .submissions
-        .store(&guest.principal(), content)
+    client.sessions.find(&client.user.principal, &id).await?;
+    let (_admission, content) = client.requester.admit_bytes(&headers, body, false).await?;
+    client
+        .sessions
+        .write_file(&client.user, &id, &path, content)
         .await?;
-    let file = || FileRequest {
-        name: path.to_owned(),
-        content: None,
-        content_base64: None,
-        sha256: Some(stored.to_string()),
-    };
-    let step = |_: &mut Settings| Step {
-        files: Some(BoundedVec(vec![file()])),
-        ..Step::default()
-    };
-    change(guest, id, step).await.map(drop)
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Remove a file of a session
@@ -160,12 +111,8 @@ pub async fn write_file(
     responses((status = 204, description = "It is not there any more")),
     extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
-pub async fn remove_file(guest: Guest, of: Parts) -> Result<StatusCode, ApiError> {
+pub async fn remove_file(client: SessionClient, of: Parts) -> Result<StatusCode, ApiError> {
     let (id, path) = parts(of)?;
-    let step = |_: &mut Settings| Step {
-        removed: vec![path.clone()],
-        ..Step::default()
-    };
-    change(&guest, &id, step).await?;
+    client.sessions.remove_file(&client.user, &id, path).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -2,14 +2,14 @@
 
 use std::fmt::Display;
 
-use axum::body::Body;
 use bytes::Bytes;
+use futures::Stream;
 use quorun_executor::kernel::{PARTS, STATE};
 use quorun_ledger::{Content, SourceFile};
 use serde::{Deserialize, Deserializer};
 
-use crate::app::App;
-use crate::error::{ApiError, ErrorType};
+use super::Error;
+use crate::files::Files;
 
 /// Maximum size of an index, in bytes.
 const MAX_INDEX: u64 = 16 << 20;
@@ -29,12 +29,15 @@ struct Index {
 /// A file, folder or link.
 #[derive(Debug, Deserialize)]
 pub struct Entry {
+    /// Path below the folder of the session.
     #[serde(rename = "path", with = "serde_bytes")]
     pub name: Vec<u8>,
     /// The name as text.
     #[serde(skip)]
     pub path: String,
+    /// Type and permissions, as in `stat`.
     pub mode: u32,
+    /// Size in bytes.
     pub size: u64,
     /// Time of the last change, in Unix nanoseconds.
     #[serde(deserialize_with = "nearest_time")]
@@ -65,6 +68,7 @@ impl Entry {
         self.mode & TYPE == REGULAR
     }
 
+    /// Returns whether it is a folder.
     pub const fn is_folder(&self) -> bool {
         self.mode & TYPE == FOLDER
     }
@@ -96,20 +100,20 @@ fn bytes(mut name: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// The state after a run.
+/// Reader of the files in a checkpoint.
 pub struct Archive {
-    app: App,
+    files: Files,
     state: Vec<SourceFile>,
 }
 
 impl Archive {
-    pub const fn new(app: App, state: Vec<SourceFile>) -> Self {
-        Self { app, state }
+    pub(super) const fn new(files: Files, state: Vec<SourceFile>) -> Self {
+        Self { files, state }
     }
 
     /// Reads a part of one of the files that make up the state.
-    async fn read(&self, name: &str, from: u64, size: u64) -> Result<Bytes, ApiError> {
-        let damaged = || ApiError::new(ErrorType::Internal, "the files of the session are damaged");
+    async fn read(&self, name: &str, from: u64, size: u64) -> Result<Bytes, Error> {
+        let damaged = || Error::Damaged("the files of the session are damaged".to_owned());
         let file = self.state.iter().find(|file| file.name == name);
         let stored = match &file.ok_or_else(damaged)?.content {
             Content::Inline(bytes) => {
@@ -122,7 +126,7 @@ impl Archive {
             }
             Content::Stored(stored) => stored,
         };
-        let mut opened = self.app.files.open(stored.hash).await?;
+        let mut opened = self.files.open(stored.hash).await?;
         let mut part = Vec::new();
         while (part.len() as u64) < size {
             let piece = opened.read(from + part.len() as u64).await?;
@@ -136,7 +140,10 @@ impl Archive {
     }
 
     /// Reads a part of a file of the session.
-    pub async fn content(&self, file: &Entry, from: u64, size: u64) -> Result<Bytes, ApiError> {
+    ///
+    /// # Errors
+    /// Returns an error if the checkpoint cannot be read.
+    pub async fn content(&self, file: &Entry, from: u64, size: u64) -> Result<Bytes, Error> {
         let from = file.offset.saturating_add(from);
         match &file.part {
             Some(part) => self.read(&format!("{PARTS}{part}"), from, size).await,
@@ -144,23 +151,23 @@ impl Archive {
         }
     }
 
-    /// Returns a file of the session as the body of a response.
-    pub fn body(self, file: Entry) -> Body {
-        let pieces = futures::stream::try_unfold((self, file, 0), async |(archive, file, sent)| {
+    /// Returns a file of the session in pieces.
+    pub fn stream(self, file: Entry) -> impl Stream<Item = Result<Bytes, Error>> {
+        futures::stream::try_unfold((self, file, 0), async |(archive, file, sent)| {
             let size = (file.size - sent).min(PIECE);
             if size == 0 {
                 return Ok(None);
             }
-            match archive.content(&file, sent, size).await {
-                Ok(piece) => Ok(Some((piece, (archive, file, sent + size)))),
-                Err(problem) => Err(problem.detail().to_owned()),
-            }
-        });
-        Body::from_stream(pieces)
+            let piece = archive.content(&file, sent, size).await?;
+            Ok(Some((piece, (archive, file, sent + size))))
+        })
     }
 
     /// Returns the files, folders and links.
-    pub async fn entries(&self) -> Result<Vec<Entry>, ApiError> {
+    pub(super) async fn entries(&self) -> Result<Vec<Entry>, Error> {
+        if self.state.is_empty() {
+            return Ok(Vec::new());
+        }
         let length = self.read(STATE, 0, 8).await?;
         let length = length[..].try_into().map_or(0, u64::from_be_bytes);
         if length > MAX_INDEX {
@@ -174,7 +181,10 @@ impl Archive {
 }
 
 /// Returns the entries of an index. A program can write any index.
-pub(super) fn entries(index: &[u8]) -> Result<Vec<Entry>, ApiError> {
+///
+/// # Errors
+/// Returns an error if the index is malformed.
+pub fn entries(index: &[u8]) -> Result<Vec<Entry>, Error> {
     let Index { mut files } = serde_json::from_slice(index).map_err(unlisted)?;
     let mut offset = index.len() as u64 + 8;
     for file in &mut files {
@@ -188,9 +198,10 @@ pub(super) fn entries(index: &[u8]) -> Result<Vec<Entry>, ApiError> {
     Ok(files)
 }
 
-fn unlisted(reason: impl Display) -> ApiError {
-    let text = format!("the files of the session cannot be listed: {reason}");
-    ApiError::new(ErrorType::Internal, text)
+fn unlisted(reason: impl Display) -> Error {
+    Error::Damaged(format!(
+        "the files of the session cannot be listed: {reason}"
+    ))
 }
 
 #[cfg(test)]

@@ -1,0 +1,484 @@
+//! Sessions: sandboxes that keep files and variables between runs.
+//!
+//! # Life of a session
+//!
+//! **Record.** The ledger has a [`Session`] with the owner, the settings and the last run. Creating,
+//! changing, pausing and removing it are commands, and the ledger's rules enforce the owner's quotas.
+//! This module proposes them.
+//!
+//! **Run.** Each run is a job (`run`). Its program is the kernel, `sandbox/kernel`, which the executor
+//! adds. Its files are the request and the checkpoint of the run before. The ledger accepts it only as
+//! the successor of the last run, so of two clients that continue at once, one waits for the other.
+//!
+//! **Checkpoint.** The kernel saves files and variables as output files of the job (`checkpoint`). One
+//! entry of the log therefore commits a run's answer and the state after it. A run that saves nothing
+//! passes on the checkpoint that it began with. Forking and rewinding begin a run with another
+//! checkpoint, and files are read from one without any run (`archive`).
+//!
+//! **Live or parked.** After a run the executor keeps the interpreter, stopped, in its sandbox. The
+//! session is then live on that node, and the next run goes there. When the interpreter's time is over,
+//! or its node is gone, the session is parked: it is only data, and any node restores it (`parking`).
+//! The interpreter is a cache. It continues only if the next run begins with exactly the checkpoint
+//! that it has left, and the attempts of a run fence each other like those of any job.
+//!
+//! **End.** A session expires with its last run. Removing it takes that run and the record at once.
+//!
+//! While a cluster has nodes that know no records, its sessions keep the form that those nodes read.
+//! `chains` has all code for that form, and converts such sessions afterwards.
+
+mod archive;
+mod chains;
+mod checkpoint;
+mod error;
+mod files;
+mod parking;
+mod run;
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use quorun_consensus::{Handle, Records};
+use quorun_ledger::session::{Session, SessionSettings};
+use quorun_ledger::{
+    Command, IdempotencyKey, JobState, Limits, Rejection, Reply, StoreError, View,
+};
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+use crate::admission::{AdmissionControl, Client};
+use crate::caller::Principal;
+use crate::cluster::settings::ClusterSettings;
+use crate::files::Files;
+use crate::jobs::{self, Jobs};
+use crate::languages::Catalogue;
+use crate::languages::registry::LanguageRegistry;
+use crate::ledger;
+use crate::submission::{Invalid, Submissions};
+
+pub use archive::{Archive, Entry, PIECE, entries};
+pub use checkpoint::RunReport;
+pub use error::Error;
+pub use run::{LANGUAGES, Run, Source, Step, session_limits};
+
+/// Time for which a request waits for a session whose run is under way.
+pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
+/// Time for which the interpreter of a session stays in memory if a part of its variables cannot be
+/// saved, in seconds: the default and the maximum.
+const IDLE_S: u32 = 600;
+const MAX_IDLE_S: u32 = 3600;
+/// Maximum number of runs that one command removes or converts, so that no batch takes long to apply.
+const RUNS_AT_ONCE: u32 = 500;
+
+/// Returns when a request gives up waiting for a session.
+#[must_use]
+pub fn deadline() -> Instant {
+    Instant::now() + BUSY_TIMEOUT
+}
+
+/// Client on whose behalf runs are submitted.
+#[derive(Clone)]
+pub struct User {
+    /// Rights of the client.
+    pub principal: Principal,
+    /// Address by which admission control counts it.
+    pub client: Client,
+}
+
+/// Parts of a node that sessions use.
+pub struct Parts {
+    /// Raft group.
+    pub consensus: Handle,
+    /// Jobs, which the runs are.
+    pub jobs: Jobs,
+    /// Validation of these jobs.
+    pub submissions: Submissions,
+    /// Stored files, which hold large checkpoints.
+    pub files: Files,
+    /// Languages, which provide the images.
+    pub languages: LanguageRegistry,
+    /// State of these languages on the nodes.
+    pub catalogue: Catalogue,
+    /// Settings of the cluster, which have the default retention.
+    pub settings: ClusterSettings,
+    /// Admission control.
+    pub admission: AdmissionControl,
+    /// Maximum number of sessions of an owner.
+    pub per_owner: u64,
+    /// Cancelled when this node begins to shut down.
+    pub closing: CancellationToken,
+}
+
+/// The cluster's sessions, accessed through this node. Cheap to clone.
+#[derive(Clone)]
+pub struct Sessions {
+    node: Arc<Parts>,
+}
+
+impl Sessions {
+    /// Creates the service.
+    #[must_use]
+    pub fn new(parts: Parts) -> Self {
+        Self {
+            node: Arc::new(parts),
+        }
+    }
+
+    /// Returns the settings of a session that asks for nothing.
+    #[must_use]
+    pub fn default_settings(&self) -> SessionSettings {
+        SessionSettings {
+            language: LANGUAGES[0].to_owned(),
+            idle_s: IDLE_S,
+            retention_ms: self.node.settings.current().retention.as_secs() * 1000,
+            ..SessionSettings::default()
+        }
+    }
+
+    /// Returns the maximum time for which a session can be kept, in seconds.
+    #[must_use]
+    pub fn longest_retention_s(&self) -> u64 {
+        self.node.submissions.longest_retention_s()
+    }
+
+    /// Returns the highest limits that a run can have.
+    #[must_use]
+    pub fn most_limits(&self) -> &Limits {
+        &self.node.submissions.ceilings().limits
+    }
+
+    /// Returns the time of the cluster, in Unix milliseconds.
+    #[must_use]
+    pub fn time_ms(&self) -> u64 {
+        self.node.consensus.time_ms()
+    }
+
+    /// Creates a session, and waits for its run 0, which packs the files of `first`. A request that is
+    /// repeated with its key gets the first session.
+    ///
+    /// # Errors
+    /// Returns an error if the settings are invalid, the owner is over a quota, or the session cannot
+    /// begin. There is no session then.
+    pub fn create<'a>(
+        &'a self,
+        user: &'a User,
+        settings: SessionSettings,
+        first: Step,
+    ) -> BoxFuture<'a, Result<Session, Error>> {
+        Box::pin(async move {
+            if settings.idle_s > MAX_IDLE_S {
+                let value = settings.idle_s.into();
+                return Err(Invalid::over_limit("idle_s", value, MAX_IDLE_S.into()).into());
+            }
+            let (ttl_s, longest) = (settings.retention_ms / 1000, self.longest_retention_s());
+            if ttl_s > longest {
+                return Err(Invalid::over_limit("ttl_s", ttl_s, longest).into());
+            }
+            self.check_size(&settings, 0)?;
+            let run = self.first_run(user, &settings, &first).await?;
+            self.created(&user.principal, run).await
+        })
+    }
+
+    /// Waits for the run 0 of a session, and removes the session if that fails.
+    async fn created(&self, principal: &Principal, run: Run) -> Result<Session, Error> {
+        let what = "the session cannot begin with its image, limits and files";
+        if let Some(error) = self.failure(run, "body", what).await? {
+            self.remove(principal, &run.id.session.to_string()).await?;
+            return Err(error);
+        }
+        self.after(principal, run).await
+    }
+
+    /// Returns a session as it was after one of its runs.
+    async fn after(&self, principal: &Principal, run: Run) -> Result<Session, Error> {
+        Ok(Session {
+            last_run: run.id.number,
+            last_job: run.job,
+            ..self.find(principal, &run.id.session.to_string()).await?
+        })
+    }
+
+    /// Creates a session that begins with the checkpoint of another one: that after the run `from`, or
+    /// after the last one. `edit` adapts the settings of the copy.
+    ///
+    /// # Errors
+    /// Like [`create`](Self::create). Also returns an error if the original or its run is gone.
+    pub fn fork<'a>(
+        &'a self,
+        user: &'a User,
+        id: &'a str,
+        from: Option<u32>,
+        key: Option<IdempotencyKey>,
+        edit: &'a (dyn Fn(&mut SessionSettings) + Sync),
+    ) -> BoxFuture<'a, Result<Session, Error>> {
+        Box::pin(async move {
+            let principal = &user.principal;
+            self.node.jobs.linearize().await?;
+            // The original may be busy or gone by now.
+            if let Some(first) = self.repeated_creation(principal, key.as_ref()).await? {
+                return self.created(principal, first).await;
+            }
+            let mut original = self.find(principal, id).await?;
+            let job = match from {
+                Some(number) => self.run_of(&original, "run", number).await?.job,
+                None => original.last_job,
+            };
+            let from = Some(self.checkpoint_of(job).await?);
+            edit(&mut original.settings);
+            let first = Step {
+                from,
+                key,
+                ..Step::default()
+            };
+            let run = self.first_run(user, &original.settings, &first).await?;
+            self.created(principal, run).await
+        })
+    }
+
+    /// Returns a session to the checkpoint after the run `to`. This is a run too.
+    ///
+    /// # Errors
+    /// Returns an error if the session or that run is gone, or the new run fails.
+    pub fn rewind<'a>(
+        &'a self,
+        user: &'a User,
+        id: &'a str,
+        to: u32,
+        key: Option<IdempotencyKey>,
+    ) -> BoxFuture<'a, Result<Session, Error>> {
+        Box::pin(async move {
+            let session = self.get(&user.principal, id).await?;
+            // The run to go back to may have expired since the first request.
+            let run = match self.repeated_run(&session, key.as_ref()).await? {
+                Some(first) => self.applied(first).await?,
+                None => {
+                    let job = self.run_of(&session, "to", to).await?.job;
+                    let from = Some(self.checkpoint_of(job).await?);
+                    self.apply(
+                        user,
+                        id,
+                        Step {
+                            from,
+                            key,
+                            ..Step::default()
+                        },
+                    )
+                    .await?
+                }
+            };
+            self.after(&user.principal, run).await
+        })
+    }
+
+    /// Returns a session that the caller reaches. The read is linearizable.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such session, or the cluster cannot be reached.
+    pub fn get<'a>(
+        &'a self,
+        principal: &'a Principal,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<Session, Error>> {
+        Box::pin(async move {
+            self.node.jobs.linearize().await?;
+            self.find(principal, id).await
+        })
+    }
+
+    /// Like [`get`](Self::get), but asks the cluster only if this node does not know the session.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such session, or the cluster cannot be reached.
+    pub fn find<'a>(
+        &'a self,
+        principal: &'a Principal,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<Session, Error>> {
+        Box::pin(async move {
+            let unknown = || Error::Unknown(id.to_owned());
+            let id: Uuid = id.parse().map_err(|_| unknown())?;
+            if let Some(session) = self.local(principal, id).await? {
+                return Ok(session);
+            }
+            self.node.jobs.linearize().await?;
+            self.local(principal, id).await?.ok_or_else(unknown)
+        })
+    }
+
+    /// Returns a session that the caller reaches, as this node's ledger has it.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub fn local<'a>(
+        &'a self,
+        principal: &'a Principal,
+        id: Uuid,
+    ) -> BoxFuture<'a, Result<Option<Session>, Error>> {
+        Box::pin(async move {
+            let Some(session) = self.read(move |view| view.session(id)).await? else {
+                return self.find_chain(principal, id).await;
+            };
+            let reaches = principal.reaches(session.owner.as_deref().unwrap_or_default());
+            Ok(reaches.then_some(session))
+        })
+    }
+
+    /// Returns the newest `limit` sessions that the caller reaches, or those behind another one. The
+    /// read is linearizable.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster cannot be reached.
+    pub fn list<'a>(
+        &'a self,
+        principal: &'a Principal,
+        behind: Option<Uuid>,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Vec<Session>, Error>> {
+        Box::pin(async move {
+            self.node.jobs.linearize().await?;
+            let before = behind.unwrap_or(Uuid::max());
+            // Chains come first, because one may get its record meanwhile.
+            let chains = self.list_chains(principal, before, limit).await?;
+            let owners = owners(principal);
+            let records = ledger::read(&self.node.consensus, move |view| {
+                view.newest_sessions(owners.as_deref(), before, limit)
+            });
+            let mut sessions = records.await?;
+            sessions.extend(chains);
+            sessions.sort_by_key(|session| Reverse(session.id));
+            sessions.dedup_by_key(|session| session.id);
+            sessions.truncate(limit);
+            Ok(sessions)
+        })
+    }
+
+    /// Returns when a session expires, in Unix milliseconds. `None` while a run is under way.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub async fn expires_ms(&self, session: &Session) -> Result<Option<u64>, Error> {
+        let last = session.last_job;
+        let job = self.read(move |view| view.job(last)).await?;
+        Ok(job.and_then(|job| job.expires_ms()))
+    }
+
+    /// Changes the settings of a session, which can pause or resume it, and returns the session. Its
+    /// retention begins anew. `edit` may be called several times, also on its own result.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such session, or the cluster did not confirm.
+    pub fn change<'a>(
+        &'a self,
+        user: &'a User,
+        id: &'a str,
+        edit: &'a (dyn Fn(&mut SessionSettings) + Sync),
+    ) -> BoxFuture<'a, Result<Session, Error>> {
+        Box::pin(async move {
+            let deadline = deadline();
+            loop {
+                let mut session = self.get(&user.principal, id).await?;
+                let before = data_size(&session.settings);
+                edit(&mut session.settings);
+                self.check_size(&session.settings, before)?;
+                let is_changed = match chains::is_chain(&session) {
+                    true => self.change_chain(user, &session, deadline).await?,
+                    false => self.change_record(&session).await?,
+                };
+                if is_changed {
+                    return Ok(session);
+                }
+                if Instant::now() >= deadline {
+                    return Err(Error::Busy(session.last_job));
+                }
+            }
+        })
+    }
+
+    /// Proposes new settings. Returns `false` if another client was faster.
+    async fn change_record(&self, session: &Session) -> Result<bool, Error> {
+        let command = Command::ChangeSession {
+            id: session.id,
+            expected: session.version,
+            settings: Box::new(session.settings.clone()),
+            max_bytes: self.node.files.limits().owner_bytes,
+        };
+        match self.node.jobs.propose(command, session.last_job).await? {
+            Reply::Session { .. } => Ok(true),
+            Reply::Rejected(Rejection::FileQuota { bytes, limit }) => {
+                Err(jobs::Error::SessionQuota { bytes, limit }.into())
+            }
+            _ => Ok(false),
+        }
+    }
+
+    /// Returns an error if another API keeps more with a session than a program may have, and more
+    /// than the `before` bytes that the session had.
+    fn check_size(&self, settings: &SessionSettings, before: usize) -> Result<(), Invalid> {
+        let size = data_size(settings);
+        let limit = self.node.submissions.ceilings().source_bytes;
+        match size > limit.max(before) {
+            true => Err(Invalid::too_long("metadata", size, limit, "bytes")),
+            false => Ok(()),
+        }
+    }
+
+    /// Removes a session with all its runs. One that is under way is cancelled.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such session, or the cluster did not confirm.
+    pub fn remove<'a>(
+        &'a self,
+        principal: &'a Principal,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let jobs = &self.node.jobs;
+            let session = match self.get(principal, id).await {
+                // The settings of a chain are in a file, which may be lost.
+                Err(Error::Files(_) | Error::Damaged(_)) => self.bare_chain(principal, id).await?,
+                found => found?,
+            };
+            let (id, last) = (session.id, session.last_job);
+            let job = self.read(move |view| view.job(last)).await?;
+            if job.is_some_and(|job| job.state != JobState::Finished) {
+                // Clients that wait for the run get its verdict. It may just have finished.
+                let _ = jobs.cancel(last).await;
+            }
+            if chains::is_chain(&session) {
+                self.remove_chain(&session).await?;
+                // Otherwise it may have got its record meanwhile.
+                if !self.keeps_records().await? {
+                    return Ok(());
+                }
+            }
+            let command = Command::RemoveSession {
+                id,
+                limit: RUNS_AT_ONCE,
+            };
+            while jobs.propose(command.clone(), last).await? == (Reply::Session { more: true }) {}
+            Ok(jobs.linearize().await?)
+        })
+    }
+
+    /// Reads a few records of this node's ledger.
+    async fn read<T: Send + 'static>(
+        &self,
+        question: impl FnOnce(&View<Records>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Error> {
+        Ok(ledger::read_few(&self.node.consensus, question).await?)
+    }
+}
+
+fn data_size(settings: &SessionSettings) -> usize {
+    settings.data.as_ref().map_or(0, String::len)
+}
+
+/// Returns the owners whose sessions the caller reaches, or `None` for all. The empty name stands for
+/// no owner.
+fn owners(principal: &Principal) -> Option<Vec<String>> {
+    let own = principal.only()?.to_owned();
+    let inherited = principal.inherits().then(String::new);
+    Some([own].into_iter().chain(inherited).collect())
+}

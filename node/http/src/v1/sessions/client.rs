@@ -1,0 +1,51 @@
+//! The sender of a request about a session.
+
+use axum::body::Body;
+use axum::extract::FromRequestParts;
+use http::HeaderMap;
+use http::request::Parts;
+use quorun_engine::sessions::{Sessions, User};
+use serde::de::DeserializeOwned;
+
+use crate::app::App;
+use crate::error::ApiError;
+use crate::request::{Requester, body};
+
+/// Extractor for the sender of a request, with the service that has its sessions.
+#[derive(Clone)]
+pub struct SessionClient {
+    /// The cluster's sessions.
+    pub sessions: Sessions,
+    /// The sender, as the engine knows it.
+    pub user: User,
+    /// The sender, for the resources of its request.
+    pub requester: Requester,
+}
+
+impl FromRequestParts<App> for SessionClient {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, ApiError> {
+        let requester = Requester::from_request_parts(parts, app).await?;
+        Ok(Self {
+            sessions: app.sessions.clone(),
+            user: User {
+                principal: requester.principal(),
+                client: requester.client,
+            },
+            requester,
+        })
+    }
+}
+
+impl SessionClient {
+    /// Reads a JSON body, which may be empty.
+    pub async fn read<T: DeserializeOwned>(
+        &self,
+        headers: &HeaderMap,
+        body: Body,
+    ) -> Result<T, ApiError> {
+        let (_memory, bytes) = self.requester.read_json(headers, body).await?;
+        body::json(if bytes.is_empty() { b"{}" } else { &bytes })
+    }
+}

@@ -1,0 +1,191 @@
+//! Runs of sessions: which job may follow in a session, what it counts towards, and where it goes. The
+//! rules of jobs call these functions for every job.
+
+use bytes::Bytes;
+
+use crate::command::Rejection;
+use crate::job::{Job, JobId, JobSpec, JobState, Output};
+use crate::keys;
+use crate::node::{Node, NodeId};
+use crate::session::{InSession, RUNS_PER_SLOT, Run};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+
+use super::{chains, expire, files, sessions};
+
+/// Age from which an attempt holds up the runs behind it, in milliseconds.
+const HELD_UP_MS: u64 = 500;
+
+/// Reason for a result that was dropped. It is part of the ledger, so all versions must use the same
+/// text.
+const OVER_QUOTA: &str = "the files and sessions of the owner are over their quota, so neither the \
+                          output nor the state of this run was kept";
+
+/// Returns why a new job cannot be the next run of its session, or `None` if it can or is no run.
+pub(super) fn refuses<S: Store>(
+    tx: &Transaction<S>,
+    id: JobId,
+    spec: &JobSpec,
+) -> Result<Option<Rejection>, StoreError> {
+    let Some(session) = &spec.session else {
+        return Ok(None);
+    };
+    let before = match session.after {
+        Some(after) => match tx.view().job(after)?.filter(Job::is_last_run) {
+            // The session has been removed, or has continued with another run.
+            None => return Ok(Some(Rejection::KeyConflict { job: after })),
+            before => before,
+        },
+        None => None,
+    };
+    let Some(recorded) = session.recorded else {
+        return chains::refuses(tx, id, spec.owner_name(), session);
+    };
+    match before {
+        // The new run takes the place of the last one in the quota.
+        Some(before) => {
+            let owner = spec.owner_name();
+            sessions::over_quota(tx, owner, before.quota_bytes(), recorded.max_bytes)
+        }
+        None => Ok(None),
+    }
+}
+
+/// Makes a new job the last run of its session.
+pub(super) fn accepted<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &mut Job,
+    session: &InSession,
+) -> Result<(), StoreError> {
+    job.run = Some(Box::new(Run {
+        interpreter: session.interpreter,
+        key: session.key.as_ref().map(|key| key.key.clone()),
+        last: true,
+        recorded: session.recorded,
+    }));
+    match session.recorded {
+        Some(recorded) => sessions::append(tx, job, recorded.id)?,
+        None => chains::append(tx, job, session)?,
+    }
+    if let Some(after) = session.after
+        && let Some(mut before) = tx.view().job(after)?
+        && before.is_last_run()
+    {
+        uncount_bytes(tx, &before)?;
+        if let Some(run) = &mut before.run {
+            run.last = false;
+        }
+        if before.state == JobState::Finished {
+            expire::add_finished(tx, &before, false)?;
+        }
+        return tx.put(keys::job(after), &before);
+    }
+    count(tx, job.owner.as_deref(), 1)
+}
+
+/// Reverts [`accepted`] for a job that is removed. A session ends with its last run.
+pub(super) fn removed<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    let Some(run) = &job.run else { return Ok(()) };
+    let owner = job.owner.as_deref();
+    if let Some(key) = &run.key {
+        tx.remove(keys::idempotency(owner, key))?;
+    }
+    if let Some(recorded) = run.recorded {
+        tx.remove(keys::run(recorded.id))?;
+        if run.last {
+            sessions::forget(tx, recorded.id.session)?;
+        }
+    }
+    if run.last {
+        count(tx, owner, -1)?;
+    }
+    files::release_for_job(tx, job)
+}
+
+/// Adds a last run that has finished to the bytes of its owner.
+pub(super) fn count_bytes<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    sessions::change_bytes(tx, job.owner.as_deref(), 0, job.quota_bytes())
+}
+
+/// Reverts [`count_bytes`].
+pub(super) fn uncount_bytes<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+) -> Result<(), StoreError> {
+    sessions::change_bytes(tx, job.owner.as_deref(), job.quota_bytes(), 0)
+}
+
+/// Drops the output and the state of a run whose owner has exceeded the quota since it was submitted.
+/// Further runs are refused then, but many runs can be under way at once.
+pub(super) fn limit_output<S: Store>(
+    tx: &Transaction<S>,
+    job: &Job,
+    output: &mut Output,
+) -> Result<(), StoreError> {
+    let Some(recorded) = job.run.as_ref().and_then(|run| run.recorded) else {
+        return Ok(());
+    };
+    let owner = job.owner.as_deref().unwrap_or_default();
+    if tx.view().bytes_of(owner)? <= recorded.max_bytes {
+        return Ok(());
+    }
+    output.stdout_truncated |= !std::mem::take(&mut output.stdout).is_empty();
+    output.stderr_truncated |= !std::mem::take(&mut output.stderr).is_empty();
+    output.order.clear();
+    for file in &mut output.files {
+        file.content = Bytes::new();
+        file.truncated = true;
+        file.stored = None;
+        file.not_stored = Some(OVER_QUOTA.to_owned());
+    }
+    Ok(())
+}
+
+fn count<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: Option<&str>,
+    change: i64,
+) -> Result<(), StoreError> {
+    match tx.view().sessions(owner)?.saturating_add_signed(change) {
+        0 => tx.remove(keys::sessions(owner)),
+        sessions => tx.put(keys::sessions(owner), &sessions),
+    }
+}
+
+/// Returns the node of the interpreter that waits for a job, if the job should go there.
+///
+/// Elsewhere a run needs a new sandbox and its saved state, which takes as long as ten runs. If
+/// runs left every busy node, each move would cause more of them. A run therefore waits on its node,
+/// unless that is held up, the run loses no variables, and no other job needs the free slot.
+pub(super) fn home<S: Store>(tx: &Transaction<S>, job: &Job) -> Result<Option<NodeId>, StoreError> {
+    let Some(interpreter) = job.run.as_ref().and_then(|run| run.interpreter) else {
+        return Ok(None);
+    };
+    let node = tx.nodes.get(&interpreter.node);
+    let Some(node) = node.filter(|node| job.used_attempts() == 0 && !node.lost && !node.draining)
+    else {
+        return Ok(None);
+    };
+    let leaves = !interpreter.unsaved && tx.counters.queued == 1 && is_held_up(tx, node)?;
+    Ok((!leaves).then_some(node.id))
+}
+
+/// Returns whether a node has had all its places for runs taken by the same attempts for some time.
+fn is_held_up<S: Store>(tx: &Transaction<S>, node: &Node) -> Result<bool, StoreError> {
+    let places = node.slots.saturating_mul(RUNS_PER_SLOT);
+    if node.busy < places {
+        return Ok(false);
+    }
+    let since = tx.counters.time_ms.saturating_sub(HELD_UP_MS);
+    for (job, _) in tx
+        .view()
+        .attempts(node.id)?
+        .into_iter()
+        .take(places as usize)
+    {
+        if tx.view().job(job)?.and_then(|job| job.started_ms) > Some(since) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,226 @@
+//! Sessions from before the cluster kept records of them.
+
+use quorun_harness::ignore;
+use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{create, run};
+
+/// Sessions that are in use during an upgrade.
+struct InUse {
+    session: String,
+    /// Answers to the requests with keys: the creation, and the first run.
+    created: Value,
+    first: Value,
+    /// Value of the session's variable.
+    count: u32,
+    sandbox: String,
+    context: Value,
+    paused: String,
+}
+
+async fn with_key(client: &Client, path: &str, body: &Value, status: u16) -> Value {
+    let request = client.request(Method::POST, path).json(body);
+    client
+        .send(request.header("Idempotency-Key", "k"))
+        .await
+        .expect(status)
+}
+
+async fn create_with_key(client: &Client) -> Value {
+    let settings = json!({ "env": { "A": "b" }, "labels": ["mine"], "ttl_s": 7200, "limits": { "wall_ms": 50_000 } });
+    with_key(client, "/v1/sessions", &settings, 201).await
+}
+
+async fn run_with_key(client: &Client, session: &str) -> Value {
+    let code = json!({ "code": "import os; x = 0" });
+    with_key(client, &format!("{session}/runs"), &code, 200).await
+}
+
+async fn contexts(client: &Client, method: Method, sandbox: &str) -> Value {
+    let request = client.request(method, "/e2b/contexts").json(&json!({}));
+    client
+        .send(request.header("E2b-Sandbox-Id", sandbox))
+        .await
+        .expect(200)
+}
+
+/// Sends a call about an E2B sandbox that has an empty answer.
+async fn manage(client: &Client, sandbox: &str, call: &str, body: &Value) {
+    let answer = client
+        .post_json(&format!("/e2b/sandboxes/{sandbox}/{call}"), body)
+        .await;
+    assert_eq!(answer.status, 204, "{}", answer.text());
+}
+
+/// Returns whether the timeout of a sandbox changes without a run, as it does in a record.
+async fn changes_without_run(client: &Client, sandbox: &str) -> bool {
+    let path = format!("/v1/sessions/{sandbox}");
+    let before = client.get(&path).await.expect(200);
+    manage(client, sandbox, "timeout", &json!({ "timeout": 3600 })).await;
+    client.get(&path).await.expect(200)["run"] == before["run"]
+}
+
+impl InUse {
+    async fn create(client: &Client) -> Self {
+        let created = create_with_key(client).await;
+        let session = format!("/v1/sessions/{}", created["id"].as_str().unwrap());
+        let new_sandbox = async || {
+            let new = json!({ "timeout": 3600, "metadata": { "user": "a" } });
+            let created = client
+                .post_json("/e2b/v2/sandboxes", &new)
+                .await
+                .expect(201);
+            created["sandboxID"].as_str().unwrap().to_owned()
+        };
+        let (sandbox, paused) = (new_sandbox().await, new_sandbox().await);
+        manage(client, &paused, "pause", &json!({})).await;
+        Self {
+            first: run_with_key(client, &session).await,
+            context: contexts(client, Method::POST, &sandbox).await,
+            count: 0,
+            session,
+            created,
+            sandbox,
+            paused,
+        }
+    }
+
+    /// Uses the sessions through a node.
+    async fn go_on(&mut self, client: &Client) {
+        // Long code puts the request, and with it the settings of a chain, into a stored file.
+        let code = format!(
+            "x += 1; print(x, os.environ['A']) # {}",
+            "-".repeat(600_000)
+        );
+        let answer = run(client, &self.session, &code).await;
+        self.count += 1;
+        assert_eq!(answer["stdout"], format!("{} b\n", self.count));
+        assert_eq!(answer["labels"][2], "mine");
+        let session = client.get(&self.session).await.expect(200);
+        assert_eq!(
+            (&session["run"], &session["ttl_s"]),
+            (&json!(self.count + 1), &json!(7200))
+        );
+        assert_eq!(create_with_key(client).await["id"], self.created["id"]);
+        assert_eq!(
+            run_with_key(client, &self.session).await["id"],
+            self.first["id"]
+        );
+
+        manage(
+            client,
+            &self.sandbox,
+            "timeout",
+            &json!({ "timeout": 3600 }),
+        )
+        .await;
+        assert_eq!(
+            contexts(client, Method::GET, &self.sandbox).await[1],
+            self.context
+        );
+        let listed = client
+            .get("/e2b/v2/sandboxes?metadata=user%3Da")
+            .await
+            .expect(200);
+        let states = listed.as_array().unwrap().iter();
+        let states = states.map(|sandbox| json!([sandbox["sandboxID"], sandbox["state"]]));
+        let expected = [
+            json!([self.paused, "paused"]),
+            json!([self.sandbox, "running"]),
+        ];
+        assert_eq!(Vec::from_iter(states), expected);
+
+        let other = create(client, &json!({})).await;
+        run(client, &other, "1").await;
+        assert_eq!(client.delete(&other).await.status, 204);
+        let listed = client.get("/v1/sessions").await.expect(200);
+        assert_eq!(listed["sessions"].as_array().unwrap().len(), 3, "{listed}");
+    }
+
+    /// Checks that the sessions have got records, with all their runs.
+    async fn check_converted(mut self, cluster: &mut Cluster) {
+        cluster.last_rules().await;
+        eventually(
+            "the leader converts the sessions that nobody uses",
+            async || {
+                let mut nodes = cluster.nodes();
+                let logged =
+                    nodes.any(|node| node.log().contains("sessions have got their records"));
+                logged.then_some(()).ok_or("not yet")
+            },
+        )
+        .await;
+        for client in cluster.clients() {
+            self.go_on(client).await;
+        }
+        let client = cluster.any();
+        assert!(changes_without_run(client, &self.sandbox).await);
+        let resume = format!("/e2b/sandboxes/{}/connect", self.paused);
+        assert_eq!(
+            client.post(&resume, "").await.expect(201)["state"],
+            "running"
+        );
+        let first = client
+            .get(&format!("{}/runs/1", self.session))
+            .await
+            .expect(200);
+        assert_eq!(first["source"], "import os; x = 0");
+        let rewind = format!("{}/rewind", self.session);
+        client
+            .post_json(&rewind, &json!({ "to": 2 }))
+            .await
+            .expect(200);
+        assert_eq!(
+            run(client, &self.session, "print(x)").await["stdout"],
+            "1\n"
+        );
+        assert_eq!(client.delete(&self.session).await.status, 204);
+        let job = format!("/v1/jobs/{}", self.first["id"].as_str().unwrap());
+        client.get(&job).await.problem(404, "unknown-job");
+        cluster.agree().await;
+    }
+}
+
+/// A member that has never started may be of the previous release, so the others keep to its rules.
+#[test]
+async fn sessions_get_records_when_the_last_node_has_started() {
+    let mut cluster = Cluster::start_unready(Plan::new(Executor::Process)).await;
+    cluster.kill_all();
+    for node in cluster.nodes() {
+        std::fs::remove_dir_all(node.data()).unwrap();
+    }
+    for id in [1, 2] {
+        cluster.node(id).start();
+    }
+    for id in [1, 2] {
+        cluster.node(id).ready().await.unwrap();
+    }
+    let mut sessions = InUse::create(cluster.client(1)).await;
+    sessions.go_on(cluster.client(2)).await;
+    assert!(!changes_without_run(cluster.client(1), &sessions.sandbox).await);
+    cluster.node(3).restart().await;
+    sessions.check_converted(&mut cluster).await;
+}
+
+/// Upgrades from the older version that `QUORUN_OLD_BIN` names.
+#[test]
+async fn sessions_are_used_throughout_a_rolling_upgrade() {
+    let Some(old) = std::env::var_os("QUORUN_OLD_BIN") else {
+        ignore("QUORUN_OLD_BIN names no older program");
+    };
+    let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old.into())).await;
+    cluster.last_rules().await;
+    let mut sessions = InUse::create(cluster.any()).await;
+    for id in cluster.ids() {
+        for client in cluster.clients() {
+            sessions.go_on(client).await;
+        }
+        cluster.agree().await;
+        cluster.node(id).settings().program = None;
+        cluster.node(id).stop().await;
+        cluster.node(id).restart().await;
+    }
+    sessions.check_converted(&mut cluster).await;
+}
