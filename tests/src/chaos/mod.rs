@@ -241,7 +241,8 @@ pub async fn run(settings: &Settings) -> Report {
         loud,
         violations: history.violations(),
     };
-    if settings.keep
+    // A violation may not come again, so its evidence stays.
+    if (settings.keep || !report.violations.is_empty())
         && let Some(cluster) = Arc::get_mut(&mut cluster)
     {
         say(&format!(

@@ -13,8 +13,8 @@ use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_ledger::Job;
 use serde_json::{Map, Value, json};
 
-use super::fields::STATUSES;
 use super::limits::SETTINGS;
+use super::statuses::STATUSES;
 use super::submission::{self, LANGUAGE_ID, kept};
 use super::{MAX_BATCH, all};
 use crate::Answer;
@@ -264,7 +264,7 @@ async fn statistics(
             "last_30_days": days,
         },
         "languages": count(&|job| kept(&job.labels, LANGUAGE_ID)?.parse().ok(), &language, "language"),
-        "statuses": count(&|job| Some(super::fields::status(job)), &status, "status"),
+        "statuses": count(&|job| Some(super::statuses::status(job)), &status, "status"),
         "database": { "size_pretty": format!("{} MB", bytes >> 20), "size_in_bytes": bytes },
     }))
     .into_response())

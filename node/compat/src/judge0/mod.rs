@@ -4,6 +4,7 @@ mod about;
 mod fields;
 mod limits;
 mod parameters;
+mod statuses;
 mod submission;
 
 use std::time::{Duration, Instant};
@@ -385,7 +386,7 @@ async fn remove(
     let fields = fields::wanted(parameters.text("fields"))?;
     let details = find(&jobs, &caller, &token).await?;
     if details.job.state != JobState::Finished {
-        let (id, name) = fields::STATUSES[usize::from(details.job.state == JobState::Running)];
+        let (id, name) = statuses::STATUSES[usize::from(details.job.state == JobState::Running)];
         let text = format!("submission cannot be deleted because its status is {id} ({name})");
         return Err(bad_request(&text));
     }

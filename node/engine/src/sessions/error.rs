@@ -5,7 +5,7 @@ use quorun_ledger::JobId;
 use crate::admission::LimitExceeded;
 use crate::ledger::ReadFailed;
 use crate::submission::{self, Invalid};
-use crate::{files, jobs, languages};
+use crate::{files, jobs};
 
 /// Reasons why a request about a session fails.
 #[derive(Debug, thiserror::Error)]
@@ -31,15 +31,12 @@ pub enum Error {
     /// The request is invalid.
     #[error(transparent)]
     Invalid(#[from] Invalid),
-    /// The job of a run cannot be made.
+    /// The job of a run cannot be made, or was rejected.
     #[error(transparent)]
     Submission(#[from] submission::Error),
     /// A call about the job of a run has failed.
     #[error(transparent)]
     Jobs(#[from] jobs::Error),
-    /// The cluster has rejected the job of a run, possibly for its language.
-    #[error(transparent)]
-    Rejected(#[from] languages::Error),
     /// A stored file cannot be read or written.
     #[error(transparent)]
     Files(#[from] files::Error),

@@ -52,7 +52,6 @@ use crate::caller::Principal;
 use crate::cluster::settings::ClusterSettings;
 use crate::files::Files;
 use crate::jobs::{self, Jobs};
-use crate::languages::Catalogue;
 use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
 use crate::submission::{Invalid, Submissions};
@@ -98,8 +97,6 @@ pub struct Parts {
     pub files: Files,
     /// Languages, which provide the images.
     pub languages: LanguageRegistry,
-    /// State of these languages on the nodes.
-    pub catalogue: Catalogue,
     /// Settings of the cluster, which have the default retention.
     pub settings: ClusterSettings,
     /// Admission control.

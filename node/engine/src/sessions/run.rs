@@ -484,7 +484,7 @@ impl Sessions {
                 job: accepted.job,
             })),
             Err(jobs::Error::KeyConflict { .. }) => Ok(None),
-            Err(error) => Err(node.catalogue.explain(error).await.into()),
+            Err(error) => Err(node.submissions.explain(error).await.into()),
         }
     }
 

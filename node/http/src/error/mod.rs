@@ -460,7 +460,6 @@ impl From<sessions::Error> for ApiError {
             Error::Overloaded(full) => full.into(),
             Error::Invalid(error) => error.into(),
             Error::Submission(error) => error.into(),
-            Error::Rejected(error) => error.into(),
             Error::Jobs(error) => error.into(),
             Error::Files(error) => error.into(),
         }

@@ -53,11 +53,10 @@ pub(super) fn append<S: Store>(
 
 /// Moves up to `limit` runs of a chain to the index of their session, where the client's key becomes
 /// the key of the job. With the last run, the session gets its record.
-#[expect(clippy::needless_pass_by_value, reason = "the fields of the command")]
 pub(super) fn adopt<S: Store>(
     tx: &mut Transaction<S>,
     id: Uuid,
-    owner: Option<String>,
+    owner: Option<&str>,
     settings: SessionSettings,
     max_bytes: u64,
     limit: u32,
@@ -65,7 +64,6 @@ pub(super) fn adopt<S: Store>(
     if tx.view().session(id)?.is_some() {
         return Ok(Reply::Session { more: false });
     }
-    let owner = owner.as_deref();
     let last = tx.view().chain_end(owner, id)?;
     let Some((_, last)) = last.filter(|_| tx.counters.rules >= RULES_KEEPING) else {
         return Ok(Reply::Rejected(Rejection::UnknownSession));

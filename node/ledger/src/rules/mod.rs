@@ -197,7 +197,7 @@ fn apply<S: Store>(
             owner,
             name,
             content,
-        } => problems::store(tx, &owner, name, *content),
+        } => problems::store(tx, &owner, &name, *content),
         Command::RemoveProblem { owner, name } => problems::remove(tx, &owner, &name),
         Command::Rejudge { id, selection } => rejudge::create(tx, id, *selection),
         Command::RejudgeJobs {
@@ -228,6 +228,6 @@ fn apply<S: Store>(
             settings,
             max_bytes,
             limit,
-        } => chains::adopt(tx, id, owner, *settings, max_bytes, limit),
+        } => chains::adopt(tx, id, owner.as_deref(), *settings, max_bytes, limit),
     }
 }

@@ -19,10 +19,10 @@ pub const MAX_PROBLEMS: u32 = 10_000;
 pub(super) fn store<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
-    name: String,
+    name: &str,
     content: ProblemContent,
 ) -> Result<Reply, StoreError> {
-    let old = tx.view().problem(owner, &name)?;
+    let old = tx.view().problem(owner, name)?;
     if let Some(old) = old.as_ref().filter(|old| old.content == content) {
         let (version, created) = (old.version, false);
         return Ok(Reply::ProblemStored { version, created });
@@ -43,10 +43,10 @@ pub(super) fn store<S: Store>(
         tx.put(keys::problem_count(owner), &(count + 1))?;
     }
     for hash in &new {
-        tx.put(keys::file_of_problem(*hash, owner, &name), &())?;
+        tx.put(keys::file_of_problem(*hash, owner, name), &())?;
     }
     if let Some(old) = &old {
-        files::release_for_problem(tx, owner, &name, &old.content, &new)?;
+        files::release_for_problem(tx, owner, name, &old.content, &new)?;
     }
     let now = tx.counters.time_ms;
     let version = old.as_ref().map_or(0, |old| old.version) + 1;
@@ -56,7 +56,7 @@ pub(super) fn store<S: Store>(
         changed_ms: now,
         content,
     };
-    tx.put(keys::problem(owner, &name), &problem)?;
+    tx.put(keys::problem(owner, name), &problem)?;
     Ok(Reply::ProblemStored { version, created })
 }
 

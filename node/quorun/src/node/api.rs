@@ -49,7 +49,6 @@ pub fn state(
             languages: services.registry.clone(),
             settings: services.settings.clone(),
             admission: admission.clone(),
-            catalogue: services.catalogue.clone(),
             per_owner: config.settings.sessions_per_owner,
             closing: closing.clone(),
         }),

@@ -32,6 +32,9 @@ pub fn read_executions(text: &str) -> Vec<Execution> {
     let mut all: Vec<Execution> = Vec::new();
     let mut open: HashMap<(u64, u64, &str), usize> = HashMap::new();
     for line in text.lines() {
+        // A program that is killed while it writes leaves half a line, and the next record follows it.
+        let start = line.rfind(" job-").and_then(|name| name.checked_sub(1));
+        let line = start.and_then(|start| line.get(start..)).unwrap_or(line);
         let mut words = line.splitn(5, ' ');
         let mut word = || words.next().unwrap_or_default();
         let (mark, name, pid, time, folder) = (word(), word(), word(), word(), word());
@@ -176,6 +179,13 @@ pub fn check_executions(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn record_behind_half_a_line_is_read() {
+        let all = read_executions("e job-1 7 17b job-2 8 18.5 /a/node3/b\n");
+        let read = all.iter().map(|run| (run.job, run.pid, run.node));
+        assert_eq!(Vec::from_iter(read), [(2, 8, 3)]);
+    }
 
     #[test]
     fn execution_records_are_parsed() {
