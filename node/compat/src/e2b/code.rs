@@ -275,7 +275,7 @@ async fn reset(
     if !keep && found.sandbox.contexts.contains(&context) {
         let remove = |settings: &mut SessionSettings| {
             Sandbox::change(settings, |sandbox| {
-                sandbox.contexts.retain(|known| *known != context)
+                sandbox.contexts.retain(|known| *known != context);
             });
         };
         client

@@ -59,7 +59,7 @@ impl Sandbox {
     fn live(client: &SessionClient, settings: &mut SessionSettings, seconds: u64) {
         let sessions = &client.sessions;
         Self::change(settings, |sandbox| {
-            sandbox.end_ms = sessions.time_ms() + seconds * 1000
+            sandbox.end_ms = sessions.time_ms() + seconds * 1000;
         });
         settings.paused = false;
         let pauses = Self::of(settings).is_some_and(|sandbox| sandbox.pauses);

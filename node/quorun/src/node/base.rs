@@ -146,7 +146,7 @@ async fn consensus_options(
     Ok(quorun_consensus::Options {
         id: config.id,
         cluster: config.cluster,
-        members: known_members(&config),
+        members: known_members(config),
         upstreams,
         data_dir: config.settings.data.clone(),
         cores: std::thread::available_parallelism().map_or(2, usize::from)
