@@ -260,8 +260,8 @@ async fn pattern_yields_several_files() {
         (2, None, "12", true),
         (1, Some("z.png"), "", false),
     ] {
-        let found = found.map(ToOwned::to_owned);
-        let received = files.receive(index, found, Ok(2), data.into()).await;
+        let name = found.map(ToOwned::to_owned);
+        let received = files.receive(index, name, Ok(2), data.into()).await;
         assert_eq!(received.is_ok(), allowed, "{index} {found:?}");
     }
     let names = files.finish().await.into_iter().map(|file| file.name);
@@ -317,7 +317,7 @@ async fn files_without_room_in_the_result_are_stored() {
         let received = files.receive(index, None, Ok(size), data.into()).await;
         received.unwrap();
     }
-    let more = files.receive((5, None), Ok(200), b"x".to_vec()).await;
+    let more = files.receive(5, None, Ok(200), b"x".to_vec()).await;
     more.unwrap_err();
     let files = files.finish().await;
     let content: Vec<_> = files.iter().map(|file| &file.content[..]).collect();
