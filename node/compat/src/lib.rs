@@ -315,6 +315,9 @@ mod tests {
             (Method::GET, "/submissions/{token}", Some(Role::Read)),
             (Method::POST, "/authenticate", Some(Role::Read)),
             (Method::GET, "/api/v2/connect", Some(Role::Submit)),
+            (Method::GET, "/api/v2/piston/connect", Some(Role::Submit)),
+            (Method::GET, "/api/v2/runtimes", Some(Role::Read)),
+            (Method::POST, "/api/v2/execute", Some(Role::Submit)),
             (Method::POST, "/mcp", Some(Role::Submit)),
             (Method::GET, "/v1/cluster/backup", None),
         ] {

@@ -99,10 +99,7 @@ impl InUse {
         assert_eq!(answer["stdout"], format!("{} b\n", self.count));
         assert_eq!(answer["labels"][2], "mine");
         let session = client.get(&self.session).await.expect(200);
-        assert_eq!(
-            (&session["run"], &session["ttl_s"]),
-            (&json!(self.count + 1), &json!(7200))
-        );
+        assert_eq!(session["run"], self.count + 1);
         assert_eq!(create_with_key(client).await["id"], self.created["id"]);
         assert_eq!(
             run_with_key(client, &self.session).await["id"],
@@ -156,6 +153,7 @@ impl InUse {
             self.go_on(client).await;
         }
         let client = cluster.any();
+        assert_eq!(client.get(&self.session).await.expect(200)["ttl_s"], 7200);
         assert!(changes_without_run(client, &self.sandbox).await);
         let resume = format!("/e2b/sandboxes/{}/connect", self.paused);
         assert_eq!(
@@ -186,17 +184,15 @@ impl InUse {
 /// A member that has never started may be of the previous release, so the others keep to its rules.
 #[test]
 async fn sessions_get_records_when_the_last_node_has_started() {
-    let mut cluster = Cluster::start_unready(Plan::new(Executor::Process)).await;
+    let plan = Plan::new(Executor::Process).arg("--form-incomplete");
+    let mut cluster = Cluster::start_unready(plan).await;
     cluster.kill_all();
     for node in cluster.nodes() {
         std::fs::remove_dir_all(node.data()).unwrap();
     }
-    for id in [1, 2] {
-        cluster.node(id).start();
-    }
-    for id in [1, 2] {
-        cluster.node(id).ready().await.unwrap();
-    }
+    cluster.node(1).start();
+    cluster.node(2).restart().await;
+    eventually("node 1 is ready", async || cluster.node(1).ready().await).await;
     let mut sessions = InUse::create(cluster.client(1)).await;
     sessions.go_on(cluster.client(2)).await;
     assert!(!changes_without_run(cluster.client(1), &sessions.sandbox).await);

@@ -131,7 +131,7 @@ impl Requester {
 
     /// Reserves a slot for a request that waits for a job or follows one.
     pub fn waiting_slot(&self) -> Result<Permit, ApiError> {
-        waiting_slot(&self.app, self.client)
+        Ok(self.acquire(Resource::Waiting, 1)?)
     }
 
     /// Reserves an amount of a resource. The metrics count a refusal.
@@ -181,10 +181,4 @@ fn with_body(
     let bytes = read.map_err(|error| error.set_by(JSON_SETTINGS))?;
     admission.place.set_body_size(bytes.len());
     Ok((admission, bytes))
-}
-
-/// Reserves a slot for a request that waits for a job or follows one.
-pub fn waiting_slot(app: &App, client: Client) -> Result<Permit, ApiError> {
-    let held = app.admission.acquire(client, Resource::Waiting, 1);
-    Ok(held.inspect_err(|full| app.metrics.refused(full))?)
 }
