@@ -159,12 +159,16 @@ fn idle_template_is_renewed_after_many_programs() {
             let task = common::task(common::python(), "print(hash('x'))");
             // Number of programs with each hash seed. The next sandbox is used while one is cleaned.
             let mut seeds = BTreeMap::new();
+            let mut worn = Vec::new();
             while seeds.len() < 2 || seeds.values().any(|programs| *programs < 100) {
                 let seed = run(&executor, &task, true).await.output.stdout;
                 *seeds.entry(seed).or_insert(0) += 1;
                 assert!(seeds.len() <= 2, "{seeds:?}");
+                // Later, one could be renewed while the engine lists them.
+                if seeds.len() == 2 && worn.is_empty() {
+                    worn = templates(&labels);
+                }
             }
-            let worn = templates(&labels);
             assert_eq!(worn.len(), 2);
             let deadline = Instant::now() + common::TIMEOUT;
             while templates(&labels).iter().any(|pid| worn.contains(pid)) {

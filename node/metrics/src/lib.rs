@@ -126,9 +126,9 @@ mod tests {
         for (series, value) in [
             ("h_count", 4.0),
             ("h_sum", 1_000.000_020_001),
-            (r#"h_bucket{le="0.00001"}"#, 2.0),
-            (r#"h_bucket{le="0.000025"}"#, 3.0),
-            (r#"h_bucket{le="100.0"}"#, 3.0),
+            (r#"h_bucket{le="1e-05"}"#, 2.0),
+            (r#"h_bucket{le="2.5e-05"}"#, 3.0),
+            (r#"h_bucket{le="100"}"#, 3.0),
             (r#"h_bucket{le="+Inf"}"#, 4.0),
         ] {
             let found = exported(&histogram, series);
