@@ -270,6 +270,8 @@ async fn log_of_large_entries_keeps_fewer() {
 async fn one_slow_snapshot_suffices_under_load() {
     const AWAY: u64 = 3;
     const BYTES_FOR_AN_ENTRY: usize = 16 * 1024;
+    /// Entries within which the node must catch up. They pace the link, so they measure the time too.
+    const MOST_ENTRIES: u64 = 2_000;
     let mut cluster = Cluster::new(3);
     cluster.snapshot_after = 100;
     let address = cluster.members[&AWAY].peer.clone();
@@ -295,10 +297,8 @@ async fn one_slow_snapshot_suffices_under_load() {
     let handle = cluster.nodes[&leader].handle.clone();
     let before = cluster.nodes[&leader].status().last_log_index;
     let (stop, stopped) = tokio::sync::watch::channel(false);
-    let load = tokio::spawn(async move {
-        let mut numbers = 1_000..;
-        while !*stopped.borrow() {
-            let number = numbers.next().unwrap();
+    let mut load = tokio::spawn(async move {
+        for number in (1_000..1_000 + MOST_ENTRIES).take_while(|_| !*stopped.borrow()) {
             handle.propose(submit(number, 100), soon()).await.unwrap();
             allow(BYTES_FOR_AN_ENTRY);
         }
@@ -324,11 +324,16 @@ async fn one_slow_snapshot_suffices_under_load() {
             node.handle.applied().changed().await.unwrap();
         }
     };
-    let written = timeout(3 * TIMEOUT, caught_up).await;
+    let written = tokio::select! {
+        written = caught_up => Ok(written),
+        ended = &mut load => Err(ended),
+    };
+    let written =
+        written.unwrap_or_else(|end| panic!("{snapshots} snapshots were not enough: {end:?}"));
+    println!("caught up after {written} entries");
     // Waits for the last reply, so that no proposal is in flight when the ledgers are compared.
     stop.send_replace(true);
     load.await.unwrap();
-    let written = written.unwrap_or_else(|_| panic!("{snapshots} snapshots were not enough"));
     assert_eq!(snapshots, 1, "it goes on with the log behind the first");
     assert!(
         written > 2 * cluster.snapshot_after,
