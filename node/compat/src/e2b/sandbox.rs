@@ -30,7 +30,7 @@ const MEMORY_KB: u64 = 1 << 20;
 /// Maximum number of copies in a request.
 const MAX_COPIES: usize = 100;
 
-/// What a session remembers of its sandbox.
+/// Data of a sandbox that its session keeps.
 #[derive(Deserialize, Serialize)]
 pub struct Sandbox {
     pub template: String,

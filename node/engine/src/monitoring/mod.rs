@@ -1,4 +1,4 @@
-//! What a node shows to those who watch it: the [`Exporter`] of its metrics, the usage of its
+//! Figures of a node for its operators: the [`Exporter`] of its metrics, the usage of its
 //! `process`, and the recent `history` of the cluster.
 
 mod exporter;

@@ -22,7 +22,7 @@ pub enum Error {
     /// The cluster has lost a run without code. The request was not the reason.
     #[error("{0}; try again, a rewind with a new Idempotency-Key")]
     AttemptsLost(String),
-    /// What a run has left cannot be read.
+    /// The request or the checkpoint of a run cannot be read.
     #[error("{0}")]
     Damaged(String),
     /// The client or this node has too many requests under way.

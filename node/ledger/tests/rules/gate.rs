@@ -1,4 +1,4 @@
-//! What needs new rules, and what the ledger drops before they begin.
+//! The gate for new rules: commands that need them, and fields that the ledger drops before they begin.
 
 use quorun_ledger::{
     Cause, Checker, Command, Completion, Content, JobResult, JobSpec, Outcome, Party, RULES_FILES,
