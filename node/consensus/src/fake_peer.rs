@@ -36,7 +36,7 @@ impl Peer {
         runtime.spawn(async {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
             let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
-            tonic::transport::Server::builder()
+            crate::network::server_builder()
                 .add_service(service)
                 .serve_with_incoming(incoming)
                 .await

@@ -60,7 +60,7 @@ pub(crate) type ConsensusClient = v1::consensus_client::ConsensusClient<PeerTran
 /// Purpose of a connection. Other traffic between the nodes must not delay Raft, and streams that
 /// nobody reads use up the connection's flow control window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Purpose {
+pub(super) enum Purpose {
     Consensus,
     /// Snapshots are separate, because heartbeats on the same connection would wait behind them.
     Snapshot,
@@ -148,7 +148,7 @@ impl Peers {
         self.consensus_in(Purpose::Ledger, target, address)
     }
 
-    fn consensus_in(
+    pub(super) fn consensus_in(
         &self,
         purpose: Purpose,
         target: NodeId,
@@ -191,6 +191,9 @@ fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<En
                 .keep_alive_while_idle(true)
                 .initial_stream_window_size(STREAM_WINDOW)
                 .initial_connection_window_size(CONNECTION_WINDOW)
+                // h2 counts a late reply to a cancelled call as an error of the peer, and closes the
+                // connection at the 1,024th. Every linearizable read cancels its slowest call.
+                .http2_max_local_error_reset_streams(None)
         })
         .map_err(|error| Error::Options(format!("the peer address {address:?}: {error}")))?;
     match tls {

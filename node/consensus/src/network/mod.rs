@@ -7,12 +7,16 @@ mod check;
 mod client;
 mod exchange;
 mod server;
+#[cfg(test)]
+mod tests;
 
 pub use self::check::Identity;
 pub(crate) use self::client::{Connections, ConsensusClient, Peers, never_sent};
 pub use self::client::{FilesClient, PeerClient, PeerTransport};
 pub use self::exchange::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply};
 pub(crate) use self::server::PeerServer;
+#[cfg(test)]
+pub(crate) use self::server::server_builder;
 
 /// Maximum size of a message in bytes. Batches stay far below it, but a single job may be as large
 /// as its limits allow.

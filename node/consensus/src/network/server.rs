@@ -18,6 +18,18 @@ const PING_EVERY: Duration = Duration::from_secs(5);
 /// the default limit is too low for long-lived streams.
 const MAX_STREAMS: u32 = 16_384;
 
+/// Returns a server with the HTTP/2 settings of the peer port.
+pub(crate) fn server_builder() -> Server {
+    Server::builder()
+        .initial_stream_window_size(4 << 20)
+        .initial_connection_window_size(16 << 20)
+        .http2_keepalive_interval(Some(PING_EVERY))
+        .max_concurrent_streams(Some(MAX_STREAMS))
+        // A node that falls behind finds many calls that are cancelled already. By default h2 takes
+        // more than 20 for an attack, and closes the connection.
+        .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
+}
+
 /// Server of the peer port, before it has its services.
 pub(crate) struct PeerServer(Server, Options);
 
@@ -27,7 +39,7 @@ impl PeerServer {
         for member in options.members.values() {
             Peers::check_address(&member.peer)?;
         }
-        let mut server = Server::builder();
+        let mut server = server_builder();
         if let Some(tls) = &options.access.tls {
             Peers::check_certificates(tls)?;
             server = server
@@ -46,10 +58,6 @@ impl PeerServer {
         let Self(server, options) = self;
         let check = check(options.cluster, options.id, options.access.secrets);
         let server = server
-            .initial_stream_window_size(4 << 20)
-            .initial_connection_window_size(16 << 20)
-            .http2_keepalive_interval(Some(PING_EVERY))
-            .max_concurrent_streams(Some(MAX_STREAMS))
             .layer(InterceptorLayer::new(check))
             .add_routes(routes);
         tokio::spawn(async move {

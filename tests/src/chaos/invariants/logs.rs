@@ -122,10 +122,6 @@ const ALLOWED: &[(&str, &str)] = &[
         "time is ahead of the clocks",
         "half of the voters that lived had a wrong clock",
     ),
-    (
-        "remotely-reset pending-accept streams reached limit",
-        "what was called while a node was paused was called off before it looked",
-    ),
 ];
 
 /// Counts the warnings and errors of a log. Reports unexpected ones as violations.
