@@ -157,6 +157,14 @@ RUN set -eu; cd /; \
     apt-get clean; \
     rm -rf /root/.config /root/.cache /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
 
+# The commands that people and agents type first in a session, and IPython for the magics of its cells.
+RUN set -eu; \
+    apt-get update; \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+        curl git make patch python-is-python3 python3-ipython python3-venv unzip; \
+    apt-get clean; \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+
 # What lets interpreters wait that are started ahead of their program: zygotes and templates.
 COPY zygote /usr/local/lib/quorun/zygote
 RUN set -eu; \
