@@ -1,59 +1,56 @@
 """Interpreters of other languages, which live as long as the kernel.
 
-An interpreter gets code in a file. After it, the variables are in a second file, and a third one says how it went.
+An interpreter has a folder and two pipes. A line in the first pipe tells it to run the file `code`, with the settings in `run`.
+Then it writes its variables to `state` and the result to `about`, and a line to the second pipe.
 """
 
 import json
 import os
 import select
+import shlex
 import shutil
 import signal
 import subprocess
 import tempfile
 from typing import Any
 
-BASH = r"""
-__go=$1 __done=$2 __folder=$3
-set --
-. "$__folder/state" 2> /dev/null
-__save() {
-  {
-    declare -p | grep -v -e '^declare -[^ ]*r' -e '^declare -[^ ]* __'
-    for __name in $(compgen -A function); do [[ $__name == __* ]] || declare -f "$__name"; done
-    printf 'cd %q\n' "$PWD"
-  } > "$__folder/state"
-  echo "{\"code\": $1, \"ended\": $2, \"lost\": []}" > "$__folder/about"
-  echo >&"$__done"
-}
-trap '__save $? true' EXIT
-trap 'exit 130' INT
-"""
-# In one line, so that the numbers of lines in messages are those of the code.
-LOOP = """. "$3/start"; while read -r <&"$__go"; do eval "$(< "$__folder/code")"; __save $? false; done"""
+import __processes__ as processes
+import __warden__ as warden
 
-with open(f"{os.path.dirname(__file__)}/session.js", "rb") as source:
-    NODE = source.read()
+# In one line, so that the numbers of lines in messages are those of the code. The inner loop takes a `break` of the code.
+LOOP = (
+    '. "$3/session.sh"; { . "$__folder/state"; } 2> /dev/null; while builtin read -r __line <&"$__go"; do '
+    'for __once in 1; do builtin eval "$(< "$__folder/run")"; done; { __save $? false "$@"; } 2> /dev/null; done'
+)
+GRACE_S = 0.5
+"""Seconds in which an interpreter must end its code at a time limit, or is ended itself."""
+
+
+def source(name: str) -> bytes:
+    with open(f"{os.path.dirname(__file__)}/{name}", "rb") as file:
+        return file.read()
+
+
+PROGRAMS = {name: source(name) for name in ("session.sh", "session.js", "variables.js")}
 
 
 class Interpreter:
-    """An interpreter with the variables of a session."""
+    """An interpreter with the variables of a context."""
 
-    def __init__(self, language: str, variables: bytes, env: dict[str, str]) -> None:
+    def __init__(self, language: str, variables: bytes, env: dict[str, str], cwd: str) -> None:
         self.language = language
-        self.env = env
         self.folder = tempfile.mkdtemp()
         if variables:
             self.write("state", variables)
-        self.write("start", BASH.encode())
-        command = ["bash", "-c", LOOP, "bash"]
-        if self.language == "javascript":
-            self.write("session.js", NODE)
-            command = ["node", f"{self.folder}/session.js"]
+        for name, program in PROGRAMS.items():
+            self.write(name, program)
+        # The option gives access to Node's own parser.
+        command = ["bash", "-c", LOOP, "bash"] if language == "bash" else ["node", "--expose-internals", f"{self.folder}/session.js"]
         reader, self.go = os.pipe()
         self.done, writer = os.pipe()
         command += [str(reader), str(writer), self.folder]
         # In a group of its own, it gets no interrupt that is meant for other code.
-        self.process = subprocess.Popen(command, env={**os.environ, **self.env}, pass_fds=(reader, writer), process_group=0)
+        self.process = subprocess.Popen(command, env=env, cwd=cwd, pass_fds=(reader, writer), process_group=0)
         os.close(reader)
         os.close(writer)
 
@@ -72,18 +69,22 @@ class Interpreter:
 
     def wait(self) -> dict[str, Any]:
         """Waits until the code has run, and returns how it went."""
+        late = 0.0
         # A process that the code has started may keep the pipe open.
         while not select.select([self.done], [], [], 0.1)[0]:
+            late += 0.1 * warden.is_late
+            if late > GRACE_S:
+                processes.signal_group(self.process.pid, signal.SIGKILL)
             if self.process.poll() is not None:
                 break
         else:
             if os.read(self.done, 1):
                 about: dict[str, Any] = json.loads(self.read("about"))
-                if about.get("ended", True):
+                if about["ended"]:
                     self.process.wait()
-                return about
+                return {"changed": self.read("changed").decode().splitlines(), **about}
         code = self.process.wait()
-        return {"code": code if code >= 0 else 128 - code, "ended": True}
+        return {"code": code if code >= 0 else 128 - code}
 
     def close(self) -> None:
         """Ends the interpreter."""
@@ -97,17 +98,20 @@ class Interpreter:
         """Returns whether the interpreter cannot run more code."""
         return self.process.poll() is not None
 
-    def run(self, code: str) -> tuple[dict[str, Any], bytes, list[str] | None]:
-        """Runs code. Returns its result, the variables after it, and the names of those that cannot be saved, if it has saved."""
+    def run(self, code: str, env: dict[str, str], cwd: str | None) -> dict[str, Any]:
+        """Runs code. `env` and `cwd` apply only to it. The result has `lost` and `changed` if the interpreter has saved its variables."""
         self.write("code", code.encode("utf-8", "surrogateescape"))
-        before = signal.signal(signal.SIGINT, lambda number, _: None if self.has_ended() else os.killpg(self.process.pid, number))
-        os.write(self.go, b"\n")
-        about = self.wait()
-        signal.signal(signal.SIGINT, before)
-        shown = about.get("shown")
-        result = {"display": [], "code": about["code"], "unrestored": about.get("unrestored", [])}
-        if "error" in about:
-            result["error"] = [about["error"]]
-        if shown is not None:
-            result |= {"display": [{"text/plain": shown}], "value": 0}
-        return result, self.read("state"), about.get("lost")
+        if self.language == "bash":
+            words = [f"{name}={shlex.quote(value)}" for name, value in env.items() if name.isidentifier() and name.isascii()]
+            enter = f"__back=$PWD; builtin cd -- {shlex.quote(cwd)}; " if cwd else ""
+            self.write("run", os.fsencode(enter + " ".join([*words, 'builtin eval "$(< "$__folder/code")"'])))
+        else:
+            self.write("run", json.dumps({"env": env, "cwd": cwd}).encode())
+        with processes.interrupts_to(self.process.pid, signal.SIGINT):
+            os.write(self.go, b"\n")
+            about = self.wait()
+        if about.get("error"):
+            about["error"] = [about["error"]]
+        if about.get("shown") is not None:
+            about |= {"display": [{"text/plain": about.pop("shown")}], "value": 0}
+        return about

@@ -1,45 +1,57 @@
 """Carries out the runs of a session.
 
-Each run is a request in a file. The kernel restores the files and variables of the session, unless it has them from the run
-before. It runs the code, and saves everything again. Then it stops until the next request, if the sandbox lets it, or ends.
+Each run is a request in a file. The kernel restores the files of the session, unless it has them from the run before, and the
+variables of a context before its first code. It runs the code, and saves everything again. Then it stops until the next request,
+if the sandbox lets it, or ends.
+
+With every save the kernel notes what a restore would lose or could change. The first run of a context after a restore reports it.
 """
 
+import functools
 import json
 import os
-import select
 import signal
 import site
-import subprocess
 import sys
+import threading
 from contextlib import suppress
-from typing import Any
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
 
-import __notebook__ as notebook
+import __processes__ as processes
 import __saved__ as saved
-import __variables__ as variables
-from __interpreter__ import Interpreter
+import __warden__ as warden
+from __interpreter__ import Interpreter, source
+
+if TYPE_CHECKING:
+    from __contexts__ import Context
 
 OWN = saved.OWN
-# Programs import their own modules from the folder of the session.
-sys.path[0] = ""
-# Packages are installed into the folder of the session, where they are saved like all files.
-os.environ.setdefault("PIP_BREAK_SYSTEM_PACKAGES", "1")
-os.environ["PATH"] += f":{site.getuserbase()}/bin"
-# A template hands out its modules fastest while the folders of the library follow one another.
-sys.path.insert(1, site.getusersitepackages())
-KEEP = os.environ.pop("QUORUN_KEEP", None)
-"""File with which the kernel asks its sandbox to keep it."""
-WHOLE_S = 30
-"""Seconds for which an interpreter waits although its state has been saved completely."""
-
-MOST_SHOWN, CUT = 8 << 20, 4000
-"""Maximum size of the results of a run in bytes, and the number of characters that remain of a text that is cut."""
+HOME = os.getcwd()
+LIBRARY = sys.path[1:]
+"""Folders of the library, in which no file of the session can take the place of a module."""
+MOST_SHOWN, MOST_ERROR, CUT, MOST_LINES = 8 << 20, 4 << 20, 4000, 60
+"""Maximum size in bytes of the results of a run with its error, and of the error's text. The number of characters that remain
+of a text that is cut, and the number of entries that remain of a traceback."""
 
 Report = dict[str, Any]
+to_text = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+
+FOR_PYTHON = {name: source(f"{name}.py") for name in ("__modules__", "__magics__", "__notebook__", "__variables__", "__contexts__")}
+"""Sources of the modules that only cells of Python need, each behind those that it imports."""
 
 
-GRACE_S = 1
-"""Seconds that the processes of a command have to end after it."""
+@functools.cache
+def for_python() -> Any:
+    """Loads these modules, and returns the last. Compiling them takes longer than the rest of the kernel's start."""
+    folders, sys.path = sys.path, LIBRARY.copy()
+    for name, text in FOR_PYTHON.items():
+        module = sys.modules[name] = ModuleType(name)
+        module.__file__ = f"{HOME}/{OWN}/{name}.py"
+        exec(compile(text, module.__file__, "exec"), vars(module))  # noqa: S102 (it is code of the kernel)
+    sys.path = folders
+    sys.modules["__notebook__"].prepare()
+    return module
 
 
 def read_stdin() -> bool:
@@ -57,162 +69,289 @@ def read_stdin() -> bool:
     return is_given
 
 
-def run_command(command: str) -> int:
-    """Runs a command. What it leaves in the background does not go on, so that is an error."""
-    # The processes inherit one end of a pipe, which closes with the last of them.
-    ended, held = os.pipe()
-    code = subprocess.run(["bash", "-c", command], pass_fds=[held], check=False).returncode
-    os.close(held)
-    in_time = select.select([ended], [], [], GRACE_S)[0]
-    os.close(ended)
-    if in_time:
-        return code if code >= 0 else 128 - code
-    print("processes in the background end with the run of their command", file=sys.stderr)
-    return code or 1
+def set_environment(changes: dict[str, str | None]) -> dict[str, str | None]:
+    """Sets or removes environment variables. Returns the changes that undo this."""
+    before = {name: os.environ.get(name) for name in changes}
+    for name, value in changes.items():
+        os.environ.pop(name, None) if value is None else os.environ.update({name: value})
+    return before
 
 
 class Session:
     """A session, as far as it is in this process."""
 
-    def __init__(self) -> None:
+    def __init__(self, request: Report) -> None:
+        """Restores the files, and all but the variables."""
         self.folder = saved.Folder()
         self.is_interrupted = False
         """True if the run was interrupted before its code began."""
-        self.contexts: dict[str, variables.Context | Interpreter] = {}
-        self.run: int | None = None
-        """Number of the last run, as long as this process has carried one out."""
-        self.lost: dict[str, list[str]] = {}
+        self.is_live = request["code"] is not None or request["command"] is not None
+        """True if this process waits for further runs."""
+        about = self.folder.restore(set(request["new"]), self.is_live)
+        self.run: int | None = about.get("run")
+        """Number of the last run that was saved."""
+        self.contexts: dict[str, Context | Interpreter] = {}
+        self.current: Context | None = None
+        self.lost: dict[str, list[str]] = about.get("lost", {})
         """Names of the variables that cannot be saved, by context."""
-        self.restored: dict[str, int] = {}
-        """Number of the run from whose state a context was restored, until code runs in it. Its unsaved variables are lost."""
+        self.changed: dict[str, list[str]] = about.get("changed", {})
+        """Names of what can be different after a restore, by context."""
+        self.folders: dict[str, str] = about.get("folders", {})
+        """Working folders of the contexts of Python."""
+        self.restored: dict[str, int] = dict.fromkeys(self.folder.variables, about.get("run", 0))
+        """Number of the run from whose state a context was restored, until code runs in it."""
+        self.ended: list[str] = about.get("processes", [])
+        """Command lines of the processes that have not survived the restore, until a run has reported them."""
+        self.background: dict[int, str] = {}
+        env = request["env"] | replaced_env(request)
+        set_environment({name: value for name, value in env.items() if value is not None})
+        self.env, self.encoded = dict(os.environ), dict(vars(os.environ)["_data"])
+        """Environment of the session, without the changes that cells have made."""
+        set_environment(about.get("environ", {}))
+        os.umask(about["umask"]) if "umask" in about else None
 
-    def restore(self, request: Report) -> None:
-        """Restores the session, unless this process has it."""
-        if self.run is None:
-            about = self.folder.restore(set(request["new"]))
-            self.lost = about.get("lost", {})
-            if self.folder.variables:
-                self.restored = dict.fromkeys(self.folder.variables, about["run"])
-            if request["code"] is not None or request["command"] is not None:
-                for name in self.folder.variables:
-                    if name.startswith("python/"):
-                        self.contexts[name], lost = variables.restored(self.folder, name)
-                        self.lost[name] = sorted({*self.lost.get(name, []), *lost})
-        if request["reset"]:
-            for part in (self.folder.variables, self.folder.buffers, self.contexts, self.lost, self.restored):
-                part.pop(request["context"], None)
+    def python(self, name: str) -> "Context":
+        """Returns a context of Python, whose variables are those of the program then."""
+        context = self.contexts.get(name)
+        if context is None or isinstance(context, Interpreter):
+            warden.begin_upkeep()
+            context = self.contexts[name] = for_python().Context()
+            if name in self.folder.variables:
+                lost, changed = context.restore(self.folder, name)
+                self.lost[name] = sorted({*self.lost.get(name, []), *lost})
+                self.changed[name] = sorted({*self.changed.get(name, []), *changed})
+        if context is not self.current:
+            context.resume()
+        self.current = context
+        return context
+
+    def interpreter(self, request: Report, has_stdin: bool) -> Interpreter:
+        """Returns the interpreter for the code of a request. One that has its input from an earlier run is replaced."""
+        name = request["context"]
+        context = self.contexts.get(name)
+        if isinstance(context, Interpreter):
+            if not has_stdin and not context.has_ended():
+                return context
+            context.close()
+            self.restored[name] = self.run or 0
+        cwd = os.getcwd() if is_initial(request) else HOME
+        context = self.contexts[name] = Interpreter(request["language"], self.folder.variables.get(name, b""), self.env, cwd)
+        return context
+
+    def enter_folder(self, request: Report) -> None:
+        """Changes into the folder in which a run begins."""
+        remembered = self.folders.get(request["context"]) if request["code"] is not None and is_initial(request) else None
+        if remembered:
+            try:
+                return os.chdir(remembered)
+            except OSError as error:
+                print(f"the working folder is gone: {error}", file=sys.stderr)
+        os.chdir(request["cwd"])
 
     def execute(self, request: Report, has_stdin: bool) -> Report:
         """Runs the code or the command of a request."""
         code, name = request["code"], request["context"]
-        if request["command"] is not None:
-            return {"code": run_command(request["command"])}
-        if code is None:
+        if code is None and request["command"] is None:
             return {}
-        context = self.contexts.get(name)
-        if request["language"] == "python":
-            if not isinstance(context, variables.Context):
-                context = variables.Context()
-            context.enter()
-            report: Report = notebook.run(code, "<session>", context.main.__dict__, context.classes, context.imports)
-            self.lost[name] = variables.save(self.folder, name)
+        context = self.python(name) if code is not None and request["language"] == "python" else None
+        try:
+            self.enter_folder(request)
+        except OSError as error:
+            print(f"cwd: {error}", file=sys.stderr)
+            return {"code": 1}
+        if self.is_interrupted:
+            return {"code": 128 + signal.SIGINT}
+        warden.end_upkeep()
+        if code is not None and context is None:
+            cwd = None if is_initial(request) else os.getcwd()
+            return {**self.interpreter(request, has_stdin).run(code, own_env(request), cwd), "has_run": True}
+        before = set_environment({**own_env(request)})
+        try:
+            if context is None:
+                return {"code": processes.run_command(request["command"])}
+            return {**context.run(code), "has_run": True}
+        finally:
+            set_environment(before)
+            if context and is_initial(request):
+                # The code may have removed its folder.
+                with suppress(OSError):
+                    cwd = os.getcwd()
+                    self.folders[name] = os.path.relpath(cwd, HOME) if f"{cwd}/".startswith(f"{HOME}/") else cwd
+
+    def news(self, name: str, unrestored: list[str]) -> Report | None:
+        """Returns what a context has got back, if it was restored."""
+        if name not in self.restored and not self.ended:
+            return None
+        is_restored = name in self.restored
+        lost, changed = (sorted([*self.lost.get(name, []), *unrestored]), self.changed.get(name, [])) if is_restored else ([], [])
+        state = "partial" if lost or changed or self.ended else "full"
+        run = self.restored.get(name, self.run)
+        return {"from_run": run, "files": True, "state": state, "lost": lost, "changed": changed, "processes": self.ended}
+
+    def save_context(self, name: str, report: Report) -> None:
+        """Saves the variables of the context in which code has run."""
+        context = self.contexts[name]
+        if not isinstance(context, Interpreter):
+            self.lost[name], self.changed[name] = context.save(self.folder, name)
+            # Idle workers of a pool count too: the pool is lost with them.
+            self.lost[name] += [f"thread {thread.name}" for thread in threading.enumerate()[1:] if not is_helper(thread)]
+        elif "lost" in report:
+            self.folder.variables[name], self.lost[name], self.changed[name] = context.read("state"), report["lost"], report["changed"]
         else:
-            if not isinstance(context, Interpreter) or has_stdin or context.env != request["env"] or context.has_ended():
-                if isinstance(context, Interpreter) and self.run is not None:
-                    context.close()
-                    self.restored[name] = self.run
-                context = Interpreter(request["language"], self.folder.variables.get(name, b""), request["env"])
-            report, self.folder.variables[name], lost = context.run(code)
-            self.lost[name] = self.lost.get(name, []) if lost is None else lost
-        self.contexts[name] = context
-        return report
+            self.folder.variables.setdefault(name, b"")
+            self.changed[name] = ["variables that the last run has set"]
+
+    def note_background(self) -> None:
+        """Finds the processes that runs have left, and tells the user about new ones."""
+        known = self.background
+        self.background = processes.in_background([item.process.pid for item in self.contexts.values() if isinstance(item, Interpreter)])
+        own = processes.read("self/cmdline").rstrip(b"\0").replace(b"\0", b" ").decode(errors="replace")
+        new = [line for pid, line in self.background.items() if pid not in known and line != own[:200]]
+        if new and not warden.is_late:
+            with suppress(OSError):
+                os.write(2, f"processes in the background are paused between runs: {'; '.join(new)}\n".encode())
 
     def serve(self, request: Report) -> Report:
         """Carries out a request, and returns its report."""
-        self.restore(request)
+        name = request["context"]
         has_stdin = not request["interactive"] and read_stdin()
         saved.remove_own()
+        self.folder.keep_modes(request["new"])
         saved.remove(request["removed"])
-        home, env = os.getcwd(), {name: os.environ[name] for name in request["env"] if name in os.environ}
-        report: Report = {"display": [], "error": [], "value": None}
-        context = request["context"]
-        lost, has_run = self.lost.get(context, []), False
-        try:
-            os.chdir(request["cwd"])
-        except OSError as error:
-            print(f"cwd: {error}", file=sys.stderr)
-            report["code"] = 1
-        else:
-            os.environ.update(request["env"])
-            has_run = request["code"] is not None and not self.is_interrupted
-            report.update({"code": 128 + signal.SIGINT} if self.is_interrupted else self.execute(request, has_stdin))
+        if request["reset"]:
+            if isinstance(context := self.contexts.pop(name, None), Interpreter):
+                context.close()
+            self.folder.forget(name)
+            for part in (self.lost, self.changed, self.folders, self.restored):
+                part.pop(name, None)
+        result = self.execute(request, has_stdin)
         for stream in sys.stdout, sys.stderr:
             # The code may have closed or replaced it.
             with suppress(Exception):
                 stream.flush()
-        for name in request["env"]:
-            os.environ.pop(name, None)
-            os.environ.update({name: env[name]} if name in env else {})
-        os.chdir(home)
-        if context in self.restored:
-            lost = sorted([*lost, *report.get("unrestored", [])])
-            report["restored"] = {"from_run": self.restored[context], "files": True, "state": "partial" if lost else "full", "lost": lost}
-            if has_run:
-                del self.restored[context]
-        report["unsaved"] = any(names for name, names in self.lost.items() if name not in self.restored)
+        os.chdir(HOME)
+        saved.remove_own()
+        warden.begin_upkeep()
+        report: Report = {"display": [], "error": [], "value": None}
+        report |= {key: result[key] for key in ("display", "error", "value", "code") if result.get(key) is not None}
+        report["restored"] = self.news(name, result.get("unrestored", []))
+        if result:
+            self.ended = []
+            self.note_background()
         self.run = request["run"]
-        report["parts"] = self.folder.save({"lost": self.lost, "run": self.run})
+        try:
+            self.folder.begin_save()
+            if result.get("has_run"):
+                self.restored.pop(name, None)
+                self.save_context(name, result)
+            report["parts"] = self.folder.save(self.about())
+        except OSError as error:
+            saved.remove([OWN])
+            os.mkdir(OWN)
+            self.is_live, report["parts"], report["not_saved"] = False, {}, f"the session's folder cannot be saved: {error}"
+        live = self.contexts.keys() - self.restored.keys()
+        report["unsaved"] = bool(self.background) or any(self.lost.get(name) or self.changed.get(name) for name in live)
         return report
 
+    def about(self) -> Report:
+        """Returns what is saved beside files and variables."""
+        environ = {}
+        if vars(os.environ)["_data"] != self.encoded:
+            environ = {
+                name: os.environ.get(name) for name in self.env.keys() | os.environ.keys() if os.environ.get(name) != self.env.get(name)
+            }
+        os.umask(umask := os.umask(0o22))
+        about = {"run": self.run, "lost": self.lost, "changed": self.changed, "folders": self.folders, "environ": environ, "umask": umask}
+        return {**about, "processes": [*self.ended, *self.background.values()]}
 
-def wait(code: int, seconds: int) -> None:
-    """Stops until the next request, for at most so many seconds, or ends the process."""
-    if KEEP is None or not seconds:
-        # Other threads of the program end with it.
-        os._exit(code)
-    with open(KEEP, "wb", buffering=0) as file:
-        file.write(b"%d %d" % (code, seconds))
-    os.kill(os.getpid(), signal.SIGSTOP)
+
+def replaced_env(request: Report) -> dict[str, str | None]:
+    """Returns the session's values of the environment variables that a run sets. An older node sets all with every run."""
+    return dict(request.get("replaced_env", dict.fromkeys(request["env"])))
+
+
+def own_env(request: Report) -> dict[str, str]:
+    """Returns the environment variables that apply only to this run."""
+    return {name: request["env"][name] for name in replaced_env(request)}
+
+
+def is_initial(request: Report) -> bool:
+    """Returns whether the folder of a request is the one in which its context begins. Otherwise it applies only to this run."""
+    return bool(request.get("initial_cwd") or request["cwd"] == ".")
+
+
+def is_helper(thread: threading.Thread) -> bool:
+    """Returns whether a thread only serves a library, which starts another one when it needs it."""
+    return thread.name.startswith("asyncio_") or type(thread).__module__.startswith("tqdm")
+
+
+def cut(text: str) -> str:
+    return text if len(text) <= CUT else f"{text[:CUT]}… [{len(text) - CUT} characters left out]\n"
 
 
 def shortened(report: Report) -> Report:
-    """Returns a report whose results and error are not too large for the node."""
-    room = MOST_SHOWN
-    for place, forms in enumerate(report["display"]):
-        room -= len(json.dumps(forms))
-        if room < 0:
-            report["display"][place:] = [{"text/plain": f"{forms['text/plain'][:CUT]}… [too large to show]"}]
-            report["value"] = report["value"] and min(report["value"], place)
+    """Returns a report whose results and error are not too large for the node. It says what it leaves out."""
     for error in report["error"]:
-        error["evalue"] = error["evalue"][:CUT]
-        error["traceback"] = [line[:CUT] for line in error["traceback"][-60:]]
+        lines = error["traceback"]
+        if len(lines) > MOST_LINES:
+            lines = [lines[0], f"… [{len(lines) - MOST_LINES} entries left out]\n", *lines[1 - MOST_LINES :]]
+        error["traceback"] = [cut(line) for line in lines]
+        if len(saved.to_json(error["evalue"])) > MOST_ERROR:
+            error["evalue"] = cut(error["evalue"])
+    room = MOST_SHOWN - len(saved.to_json(report["error"]))
+    for place, forms in enumerate(report["display"]):
+        room -= len(saved.to_json(forms))
+        if room < 0:
+            more = len(report["display"]) - place - 1
+            text = f"{forms.get('text/plain', '')[:CUT]}… [too large to show]" + (f" [{more} further results left out]" if more else "")
+            report["display"][place:] = [{"text/plain": text}]
+            report["value"] = report["value"] and min(report["value"], place)
     return report
 
 
 def answer(report: object) -> None:
-    """Leaves the report of a request."""
+    """Leaves the report of a request. Halves of characters, which Python allows in texts, become question marks."""
     with open(f"{OWN}/result.json", "wb") as file:
-        file.write(json.dumps(report).encode())
+        file.write(to_text(report).encode(errors="replace"))
+
+
+def read_request() -> Report:
+    with open(f"{OWN}/request.json", "rb", buffering=0) as file:
+        request: Report = json.loads(file.read().decode())
+        return request
 
 
 def start() -> None:
     """Carries out requests until the sandbox ends the process."""
-    session, is_live = Session(), False
+    # Programs import their own modules from their working folder.
+    sys.path[0] = ""
+    # Packages are installed into the folder of the session, where they are saved like all files.
+    os.environ.setdefault("PIP_BREAK_SYSTEM_PACKAGES", "1")
+    os.environ.setdefault("MPLBACKEND", "Agg")
+    os.environ["PATH"] += f":{site.getuserbase()}/bin"
+    # A template hands out its modules fastest while the folders of the library follow one another.
+    sys.path.insert(1, site.getusersitepackages())
+    request = read_request()
+    if "cells" in request:
+        for_python()
+        results = sys.modules["__notebook__"].run_all(request["cells"])
+        os.chdir(HOME)
+        return answer(results)
+    signal.signal(signal.SIGXCPU, warden.on_time_limit)
+    interrupts: list[object] = []
+    signal.signal(signal.SIGINT, lambda *_: interrupts.append(None))
+    session = Session(request)
     signal.signal(signal.SIGINT, lambda *_: setattr(session, "is_interrupted", True))
+    session.is_interrupted = bool(interrupts)
     while True:
-        with open(f"{OWN}/request.json", "rb", buffering=0) as file:
-            request = json.loads(file.read().decode())
-        if "cells" in request:
-            return answer(notebook.run_all(request["cells"]))
         report = session.serve(request)
         failed = report["error"]
         code = report.get("code", failed[0].get("code", 1) if failed else 0) & 255
-        is_live |= request["code"] is not None or request["command"] is not None
-        idle_s = request["settings"]["idle_s"] if is_live else 0
-        report["waits_s"] = idle_s if report["unsaved"] else min(idle_s, WHOLE_S)
+        report["waits_s"] = request["settings"]["idle_s"] if session.is_live else 0
         answer(shortened(report))
-        wait(code, report["waits_s"])
+        warden.wait(code, report["waits_s"], report["unsaved"])
         session.is_interrupted = False
+        request = read_request()
 
 
 if __name__ == "__main__":

@@ -1,104 +1,210 @@
-"""Runs cells of code in one namespace, as a notebook does, and returns what each has shown."""
+"""Runs cells of Python as a notebook does, and returns what each has shown."""
 
 import ast
 import base64
-import importlib
+import builtins
+import importlib.util
 import inspect
 import io
+import json
 import linecache
 import os
 import re
 import signal
-import subprocess
 import sys
+import textwrap
 import traceback
-import warnings
 from contextlib import redirect_stderr, redirect_stdout
-from types import CodeType
+from types import CodeType, ModuleType
 from typing import Any
 
-os.environ.setdefault("MPLBACKEND", "Agg")
-# Figures are shown at the end of their cell, whether the program asks for it or not.
-warnings.filterwarnings("ignore", message=".*non-interactive.*")
+import __magics__ as magics
+import __modules__ as modules
+import __warden__ as warden
+
+FORMS = {
+    "_repr_html_": "text/html",
+    "_repr_markdown_": "text/markdown",
+    "_repr_svg_": "image/svg+xml",
+    "_repr_png_": "image/png",
+    "_repr_jpeg_": "image/jpeg",
+    "_repr_latex_": "text/latex",
+    "_repr_json_": "application/json",
+}
+MAGIC = re.compile(r"^\s*([%!?]|>>> )|=\s*[%!]|\?\s*$|\A\s*(cat|cd|cp|ls|mkdir|mv|pip|rm) ", re.MULTILINE)
+"""Matches the cells that IPython may understand although Python does not."""
+SETTINGS = re.compile(r"run_line_magic\('(alias\w*|autocall|automagic|bookmark|config|load_ext|macro|precision|pylab|reload_ext)'")
+"""Matches the magics that change the shell itself."""
+OWN_FILES = (os.path.dirname(__file__), "<frozen importlib._bootstrap", ast.__file__)
+"""Beginnings of the names of the files whose frames a traceback leaves out."""
 
 Bundle = dict[str, str]
 shown: list[Bundle] = []
+caught: list[BaseException] = []
+"""Errors that a magic has caught in the code that it ran."""
+last_figure: list[Any] = []
+"""Figure that the current cell has shown last."""
 loop: Any = None
 """Event loop of the cells that wait for something."""
+shell: Any = None
 
 
-def bundle(value: object) -> Bundle:
+class Notebook:
+    """Variables that cells share."""
+
+    def __init__(self) -> None:
+        self.main = ModuleType("__main__")
+        self.count = 0
+        """Number of the last cell."""
+        self.sources: dict[str, list[str]] = {}
+        """Lines of the cells, by their file names."""
+        self.imports: set[str] = set()
+        """Modules that cells have imported."""
+        self.last: object = None
+        """Last value of a cell. It is `_`, unless a variable has that name."""
+
+    def enter(self) -> None:
+        """Makes the variables those of the program."""
+        sys.modules["__main__"] = self.main
+        linecache.cache.update((name, (0, None, lines, name)) for name, lines in self.sources.items())
+        vars(builtins).pop("_", None)
+        if self.last is not None:
+            vars(builtins)["_"] = self.last
+        if shell:
+            magics.enter(shell, self.main)
+
+    def run(self, source: str) -> dict[str, Any]:
+        """Runs a cell, and returns what it has shown besides its output."""
+        return run(source, self)
+
+
+def get_ipython() -> Any:
+    """Returns IPython's shell."""
+    global shell
+    if shell is None:
+        modules.after_import.pop("IPython", None)
+        shell = magics.load(shown, show, caught)
+        magics.enter(shell, sys.modules["__main__"])
+    return shell
+
+
+def show(forms: dict[str, Any]) -> None:
+    """Adds a result. Images are in base64."""
+
+    def text(form: object) -> str:
+        return form if isinstance(form, str) else base64.b64encode(form).decode() if isinstance(form, bytes) else json.dumps(form)
+
+    shown.append({str(kind): text(form) for kind, form in forms.items()})
+
+
+def forms_of(value: object) -> dict[str, Any]:
     """Returns a value in all forms that it has."""
-    forms: Bundle = {"text/plain": repr(value)}
-    for method, kind in [
-        ("_repr_html_", "text/html"),
-        ("_repr_markdown_", "text/markdown"),
-        ("_repr_svg_", "image/svg+xml"),
-        ("_repr_png_", "image/png"),
-        ("_repr_jpeg_", "image/jpeg"),
-    ]:
-        represent = getattr(type(value), method, None)
-        form = represent(value) if represent else None
-        if isinstance(form, bytes):
-            form = base64.b64encode(form).decode()
-        if isinstance(form, str):
+    forms: dict[str, Any] = {"text/plain": repr(value)}
+    for method, kind in FORMS.items():
+        form = getattr(value, method)() if hasattr(type(value), method) else None
+        # A form can come with its metadata.
+        form = form[0] if isinstance(form, tuple) else form
+        if form is not None:
             forms[kind] = form
     return forms
 
 
-def display(*values: object) -> None:
+def display(*values: object, **options: Any) -> None:
     """Shows values as a notebook does."""
-    shown.extend(bundle(value) for value in values)
+    for value in values:
+        is_special = options or hasattr(type(value), "_repr_mimebundle_") or hasattr(type(value), "_ipython_display_")
+        if isinstance(value, getattr(sys.modules.get("matplotlib.figure"), "Figure", ())):
+            show_figure(value)
+        elif shell or (is_special and importlib.util.find_spec("IPython") and get_ipython()):
+            importlib.import_module("IPython.display").display(value, **options)
+        else:
+            show(forms_of(value))
 
 
-def show_figures() -> None:
-    """Shows the figures of matplotlib that are open, and closes them."""
-    pyplot = sys.modules["matplotlib.pyplot"]
-    for number in pyplot.get_fignums():
-        figure = pyplot.figure(number)
-        image = io.BytesIO()
-        figure.savefig(image, format="png", bbox_inches="tight")
-        picture = base64.b64encode(image.getvalue()).decode()
-        shown.append({"text/plain": repr(figure), "image/png": picture})
-    pyplot.close("all")
+def show_figure(figure: Any) -> None:
+    """Shows a figure of Matplotlib, and closes it."""
+    if pyplot := sys.modules.get("matplotlib.pyplot"):
+        pyplot.close(figure)
+    last_figure[:] = [figure]
+    show({"text/plain": repr(figure), "image/png": picture(figure)})
 
 
-def shell(command: str) -> None:
-    """Runs a line that begins with an exclamation mark."""
-    done = subprocess.run(command, shell=True, capture_output=True, text=True, check=False)
-    sys.stdout.write(done.stdout)
-    sys.stderr.write(done.stderr)
-    # It may have installed a package.
-    importlib.invalidate_caches()
+def picture(figure: Any) -> bytes:
+    image = io.BytesIO()
+    figure.savefig(image, format="png", bbox_inches="tight")
+    return image.getvalue()
 
 
-def parsed(source: str, name: str) -> tuple[ast.Module, list[str]]:
-    """Returns a cell and its lines. Lines that are not Python and begin with `!` or `%pip` are commands; other magics do nothing."""
-    lines = io.StringIO(source, newline=None).readlines()
+def adapt_pyplot(pyplot: Any) -> None:
+    """Lets `show` show figures, with any backend that has no windows."""
+    bases: Any = sys.modules["matplotlib.backend_bases"]
+    bases.FigureManagerBase.show = lambda manager: show_figure(manager.canvas.figure)
+    savefig = pyplot.savefig
+
+    def save_figure(*arguments: Any, **options: Any) -> Any:
+        # After `show`, Matplotlib's own function would save an empty picture.
+        return (last_figure[0].savefig if last_figure and not pyplot.get_fignums() else savefig)(*arguments, **options)
+
+    save_figure.__module__, save_figure.__qualname__, save_figure.__doc__ = savefig.__module__, savefig.__qualname__, savefig.__doc__
+    pyplot.savefig = save_figure
+
+
+def prepare() -> None:
+    """Prepares this process for cells."""
+    vars(builtins).update(display=display, get_ipython=get_ipython, __shell__=magics.system)
+    modules.after_import.update({"matplotlib.pyplot": adapt_pyplot, "IPython": lambda _: get_ipython()})
+    modules.watch_imports()
+
+
+def without_ipython(source: str, name: str) -> str:
+    """Returns a cell as Python, in an image without IPython. Only `!`, `%pip` and `%matplotlib` work there."""
+    lines = source.splitlines(keepends=True)
     while True:
         try:
-            return ast.parse("".join(lines), name), lines
+            ast.parse("".join(lines), name)
+            return "".join(lines)
         except SyntaxError as error:
             at = (error.lineno or 1) - 1
-            magic = re.match(r"(\s*)(?:(?:!|%(?=pip ))(.*)|%)", "".join(lines[at : at + 1]))
-            if not magic:
-                raise
-            lines[at] = magic[1] + (f"__shell__({magic[2]!r})\n" if magic[2] else "pass\n")
+            line = "".join(lines[at : at + 1])
+            if magic := re.match(r"(\s*)(?:(?:!|%(?=pip ))(.*)|%matplotlib)", line):
+                lines[at] = magic[1] + (f"__shell__({magic[2]!r}); __import__('importlib').invalidate_caches()\n" if magic[2] else "pass\n")
+                continue
+            if line.lstrip().startswith("%"):
+                error.msg = "this magic needs IPython, which the image of the session does not have"
+            raise
 
 
-def compiled(source: str, name: str, classes: dict[str, str], imports: set[str]) -> tuple[CodeType, CodeType | None]:
-    """Returns the statements of a cell, and its last expression. Notes the source of its classes, and the submodules that it imports."""
-    tree, lines = parsed(source, name)
-    linecache.cache[name] = (len(source), None, lines, name)
-    if "import" in source:
-        imports.update(alias.name for node in ast.walk(tree) if isinstance(node, ast.Import) for alias in node.names if "." in alias.name)
-    for node in tree.body:
-        if isinstance(node, ast.ClassDef):
-            first = min([node.lineno, *(decorator.lineno for decorator in node.decorator_list)])
-            classes[node.name] = "".join(lines[first - 1 : node.end_lineno])
+def parsed(source: str, name: str, notebook: Notebook) -> tuple[ast.Module, str]:
+    """Returns a cell and its text as Python."""
+    for text in source, textwrap.dedent(source):
+        try:
+            return ast.parse(text, name), text
+        except SyntaxError:
+            pass
+    if MAGIC.search(text):
+        if shell or importlib.util.find_spec("IPython"):
+            text = get_ipython().transform_cell(text)
+            notebook.imports.update(["IPython"] if SETTINGS.search(text) else [])
+        else:
+            text = without_ipython(text, name)
+    return ast.parse(text, name), text
+
+
+def compiled(source: str, notebook: Notebook) -> tuple[CodeType, CodeType | None]:
+    """Returns the statements of a cell, and its last expression. Notes its lines and its imports."""
+    notebook.count += 1
+    name = f"<cell {notebook.count}>"
+    tree, text = parsed(io.StringIO(source, newline=None).read(), name, notebook)
+    notebook.sources[name] = io.StringIO(text.rstrip("\n") + "\n").readlines()
+    linecache.cache[name] = (0, None, notebook.sources[name], name)
+    for node in ast.walk(tree) if "import" in text else ():
+        if isinstance(node, ast.Import):
+            notebook.imports.update(alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom) and node.module:
+            notebook.imports.add(node.module)
     flags = ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
     last = tree.body[-1] if tree.body else None
-    if not isinstance(last, ast.Expr) or source.rstrip().endswith(";"):
+    if not isinstance(last, ast.Expr) or text.rstrip().endswith(";"):
         return compile(tree, name, "exec", flags), None
     del tree.body[-1]
     return compile(tree, name, "exec", flags), compile(ast.Expression(last.value), name, "eval", flags)
@@ -113,52 +219,82 @@ def execute(code: CodeType, namespace: dict[str, Any]) -> object:
     import asyncio
 
     loop = loop or asyncio.new_event_loop()
-    return loop.run_until_complete(value)
-
-
-def run(source: str, name: str, namespace: dict[str, Any], classes: dict[str, str], imports: set[str]) -> dict[str, Any]:
-    """Runs a cell, and returns what it has shown besides its output."""
-    shown.clear()
-    errors: list[dict[str, Any]] = []
-    place = None
-    namespace.update(display=display, __shell__=shell)
-    importlib.invalidate_caches()
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    defined: dict[str, str] = {}
-    former = {}
+    task = loop.create_task(value)
     try:
-        statements, expression = compiled(source, name, defined, imports)
-        former = {name: namespace.get(name) for name in defined}
-        execute(statements, namespace)
-        value = execute(expression, namespace) if expression else None
-        if value is not None:
-            namespace["_"] = value
-            display(value)
-            place = len(shown) - 1
-        if "matplotlib.pyplot" in sys.modules:
-            show_figures()
+        return loop.run_until_complete(task)
+    finally:
+        # After an interrupt it would go on in the next cell that waits.
+        task.cancel()
+
+
+def described(error: BaseException) -> dict[str, Any]:
+    """Returns an error as a report has it, without the frames of the kernel and of IPython."""
+    trace = traceback.TracebackException.from_exception(error)
+    own = (*OWN_FILES, *getattr(sys.modules.get("IPython"), "__path__", ()))
+    trace.stack[:] = [frame for frame in trace.stack if not frame.filename.startswith(own)]
+    report = {"ename": type(error).__name__, "evalue": str(trace), "traceback": list(trace.format())}
+    if isinstance(error, SystemExit):
+        return {**report, "code": error.code if isinstance(error.code, int) else int(error.code is not None)}
+    return report
+
+
+def end_at_time_limit(*_: object) -> None:
+    warden.on_time_limit()
+    raise warden.TimeLimit
+
+
+def run_cell(source: str, notebook: Notebook) -> int | None:
+    """Runs a cell. Returns the place of its value among the results."""
+    statements, expression = compiled(source, notebook)
+    execute(statements, vars(notebook.main))
+    value = execute(expression, vars(notebook.main)) if expression else None
+    if value is None:
+        return None
+    notebook.last = vars(builtins)["_"] = value
+    before = len(shown)
+    display(value)
+    return len(shown) - 1 if len(shown) > before else None
+
+
+def run(source: str, notebook: Notebook) -> dict[str, Any]:
+    """Runs a cell until it ends, is interrupted, or reaches its time limit."""
+    for left in shown, caught, last_figure:
+        left.clear()
+    place, pid, before = None, os.getpid(), signal.getsignal(signal.SIGINT)
+    importlib.invalidate_caches()
+    try:
+        try:
+            signal.signal(signal.SIGINT, signal.default_int_handler)
+            signal.signal(signal.SIGXCPU, end_at_time_limit)
+            if not warden.is_late:
+                try:
+                    place = run_cell(source, notebook)
+                except Exception as error:  # noqa: BLE001 (its figures are shown anyway)
+                    caught.append(error)
+                pyplot = sys.modules.get("matplotlib.pyplot")
+                for number in pyplot.get_fignums() if pyplot else ():
+                    show_figure(sys.modules["matplotlib.pyplot"].figure(number))
+        finally:
+            signal.signal(signal.SIGINT, before)
+            signal.signal(signal.SIGXCPU, warden.on_time_limit)
     except BaseException as error:  # noqa: BLE001 (the next cell runs anyway)
-        trace = error.__traceback__
-        while trace and trace.tb_frame.f_code.co_filename in {__file__, ast.__file__}:
-            trace = trace.tb_next
-        lines = traceback.format_exception(type(error), error, trace)
-        errors.append({"ename": type(error).__name__, "evalue": str(error), "traceback": lines})
-        if isinstance(error, SystemExit):
-            errors[0]["code"] = error.code if isinstance(error.code, int) else int(error.code is not None)
-    signal.signal(signal.SIGINT, before)
-    # The cell may have failed before a definition.
-    classes.update((name, defined[name]) for name in former if namespace.get(name) is not former[name])
+        caught.append(error)
+    errors = [described(error) for error in caught[:1] if not isinstance(error, warden.TimeLimit)]
+    caught.clear()
+    if os.getpid() != pid:
+        # The code has forked, and only one process can be the kernel.
+        os._exit(errors[0].get("code", 1) & 255 if errors else 0)
     return {"display": list(shown), "error": errors, "value": place}
 
 
 def run_all(cells: list[str]) -> list[dict[str, Any]]:
     """Runs several cells, each with its own output. Those behind one with an error are run as well."""
-    namespace: dict[str, Any] = {"__name__": "__main__"}
-    results = []
-    for n, cell in enumerate(cells, 1):
+    notebook, results = Notebook(), []
+    notebook.enter()
+    for cell in cells:
         stdout, stderr = io.StringIO(), io.StringIO()
         with redirect_stdout(stdout), redirect_stderr(stderr):
-            result = run(cell, f"<cell {n}>", namespace, {}, set())
+            result = run(cell, notebook)
         del result["value"]
         results.append({"stdout": stdout.getvalue(), "stderr": stderr.getvalue(), **result})
     return results

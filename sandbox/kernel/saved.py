@@ -10,6 +10,7 @@ import json
 import os
 import shutil
 import stat
+from contextlib import suppress
 from typing import Any
 
 OWN = "__session__"
@@ -22,13 +23,17 @@ MOST_NEW, MOST = 100, 1000
 """Maximum number of parts that a run can leave, and that a session can have."""
 PACK, MOST_PACKS = 32 << 10, 64
 """Size in bytes from which small files become a pack, and the number of packs at which all are merged."""
+to_json = json.JSONEncoder(separators=(",", ":")).encode
+"""Encoder that stays as it is if code changes the module `json`."""
 
 
 def remove(paths: list[str]) -> None:
     """Removes files, and folders with all that is in them."""
     for path in paths:
         if os.path.isdir(path) and not os.path.islink(path):
-            shutil.rmtree(path)
+            os.chmod(path, stat.S_IRWXU)
+            remove([f"{path}/{name}" for name in os.listdir(path)])
+            os.rmdir(path)
         elif os.path.lexists(path):
             os.remove(path)
 
@@ -40,6 +45,8 @@ def remove_own() -> None:
             path = f"{OWN}/{name}"
             (os.rmdir if path == PARTS else os.remove)(path)
         os.rmdir(OWN)
+    except FileNotFoundError:
+        remove([OWN] if os.path.islink(OWN) else [])
     except OSError:
         remove([OWN])
 
@@ -56,14 +63,20 @@ class Folder:
     def __init__(self) -> None:
         self.variables: dict[str, bytes] = {}
         """Variables by the name of their context."""
-        self.buffers: dict[str, list[memoryview | str]] = {}
-        """Large buffers of the variables, or the hashes of those that have been saved."""
+        self.buffers: dict[str, list[str]] = {}
+        """Hashes of the parts that belong to the variables."""
+        self.contents: dict[str, list[bytearray]] = {}
+        """Contents of these parts, until the variables are restored."""
         self.parts: dict[str, int] = {}
         """Hashes and sizes of the parts of the last state."""
         self.packed: dict[bytes, tuple[str, int]] = {}
         """Pack and offset of contents, by their hash."""
+        self.new: dict[str, int] = {}
+        """Hashes and sizes of the parts of variables that the current run has left."""
+        self.modes: dict[str, int] = {}
+        """Permissions of the files in the last state, by their paths."""
 
-    def restore(self, skipped: set[str]) -> dict[str, Any]:
+    def restore(self, skipped: set[str], with_variables: bool) -> dict[str, Any]:
         """Unpacks the files but those that the request brings. Returns what else was saved."""
         if not os.path.exists(STATE):
             return {}
@@ -78,39 +91,72 @@ class Folder:
                         content = os.pread(pack.fileno(), entry["size"], entry["offset"])
                     self.packed[hashlib.sha256(content).digest()] = part, entry["offset"]
                     part = None
-                if entry["path"] not in skipped:
+                if entry["path"] in skipped:
+                    continue
+                if entry.get("link") and entry["link"] not in skipped:
+                    os.link(entry["link"], entry["path"])
+                else:
                     restore_file(entry, content, part and f"{PARTS}/{part}")
+            self.variables = {name: state.read(size) for name, size in index.pop("variables").items()}
+            self.parts, self.buffers = index.pop("parts"), index.pop("buffers")
+            if with_variables:
+                self.contents = {context: [self.read_part(name) for name in names] for context, names in self.buffers.items()}
             # A folder may be read-only, and its time changes with each file in it.
             for entry in reversed(files):
-                if entry["path"] not in skipped and not stat.S_ISLNK(entry["mode"]):
-                    os.chmod(entry["path"], stat.S_IMODE(entry["mode"]))
-                    os.utime(entry["path"], ns=(entry["mtime"], entry["mtime"]))
-            self.variables = {name: state.read(size) for name, size in index.pop("variables").items()}
-        self.parts, self.buffers = index.pop("parts"), index.pop("buffers")
+                if entry["path"] not in skipped:
+                    os.utime(entry["path"], ns=(entry["mtime"], entry["mtime"]), follow_symlinks=False)
+                    if not stat.S_ISLNK(entry["mode"]):
+                        os.chmod(entry["path"], stat.S_IMODE(entry["mode"]))
+        self.note_modes(files)
         return index
 
-    def read_buffers(self, context: str) -> list[bytearray]:
-        """Returns the large buffers of the variables of a context, after they have been restored."""
-        buffers = []
-        for name in self.buffers.get(context, []):
-            if isinstance(name, str):
-                buffer = bytearray(self.parts[name])
-                with open(f"{PARTS}/{name}", "rb") as file:
-                    file.readinto(buffer)
-                buffers.append(buffer)
-        return buffers
+    def read_part(self, name: str) -> bytearray:
+        content = bytearray(self.parts[name])
+        with open(f"{PARTS}/{name}", "rb") as file:
+            file.readinto(content)
+        return content
+
+    def forget(self, context: str) -> None:
+        """Removes the variables of a context."""
+        for part in self.variables, self.buffers, self.contents:
+            part.pop(context, None)
+
+    def note_modes(self, files: list[dict[str, Any]]) -> None:
+        self.modes = {entry["path"]: stat.S_IMODE(entry["mode"]) for entry in files if stat.S_ISREG(entry["mode"])}
+
+    def keep_modes(self, paths: list[str]) -> None:
+        """Gives the files that a request has replaced the permissions that they had."""
+        for path in self.modes.keys() & paths:
+            os.chmod(path, self.modes[path])
+
+    def begin_save(self) -> None:
+        """Prepares for `add` and `save`."""
+        os.makedirs(PARTS, exist_ok=True)
+        self.new = {}
+
+    def drop_new(self) -> None:
+        """Takes back all calls of `add` in this run."""
+        remove([f"{PARTS}/{name}" for name in os.listdir(PARTS)])
+        self.new = {}
 
     def save(self, about: dict[str, Any]) -> dict[str, int]:
         """Leaves the state. Returns the hashes and sizes of all parts that belong to it."""
-        os.makedirs(PARTS)
-        parts: dict[str, int] = {}
-        for buffers in self.buffers.values():
-            buffers[:] = [self.add(buffer, parts) for buffer in buffers]
-        files = self.entries(parts)
+        closed: list[dict[str, Any]] = []
+        try:
+            return self.write(about, closed)
+        finally:
+            for entry in reversed(closed):
+                with suppress(OSError):
+                    os.chmod(entry["path"], stat.S_IMODE(entry["mode"]))
+
+    def write(self, about: dict[str, Any], closed: list[dict[str, Any]]) -> dict[str, int]:
+        sizes = self.parts | self.new
+        parts = {name: sizes[name] for names in self.buffers.values() for name in names}
+        files = self.entries(parts, closed)
         self.pack([entry for entry in files if stat.S_ISREG(entry["mode"]) and entry["size"] and "part" not in entry], parts)
         sizes = {name: len(variables) for name, variables in self.variables.items()}
         about = {**about, "files": files, "parts": parts, "buffers": self.buffers, "variables": sizes}
-        index = json.dumps(about).encode()
+        index = to_json(about).encode()
         with open(STATE, "wb") as state:
             state.write(len(index).to_bytes(8, "big") + index)
             for entry in files:
@@ -120,6 +166,7 @@ class Folder:
                     state.write(read(entry))
             state.writelines(self.variables.values())
         self.parts = parts
+        self.note_modes(files)
         return parts
 
     def pack(self, files: list[dict[str, Any]], parts: dict[str, int]) -> None:
@@ -147,34 +194,45 @@ class Folder:
             for entry in contents[content]:
                 entry["part"], entry["offset"] = self.packed[content]
 
-    def entries(self, parts: dict[str, int]) -> list[dict[str, Any]]:
-        """Returns all files and folders. Large files become parts, as long as there is room."""
+    def entries(self, parts: dict[str, int], closed: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Returns all files and folders. Large files become parts, as long as there is room.
+
+        Those that their owner may not read are made readable, and added to `closed`.
+        """
         files: list[dict[str, Any]] = []
-        for folder, folders, names in os.walk("."):
+        linked: dict[int, dict[str, Any]] = {}
+        for folder, folders, names in os.walk(".", onerror=fail):
             folders[:] = sorted(set(folders) - SKIPPED - ({OWN} if folder == "." else set()))
             for name in sorted([*names, *folders]):
                 path = os.path.normpath(os.path.join(folder, name))
                 status = os.lstat(path)
                 kind = stat.S_IFMT(status.st_mode)
-                if kind not in {stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK}:
+                if kind not in {stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK, stat.S_IFIFO}:
                     continue
-                size = status.st_size if kind != stat.S_IFDIR else 0
+                size = status.st_size if kind in {stat.S_IFREG, stat.S_IFLNK} else 0
                 entry = {"path": path, "mode": status.st_mode, "size": size, "mtime": status.st_mtime_ns}
+                if kind == stat.S_IFREG and status.st_nlink > 1 and linked.setdefault(status.st_ino, entry) is not entry:
+                    first = linked[status.st_ino]
+                    entry |= {"mode": first["mode"], "link": first["path"]}
+                needed = {stat.S_IFREG: stat.S_IRUSR, stat.S_IFDIR: stat.S_IRUSR | stat.S_IXUSR}.get(kind, 0)
+                if needed & ~status.st_mode:
+                    os.chmod(path, stat.S_IMODE(status.st_mode) | needed)
+                    closed.append(entry)
                 if kind == stat.S_IFREG and size >= LARGE and len(parts) < MOST and len(os.listdir(PARTS)) < MOST_NEW - 1:
                     entry["part"] = self.add_file(path, parts)
                 files.append(entry)
         return files
 
-    def add(self, buffer: memoryview | str, parts: dict[str, int]) -> str:
-        """Makes a buffer a part, unless it has been saved. Returns its hash."""
-        if isinstance(buffer, str):
-            parts[buffer] = self.parts[buffer]
-            return buffer
-        name = hashlib.sha256(buffer).hexdigest()
-        if name not in self.parts:
+    def add(self, pieces: list[memoryview]) -> str:
+        """Makes bytes of the variables a part, unless they have been saved. Returns its hash."""
+        digest = hashlib.sha256()
+        for piece in pieces:
+            digest.update(piece)
+        name = digest.hexdigest()
+        if name not in self.parts and name not in self.new:
             with open(f"{PARTS}/{name}", "wb") as file:
-                file.write(buffer)
-        parts[name] = buffer.nbytes
+                file.writelines(pieces)
+            self.new[name] = sum(map(len, pieces))
         return name
 
     def add_file(self, path: str, parts: dict[str, int]) -> str:
@@ -187,6 +245,10 @@ class Folder:
         return name
 
 
+def fail(error: OSError) -> None:
+    raise error
+
+
 def restore_file(entry: dict[str, Any], content: bytes, part: str | None) -> None:
     """Creates a file, folder or link of the state."""
     path, mode = entry["path"], entry["mode"]
@@ -195,6 +257,8 @@ def restore_file(entry: dict[str, Any], content: bytes, part: str | None) -> Non
         return os.symlink(os.fsdecode(content), path)
     if stat.S_ISDIR(mode):
         os.makedirs(path, exist_ok=True)
+    elif stat.S_ISFIFO(mode):
+        os.mkfifo(path)
     elif part is None:
         with open(path, "wb") as file:
             file.write(content)

@@ -2,7 +2,10 @@
 
 mod bounds;
 mod early;
+mod libraries;
+mod limits;
 mod requests;
+mod restores;
 mod state;
 mod tools;
 mod upgrade;
@@ -70,29 +73,6 @@ async fn runs_have_environment_variables() {
             "{shown}"
         );
     }
-}
-
-#[test]
-async fn run_over_its_limit_changes_nothing() {
-    let cluster = SharedCluster::join().await;
-    let client = cluster.any();
-    let limits = json!({ "cpu_ms": 1000 });
-    let session = create(client, &json!({ "language": "python", "limits": limits })).await;
-    run(client, &session, "x = 1").await;
-    let endless = run(
-        client,
-        &session,
-        "x = 2\nopen('f', 'w').write('f')\nwhile True: pass",
-    )
-    .await;
-    assert_eq!(endless["verdict"], "time_limit");
-    assert_eq!(
-        endless["not_saved"],
-        "the run was ended before it could save them"
-    );
-    let after = run(client, &session, "import os\nx, os.path.exists('f')").await;
-    assert_eq!(after["results"], json!([{ "text/plain": "(1, False)" }]));
-    assert_eq!(after["restored"]["from_run"], 1);
 }
 
 #[test]
@@ -186,6 +166,97 @@ async fn command_cannot_leave_processes() {
         );
         assert!(code == 1 || job["stdout"] == "early\nlate\n", "{job}");
     }
+}
+
+#[test]
+async fn processes_of_a_cell_are_named() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let session = create(client, &json!({ "idle_s": 0 })).await;
+    let code = "import subprocess\nsubprocess.Popen(['sleep', '100']);";
+    let said = "processes in the background are paused between runs: sleep 100\n";
+    assert_eq!(run(client, &session, code).await["stderr"], said);
+    let restored = &run(client, &session, "1").await["restored"];
+    assert_eq!(restored["processes"], json!(["sleep 100"]));
+    assert_eq!(restored["state"], "partial");
+    assert_eq!(
+        run(client, &session, "1").await["restored"]["state"],
+        "full"
+    );
+}
+
+#[test]
+async fn settings_of_one_run_leave_the_interpreter_as_it_was() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    for (language, code) in [
+        ("bash", "echo $A ${PWD##*/}"),
+        (
+            "javascript",
+            "console.log(process.env.A, process.cwd().split('/').pop())",
+        ),
+        (
+            "python",
+            "import os; print(os.environ['A'], os.getcwd().split('/')[-1])",
+        ),
+    ] {
+        let files = [json!({ "name": "d/f", "content": "" })];
+        let new = json!({ "language": language, "env": { "A": "1" }, "files": files, "limits": state::limits() });
+        let session = create(client, &new).await;
+        let usual = run(client, &session, code).await;
+        let request = json!({ "code": code, "env": { "A": "2" }, "cwd": "d" });
+        let other = client
+            .post_json(&format!("{session}/runs"), &request)
+            .await
+            .expect(200);
+        assert_eq!(other["stdout"], "2 d\n", "{other}");
+        let again = run(client, &session, code).await;
+        assert_eq!(again["stdout"], usual["stdout"], "{again}");
+        assert!(
+            again["stdout"].as_str().unwrap().starts_with("1 "),
+            "{again}"
+        );
+    }
+}
+
+#[test]
+async fn replaced_file_keeps_its_permissions() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    for idle_s in [0, 600] {
+        let session = create(client, &json!({ "idle_s": idle_s })).await;
+        run(
+            client,
+            &session,
+            "import os\nopen('a', 'w').close()\nos.chmod('a', 0o750)",
+        )
+        .await;
+        let put = client.request(Method::PUT, &format!("{session}/files/a"));
+        assert_eq!(
+            client.send(put.body("new")).await.status,
+            StatusCode::NO_CONTENT
+        );
+        let after = run(
+            client,
+            &session,
+            "print(oct(os.stat('a').st_mode), open('a').read())",
+        )
+        .await;
+        assert_eq!(after["stdout"], "0o100750 new\n");
+    }
+}
+
+#[test]
+async fn long_command_runs() {
+    let cluster = SharedCluster::join().await;
+    let session = create(cluster.any(), &json!({ "limits": state::limits() })).await;
+    let command = format!("wc -l <<END\n{}END\ncat", "a line\n".repeat(20_000));
+    let request = json!({ "command": command, "stdin": "input" });
+    let ran = cluster
+        .any()
+        .post_json(&format!("{session}/runs"), &request)
+        .await;
+    assert_eq!(ran.expect(200)["stdout"], "20000\ninput");
 }
 
 #[test]
@@ -463,7 +534,7 @@ async fn death_of_node_loses_only_what_is_named() {
         (&after["results"], &after["restored"]),
         (
             &shown,
-            &json!({ "from_run": 2, "files": true, "state": "partial", "lost": ["lock"] })
+            &json!({ "from_run": 2, "files": true, "state": "partial", "lost": ["lock"], "changed": [], "processes": [] })
         )
     );
 }

@@ -35,8 +35,7 @@ pub struct SessionRequest {
     /// Time for which the session is kept after its last run, in seconds. Less than 30 counts as 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_s: Option<u64>,
-    /// Time for which its interpreter stays in memory after a run if a part of the variables cannot be
-    /// saved, in seconds: up to 3600, by default 600.
+    /// Time for which the interpreter stays in memory after a run, in seconds: up to 3600, by default 600.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 3600)]
     pub idle_s: Option<u32>,
@@ -149,9 +148,43 @@ pub struct Restored {
     pub state: RestoredState,
     /// Variables that could not be saved or made again, such as connections.
     pub lost: Vec<String>,
+    /// Variables that are back but can behave differently, and modules whose own state may be gone,
+    /// such as `module logging`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub changed: Vec<String>,
+    /// Command lines of the processes in the background that have ended.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub processes: Vec<String>,
 }
 
-/// Whether all variables were restored.
+impl Restored {
+    /// Returns a sentence for each kind of loss.
+    #[must_use]
+    pub fn notes(&self) -> Vec<String> {
+        let kinds = [
+            (
+                "these variables of the run before could not be kept",
+                &self.lost,
+            ),
+            (
+                "the session was restored, so these can be different",
+                &self.changed,
+            ),
+            (
+                "these processes in the background have ended",
+                &self.processes,
+            ),
+        ];
+        let kinds = kinds.into_iter().filter(|(_, names)| !names.is_empty());
+        kinds
+            .map(|(what, names)| format!("{what}: {}", names.join(", ")))
+            .collect()
+    }
+}
+
+/// `partial` if anything is lost, changed or ended.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RestoredState {

@@ -14,30 +14,28 @@ pub const STATE: &str = "__session__/state";
 /// Folder of the large parts of the saved state.
 pub const PARTS: &str = "__session__/parts/";
 
+macro_rules! source {
+    ($name:literal) => {
+        include_str!(concat!("../../../sandbox/kernel/", $name))
+    };
+}
+
 /// Names and sources of the kernel's programs. The executing node adds them to a run, so that the log
 /// does not carry them each time.
-pub const PROGRAMS: [(&str, &str); 6] = [
-    (MAIN, include_str!("../../../sandbox/kernel/kernel.py")),
-    (
-        "__session__/__interpreter__.py",
-        include_str!("../../../sandbox/kernel/interpreter.py"),
-    ),
-    (
-        "__session__/__notebook__.py",
-        include_str!("../../../sandbox/kernel/notebook.py"),
-    ),
-    (
-        "__session__/__saved__.py",
-        include_str!("../../../sandbox/kernel/saved.py"),
-    ),
-    (
-        "__session__/__variables__.py",
-        include_str!("../../../sandbox/kernel/variables.py"),
-    ),
-    (
-        "__session__/session.js",
-        include_str!("../../../sandbox/kernel/session.js"),
-    ),
+pub const PROGRAMS: [(&str, &str); 13] = [
+    (MAIN, source!("kernel.py")),
+    ("__session__/__contexts__.py", source!("contexts.py")),
+    ("__session__/__interpreter__.py", source!("interpreter.py")),
+    ("__session__/__magics__.py", source!("magics.py")),
+    ("__session__/__modules__.py", source!("modules.py")),
+    ("__session__/__notebook__.py", source!("notebook.py")),
+    ("__session__/__processes__.py", source!("processes.py")),
+    ("__session__/__saved__.py", source!("saved.py")),
+    ("__session__/__variables__.py", source!("variables.py")),
+    ("__session__/__warden__.py", source!("warden.py")),
+    ("__session__/session.js", source!("session.js")),
+    ("__session__/session.sh", source!("session.sh")),
+    ("__session__/variables.js", source!("variables.js")),
 ];
 
 /// Returns whether a file belongs to the saved state.

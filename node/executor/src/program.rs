@@ -14,6 +14,7 @@ use crate::artefacts::{self, Artefact, ArtefactKey};
 use crate::input::Input;
 use crate::output_log::OutputLog;
 use crate::pool::DiscardReason;
+use crate::sessions::Keep;
 use crate::task::{self, Task};
 use crate::warden_client::{Interrupted, Link, NotReusable, SandboxError, Transcript};
 use crate::{files, runtime_errors, sessions, text, verdict};
@@ -54,8 +55,8 @@ pub(crate) struct JobProgram<'a> {
     continues: Option<Vec<String>>,
     /// The program can be kept for another job.
     can_wait: bool,
-    /// Number of seconds for which the program wants to be kept, if it waits after its run.
-    keep_s: Option<u32>,
+    /// Set if the program waits after its run.
+    keep: Option<Keep>,
 }
 
 /// Parameters of a single run.
@@ -117,7 +118,7 @@ impl<'a> JobProgram<'a> {
             compile,
             continues: None,
             can_wait: false,
-            keep_s: None,
+            keep: None,
         }
     }
 
@@ -138,9 +139,9 @@ impl<'a> JobProgram<'a> {
         self
     }
 
-    /// Returns for how many seconds the program wants to wait, if it has not ended.
-    pub(crate) fn keep_s(&self) -> Option<u32> {
-        self.keep_s
+    /// Returns the program's request to wait, if it has not ended.
+    pub(crate) fn keep(&self) -> Option<Keep> {
+        self.keep
     }
 
     /// Starts interpreters in advance if `zygotes` is set. It counts those that are used.
@@ -204,8 +205,11 @@ impl<'a> JobProgram<'a> {
             None => {}
         }
         self.out_of_memory = verdict::ran_out_of_memory(transcript);
-        self.keep_s = match &transcript.end {
-            End::Ran(report) => report.keep_s,
+        self.keep = match &transcript.end {
+            End::Ran(report) => report.keep_s.map(|seconds| Keep {
+                seconds,
+                unsaved: report.unsaved,
+            }),
             _ => None,
         };
     }
@@ -286,10 +290,9 @@ impl<'a> JobProgram<'a> {
                 step.limits.printed_bytes = step.limits.printed_bytes.max(compared);
             }
             if self.can_wait {
-                let keep = sessions::KEEP_FILE.to_owned();
                 step.env
-                    .push((sessions::KEEP_VARIABLE.to_owned(), keep.clone()));
-                run.keep = Some(keep);
+                    .push((sessions::KEEP_VARIABLE.to_owned(), "1".to_owned()));
+                run.keep = Some(sessions::KEEP_FILE.to_owned());
             }
             run.template = self
                 .forks
@@ -303,7 +306,7 @@ impl<'a> JobProgram<'a> {
                     run.terminal.is_none()
                         && run.close_stdin
                         && run.template.is_none()
-                        && !self.can_wait
+                        && run.upkeep.is_none()
                 })
                 .and_then(|_| task::zygote(self.task, step));
         }
@@ -425,7 +428,7 @@ impl<'a> JobProgram<'a> {
         cancel: &CancellationToken,
     ) -> Result<bool, Interrupted> {
         let JobResult { outcome, output } = result;
-        if outcome.verdict != Verdict::RuntimeError || self.out_of_memory || self.keep_s.is_some() {
+        if outcome.verdict != Verdict::RuntimeError || self.out_of_memory || self.keep.is_some() {
             return Ok(false);
         }
         let check =
@@ -572,7 +575,13 @@ fn run_timeout(task: &Task, limits: &Limits) -> Duration {
         Some(_) => task.language.compile_limits.wall_ms,
         None => 0,
     };
-    Duration::from_millis(compile.saturating_add(limits.wall_ms)).saturating_add(GRACE)
+    let upkeep = sessions::upkeep(task).map_or(0, |upkeep| upkeep.wall_us / 1000);
+    Duration::from_millis(
+        compile
+            .saturating_add(limits.wall_ms)
+            .saturating_add(upkeep),
+    )
+    .saturating_add(GRACE)
 }
 
 #[cfg(test)]

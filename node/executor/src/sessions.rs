@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use quorun_ledger::job::{Limits, OutputFile};
 use quorun_ledger::session::RUNS_PER_SLOT;
 use quorun_ledger::{Content, JobId, JobSpec, SourceFile, StoredContent};
+use quorun_warden::protocol::Upkeep;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::deadline::Step;
@@ -17,11 +18,32 @@ use crate::kernel;
 use crate::pool::{DiscardReason, Lease};
 use crate::task::Task;
 
-/// Name of the environment variable with the name of the file by which a program asks to be kept.
+/// Name of the environment variable that tells a program that it can ask to be kept.
 pub(crate) const KEEP_VARIABLE: &str = "QUORUN_KEEP";
 
-/// Name of that file.
+/// Name of the file with which it asks, and with which it begins and ends its upkeep.
 pub(crate) const KEEP_FILE: &str = "__session__/keep";
+
+/// CPU time and wall-clock time that a run has for restoring and saving, beyond its limits.
+pub(crate) const UPKEEP_CPU_S: u64 = 30;
+pub(crate) const UPKEEP_WALL_S: u64 = 120;
+
+/// Request of a program to wait for its next run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Keep {
+    pub(crate) seconds: u32,
+    /// True if a restore would not bring back everything that the program has.
+    pub(crate) unsaved: bool,
+}
+
+/// Returns the time that a task has for its upkeep, if it is a run of a session.
+pub(crate) fn upkeep(task: &Task) -> Option<Upkeep> {
+    task.spec.session.as_ref().map(|_| Upkeep {
+        file: KEEP_FILE.to_owned(),
+        cpu_us: UPKEEP_CPU_S * 1_000_000,
+        wall_us: UPKEEP_WALL_S * 1_000_000,
+    })
+}
 
 /// Maximum time for which a program is kept, in seconds.
 const MAX_KEPT_S: u32 = 3600;
@@ -45,6 +67,7 @@ struct Waiting {
     /// State that the program has left. It names all other parts.
     state: SourceFile,
     until: Instant,
+    unsaved: bool,
     lease: Lease,
 }
 
@@ -158,12 +181,12 @@ impl Sessions {
     }
 
     /// Keeps the program of a task for some seconds. Returns the sandbox of the program that has to
-    /// give way to it.
+    /// give way, if possible one whose state is all saved.
     pub(crate) fn put(
         &self,
         task: &Task,
         files: &[OutputFile],
-        seconds: u32,
+        keep: Keep,
         mut lease: Lease,
     ) -> Option<Lease> {
         let state = files.iter().find(|file| file.name == kernel::STATE);
@@ -178,13 +201,15 @@ impl Sessions {
             job: task.job,
             limits: lasting(&task.spec.limits),
             state,
-            until: Instant::now() + Duration::from_secs(seconds.min(MAX_KEPT_S).into()),
+            until: Instant::now() + Duration::from_secs(keep.seconds.min(MAX_KEPT_S).into()),
+            unsaved: keep.unsaved,
             lease,
         });
         if waiting.len() <= self.most {
             return None;
         }
-        let first = (0..waiting.len()).min_by_key(|index| waiting[*index].until)?;
+        let worth = |index: &usize| (waiting[*index].unsaved, waiting[*index].until);
+        let first = (0..waiting.len()).min_by_key(worth)?;
         Some(taken_back(waiting.swap_remove(first)))
     }
 

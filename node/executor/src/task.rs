@@ -8,8 +8,8 @@ use quorun_ledger::{SourceFile, StoredContent};
 use quorun_warden::protocol::{Collect, File, Limits, Program, Run, Step, Template, Zygote};
 
 use crate::files::{JobFiles, announced};
-use crate::input;
 use crate::warden_client::Network;
+use crate::{input, sessions};
 
 /// One attempt at a job.
 #[derive(Clone, Debug)]
@@ -266,6 +266,7 @@ pub(crate) fn request(task: &Task, limits: &job::Limits, program: Program) -> Ru
         close_stdin: true,
         terminal: spec.terminal.map(input::window_size),
         keep: None,
+        upkeep: sessions::upkeep(task),
         zygote: None,
         template: None,
     }

@@ -9,6 +9,7 @@ use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
 use crate::input::Input;
 use crate::runtime_errors;
+use crate::sessions::{UPKEEP_CPU_S, UPKEEP_WALL_S};
 use crate::task::{self, OUTPUT_EXCESS, Task};
 use crate::text;
 use crate::warden_client::{Compiled, Transcript};
@@ -180,6 +181,17 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
             Reason::Sockets,
             format!("more than {MAX_SOCKETS} internet sockets"),
         ),
+        Some(LimitHit::Upkeep) => failed(
+            if report.cpu_us >= UPKEEP_CPU_S * 1_000_000 {
+                Reason::CpuTime
+            } else {
+                Reason::WallTime
+            },
+            format!(
+                "restoring and saving the session took more than {UPKEEP_CPU_S} s of CPU time \
+                 or {UPKEEP_WALL_S} s of wall-clock time"
+            ),
+        ),
         Some(LimitHit::Cancelled) => Outcome::without_run(Verdict::Cancelled, "cancelled"),
         None => match (report.exit_code, report.signal) {
             (Some(0), _) => without_message(Outcome::without_run(Verdict::Accepted, "")),
@@ -216,7 +228,7 @@ fn not_compiled(task: &Task, report: &Report) -> Outcome {
             Reason::CpuTime,
             format!("took more than {} ms of CPU time", times.cpu_ms),
         ),
-        Some(LimitHit::Wall) => (
+        Some(LimitHit::Wall | LimitHit::Upkeep) => (
             Reason::WallTime,
             format!("took more than {} ms of wall-clock time", times.wall_ms),
         ),

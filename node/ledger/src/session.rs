@@ -81,8 +81,7 @@ pub struct SessionSettings {
     pub labels: Vec<String>,
     /// Time for which the session is kept after its last run or change, in milliseconds.
     pub retention_ms: u64,
-    /// Time for which an interpreter stays in memory if a part of its variables cannot be saved, in
-    /// seconds.
+    /// Time for which an interpreter stays in memory, in seconds.
     pub idle_s: u32,
     /// True if a client has paused the session.
     #[serde(skip_serializing_if = "is_false")]

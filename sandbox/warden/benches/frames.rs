@@ -52,6 +52,7 @@ fn run(source: usize) -> Request {
         close_stdin: true,
         terminal: None,
         keep: None,
+        upkeep: None,
         zygote: None,
         template: None,
     }))

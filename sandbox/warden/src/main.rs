@@ -24,6 +24,7 @@ mod stdin_file;
 mod step;
 mod template;
 mod terminal;
+mod upkeep;
 mod user;
 mod warden;
 mod zygote;

@@ -55,7 +55,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 11;
+pub const VERSION: u32 = 12;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -163,15 +163,36 @@ pub struct Run {
     /// output then arrives as stdout, and the end of stdin is a control-D.
     pub terminal: Option<WindowSize>,
     /// Name of a file in the box with which the program can ask to be kept. It writes its exit code
-    /// there, a blank, and the number of seconds for which it wants to be kept. Then it sends itself
-    /// `SIGSTOP`. The run ends as if the program had ended, and all of its processes stay stopped.
+    /// there, the number of seconds for which it wants to be kept, and 1 if it has state that is not
+    /// saved or else 0, with blanks between them. Then it sends itself `SIGSTOP`. The run ends as if
+    /// the program had ended, and all of its processes stay stopped.
     pub keep: Option<String>,
+    /// Time that the program has beyond its limits.
+    pub upkeep: Option<Upkeep>,
     /// Interpreter to start after this run. This run may itself use the interpreter that waits, if
     /// that was started for exactly [`Self::run`]. With `None` it does neither.
     pub zygote: Option<Zygote>,
     /// Interpreter to fork the program from. With `None`, or if that fails, [`Self::run`] is
     /// executed.
     pub template: Option<Template>,
+}
+
+/// Time in which the kernel of a session restores and saves its state. It does not count towards the
+/// time limits of the run, but is part of the measurements.
+///
+/// A new program begins in its upkeep, and a kept one outside of it. It changes over by writing
+/// `upkeep` or `program` to [`Self::file`] and sending itself `SIGSTOP`. The warden lets it continue.
+///
+/// At a time limit, the program's process group gets `SIGXCPU` first. If the program then begins its
+/// upkeep at once, it can still save. The run is reported with that limit in any case.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Upkeep {
+    /// Name of the file in the box. It is also that of [`Run::keep`].
+    pub file: String,
+    /// Maximum CPU time of all upkeep in the run, in microseconds.
+    pub cpu_us: u64,
+    /// Maximum wall-clock time of all upkeep in the run, in microseconds.
+    pub wall_us: u64,
 }
 
 /// Files in the box that the node wants after the program has ended, however it ended.
@@ -499,6 +520,8 @@ pub struct Report {
     pub start_error: Option<StartError>,
     /// Number of seconds for which the program wants to be kept, if it has stopped ([`Run::keep`]).
     pub keep_s: Option<u32>,
+    /// `true` if that program says that it has state that is not saved.
+    pub unsaved: bool,
 }
 
 /// Reason for which a step was ended early.
@@ -517,6 +540,8 @@ pub enum LimitHit {
     Processes,
     /// More than [`network::MAX_SOCKETS`].
     Sockets,
+    /// Time of [`Upkeep`].
+    Upkeep,
     /// Not a limit: the node sent [`Request::Kill`].
     Cancelled,
 }

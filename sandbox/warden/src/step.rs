@@ -12,6 +12,7 @@ use crate::processes::{self, Reaped};
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
 use crate::terminal;
+use crate::upkeep::{Clock, Times};
 
 /// Interval at which the processes are sampled if the cgroup cannot measure them.
 const SAMPLE_EVERY: Duration = Duration::from_millis(20);
@@ -88,6 +89,8 @@ pub(crate) struct RunningStep {
     pub(crate) stderr: OutputReader,
     terminal: Option<OwnedFd>,
     limits: Limits,
+    /// Replaces the times of `limits` if the program has an upkeep.
+    clock: Option<Clock>,
     main: Pid,
     started: Instant,
     /// Values of the counters before the step.
@@ -103,8 +106,8 @@ pub(crate) struct RunningStep {
     peak_kb: u64,
     /// Exit status of the first process, and the time from its start to its end.
     ended: Option<(Reaped, Duration)>,
-    /// Number of seconds for which the program wants to be kept, if it has stopped instead of ending.
-    keep_s: Option<u32>,
+    /// Request of the program to be kept, if it has stopped instead of ending.
+    keep: Option<KeepRequest>,
     limit: Option<LimitHit>,
     killing: Option<Instant>,
     /// `true` if the template was killed with the step's processes.
@@ -118,6 +121,7 @@ impl RunningStep {
     pub(crate) fn new(
         kind: StepKind,
         limits: Limits,
+        clock: Option<Clock>,
         program: Started,
         counters: &StartCounters,
         meters: &Meters,
@@ -130,6 +134,7 @@ impl RunningStep {
             stderr: OutputReader::new(program.stderr, limits.stderr_bytes),
             terminal: program.terminal,
             limits,
+            clock,
             main: program.pid,
             started: counters.started,
             cgroup_cpu_us: counters.cgroup_cpu_us,
@@ -140,7 +145,7 @@ impl RunningStep {
             reaped_cpu_us: 0,
             peak_kb: 0,
             ended: None,
-            keep_s: None,
+            keep: None,
             limit: None,
             killing: None,
             template_killed: false,
@@ -196,12 +201,42 @@ impl RunningStep {
         };
         self.peak_kb = self.peak_kb.max(processes::peak_kb(self.main));
         self.ended = Some((reaped, self.started.elapsed()));
-        self.keep_s = Some(request.seconds);
+        self.keep = Some(request);
+    }
+
+    /// Begins or ends the upkeep of a program that has stopped for this, and lets it continue.
+    pub(crate) fn switch(&mut self, is_upkeep: bool, meters: &Meters) {
+        let now = Times {
+            cpu_us: self
+                .cgroup_cpu(meters)
+                .unwrap_or_else(|| self.processes_cpu(processes::sample().cpu_us)),
+            wall_us: microseconds(self.started.elapsed()),
+        };
+        if let (Some(clock), None) = (&mut self.clock, self.killing) {
+            clock.switch(is_upkeep, now);
+            // The limits may be nearer than they were.
+            self.next_check = self.next_check.min(Instant::now() + CPU_CHECK_AT_LEAST);
+            // It may have been killed meanwhile.
+            let _ = rustix::process::kill_process(self.main, Signal::CONT);
+        }
+    }
+
+    fn time_limits(&self) -> Times {
+        let own = || Times::of(&self.limits);
+        self.clock.as_ref().map_or_else(own, Clock::limits)
+    }
+
+    /// Ends the step at a time limit, unless its program gets a warning first.
+    fn reach(&mut self, limit: LimitHit, meters: &Meters) {
+        match self.clock.as_mut().map_or(Some(limit), |c| c.reach(limit)) {
+            Some(limit) => self.stop(limit, meters),
+            None => self.signal(libc::SIGXCPU),
+        }
     }
 
     /// Returns the program if it has stopped instead of ending.
     pub(crate) fn into_kept(self) -> Option<Started> {
-        self.keep_s?;
+        self.keep?;
         // The counters of the cgroup need no such correction.
         let is_sampled = self.cgroup_cpu_us.is_none();
         Some(Started {
@@ -221,7 +256,7 @@ impl RunningStep {
 
     /// Returns `true` if no process of the step is left, or if all have been stopped.
     pub(crate) fn is_over(&self) -> bool {
-        self.gone || self.keep_s.is_some()
+        self.gone || self.keep.is_some()
     }
 
     /// Returns `true` if killed processes have not ended in time.
@@ -235,7 +270,7 @@ impl RunningStep {
         if self.killing.is_none() {
             // The kernel does not always kill a program that has nearly filled its memory. Such a
             // program spends its time on reloading pages that the kernel has reclaimed.
-            let starved = matches!(limit, LimitHit::Cpu | LimitHit::Wall)
+            let starved = matches!(limit, LimitHit::Cpu | LimitHit::Wall | LimitHit::Upkeep)
                 && meters.cgroup.is_nearly_full() == Some(true);
             self.limit = Some(if starved { LimitHit::Memory } else { limit });
             self.kill(meters);
@@ -294,9 +329,10 @@ impl RunningStep {
             }
             return;
         }
-        let deadline = self.started + Duration::from_micros(self.limits.wall_us);
+        let limits = self.time_limits();
+        let deadline = self.started + Duration::from_micros(limits.wall_us);
         if now >= deadline {
-            return self.stop(LimitHit::Wall, meters);
+            return self.reach(LimitHit::Wall, meters);
         }
         if self.has_printed_too_much() {
             return self.stop(LimitHit::Output, meters);
@@ -328,13 +364,8 @@ impl RunningStep {
         let used = self
             .cgroup_cpu(meters)
             .unwrap_or_else(|| self.processes_cpu(sample.cpu_us));
-        let Some(rest) = self
-            .limits
-            .cpu_us
-            .checked_sub(used)
-            .filter(|rest| *rest > 0)
-        else {
-            return self.stop(LimitHit::Cpu, meters);
+        let Some(rest) = limits.cpu_us.checked_sub(used).filter(|rest| *rest > 0) else {
+            return self.reach(LimitHit::Cpu, meters);
         };
         // The limit cannot be reached before all processors together have used up the rest.
         let earliest = Duration::from_micros(rest) / meters.processors.max(1);
@@ -374,20 +405,23 @@ impl RunningStep {
         let cpu_us = self
             .cgroup_cpu(meters)
             .unwrap_or_else(|| self.processes_cpu(0));
+        let overrun = self.clock.as_ref().and_then(Clock::overrun);
         let (wall_us, exit_code, signal) = match &self.ended {
+            // The code has been ended, although the program went on to save.
+            Some((main, wall)) if overrun.is_some() => {
+                (*wall, None, main.signal.or(Some(libc::SIGXCPU)))
+            }
             Some((main, wall)) => (*wall, main.exit_code, main.signal),
             None => (self.started.elapsed(), None, None),
         };
-        let wall_us = u64::try_from(wall_us.as_micros()).unwrap_or(u64::MAX);
+        let wall_us = microseconds(wall_us);
         // The final measurements can also show that a limit was exceeded.
         let limit = match self.limit {
             Some(LimitHit::Cancelled) => Some(LimitHit::Cancelled),
             _ if self.killed_for_memory(meters) => Some(LimitHit::Memory),
             Some(limit) => Some(limit),
             None if self.has_printed_too_much() => Some(LimitHit::Output),
-            None if cpu_us > self.limits.cpu_us => Some(LimitHit::Cpu),
-            None if wall_us > self.limits.wall_us => Some(LimitHit::Wall),
-            None => None,
+            None => overrun.or(Times { cpu_us, wall_us }.over(self.time_limits())),
         };
         Report {
             exit_code,
@@ -401,9 +435,14 @@ impl RunningStep {
             stderr_truncated: self.stderr.truncated(),
             limit,
             start_error: None,
-            keep_s: self.keep_s,
+            keep_s: self.keep.map(|keep| keep.seconds),
+            unsaved: self.keep.is_some_and(|keep| keep.unsaved),
         }
     }
+}
+
+fn microseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// Values of the counters before a step starts.
@@ -437,15 +476,19 @@ pub(crate) struct KeepRequest {
     pub(crate) exit_code: i32,
     /// Time for which it wants to be kept.
     pub(crate) seconds: u32,
+    /// `true` if it has state that is not saved.
+    pub(crate) unsaved: bool,
 }
 
 impl KeepRequest {
-    /// Reads the exit code and the seconds, with a space between them.
+    /// Reads the fields in their order, with blanks between them.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
-        let (exit_code, seconds) = std::str::from_utf8(text).ok()?.trim().split_once(' ')?;
+        let (exit_code, rest) = std::str::from_utf8(text).ok()?.trim().split_once(' ')?;
+        let (seconds, unsaved) = rest.split_once(' ')?;
         Some(Self {
             exit_code: exit_code.parse().ok()?,
             seconds: seconds.parse().ok()?,
+            unsaved: unsaved.parse::<u8>().ok()? > 0,
         })
     }
 }
@@ -456,10 +499,13 @@ mod tests {
 
     #[test]
     fn request_has_exit_code_and_seconds() {
-        let (exit_code, seconds) = (3, 60);
-        let request = KeepRequest { exit_code, seconds };
-        assert_eq!(KeepRequest::parse(b"3 60\n"), Some(request));
-        for other in [&b""[..], b"3", b"3 -1", b"3 4 5", b"\xff 1"] {
+        let request = KeepRequest {
+            exit_code: 3,
+            seconds: 60,
+            unsaved: true,
+        };
+        assert_eq!(KeepRequest::parse(b"3 60 1\n"), Some(request));
+        for other in [&b""[..], b"3 60", b"3 -1 0", b"3 4 0 5", b"\xff 1 0"] {
             assert_eq!(KeepRequest::parse(other), None);
         }
     }

@@ -119,6 +119,7 @@ struct Job {
     active: Option<RunningStep>,
     /// Name of the file with which the program asks to be kept.
     keep: Option<String>,
+    upkeep: Option<protocol::Upkeep>,
     /// Program that becomes the run step, because it has been kept or is to be kept.
     kept: Option<Started>,
     /// Interpreter that becomes the run step.

@@ -124,6 +124,7 @@ fn job() -> Run {
         close_stdin: true,
         terminal: None,
         keep: None,
+        upkeep: None,
         zygote: None,
         template: None,
     }

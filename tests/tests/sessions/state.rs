@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{create, run};
 
 /// Limits for a busy machine.
-fn limits() -> Value {
+pub fn limits() -> Value {
     json!({ "cpu_ms": 20_000, "wall_ms": 60_000 })
 }
 
@@ -123,7 +123,7 @@ async fn lost_run_is_reported_on_request() {
     assert_eq!(next["stdout"], "1\n");
     assert_eq!(
         next["restored"],
-        json!({ "from_run": 1, "files": true, "state": "full", "lost": [] })
+        json!({ "from_run": 1, "files": true, "state": "full", "lost": [], "changed": [], "processes": [] })
     );
 }
 

@@ -114,8 +114,12 @@ impl InUse {
         )
         .await;
         assert_eq!(
-            contexts(client, Method::GET, &self.sandbox).await[1],
-            self.context
+            contexts(client, Method::GET, &self.sandbox)
+                .await
+                .as_array()
+                .unwrap()
+                .last(),
+            Some(&self.context)
         );
         let listed = client
             .get("/e2b/v2/sandboxes?metadata=user%3Da")

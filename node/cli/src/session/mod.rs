@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use futures::future::LocalBoxFuture;
 use http::Method;
 use quorun_api::job::OutputFile;
-use quorun_api::session::{Session, SessionList, SessionRun};
+use quorun_api::session::{Restored, Session, SessionList, SessionRun};
 use quorun_client::error::{ErrorResponse, to_json, usage};
 use quorun_client::target::Target;
 use quorun_client::{Client, IDEMPOTENCY_KEY, parse, success_body};
@@ -284,11 +284,8 @@ fn show(run: &SessionRun) {
         eprintln!("{}", error.traceback.trim_end());
     }
     eprint!("{}", outcome::words(&run.job));
-    if let Some(restored) = &run.restored
-        && !restored.lost.is_empty()
-    {
-        let lost = restored.lost.join(", ");
-        eprintln!("quorun: these variables of the run before could not be kept: {lost}");
+    for note in run.restored.iter().flat_map(Restored::notes) {
+        eprintln!("quorun: {note}");
     }
     if let Some(why) = &run.not_saved {
         eprintln!("quorun: files and variables are as before: {why}");

@@ -268,6 +268,8 @@ export const texts = {
     result: "Result",
     error: "Error",
     lost: (names: string) => `These variables could not be kept from the run before: ${names}`,
+    changed: (names: string) => `The session was restored, so these can be different: ${names}`,
+    ended: (lines: string) => `These processes in the background have ended: ${lines}`,
     notSaved: (reason: string) => `Files and variables are as before: ${reason}`,
     earlier: "Show earlier runs",
     files: {

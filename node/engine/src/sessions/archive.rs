@@ -20,6 +20,7 @@ const TYPE: u32 = 0o170_000;
 const REGULAR: u32 = 0o100_000;
 const FOLDER: u32 = 0o040_000;
 const LINK: u32 = 0o120_000;
+const FIFO: u32 = 0o010_000;
 
 #[derive(Debug, Deserialize)]
 struct Index {
@@ -71,6 +72,11 @@ impl Entry {
     /// Returns whether it is a folder.
     pub const fn is_folder(&self) -> bool {
         self.mode & TYPE == FOLDER
+    }
+
+    /// Returns whether it is a named pipe.
+    pub const fn is_fifo(&self) -> bool {
+        self.mode & TYPE == FIFO
     }
 
     /// Returns whether it is a symbolic link, whose content is its target.

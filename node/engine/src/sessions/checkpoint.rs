@@ -51,6 +51,8 @@ struct Report {
     value: Option<usize>,
     /// Names and sizes of the large files that belong to the checkpoint.
     parts: BTreeMap<String, u64>,
+    /// Reason why the kernel has left no checkpoint.
+    not_saved: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -75,6 +77,7 @@ impl Sessions {
             let not_saved = (!is_saved && details.job.outcome.is_some()).then(|| {
                 let mut files = details.output.files.iter();
                 let why = files.find_map(|file| file.not_stored.clone());
+                let why = why.or_else(|| report.as_ref()?.not_saved.clone());
                 why.unwrap_or_else(|| "the run was ended before it could save them".to_owned())
             });
             let mut report = report.unwrap_or_default();

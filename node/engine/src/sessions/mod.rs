@@ -63,8 +63,7 @@ pub use run::{LANGUAGES, Run, Source, Step, session_limits};
 
 /// Time for which a request waits for a session whose run is under way.
 pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time for which the interpreter of a session stays in memory if a part of its variables cannot be
-/// saved, in seconds: the default and the maximum.
+/// Time for which the interpreter of a session stays in memory, in seconds: the default and the maximum.
 const IDLE_S: u32 = 600;
 const MAX_IDLE_S: u32 = 3600;
 /// Maximum number of runs that one command removes or converts, so that no batch takes long to apply.

@@ -13,7 +13,7 @@ use serde::Deserialize;
 pub(super) struct Waiting {
     /// Time for which it waits for the next run, in seconds.
     pub waits_s: u32,
-    /// True if it has variables that are not saved.
+    /// True if a restore would lose or change something that it has.
     pub unsaved: bool,
 }
 

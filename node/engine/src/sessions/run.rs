@@ -74,6 +74,8 @@ pub struct Step {
     pub interactive: bool,
     /// Folder in which the run begins, if it is not that of the session.
     pub cwd: Option<String>,
+    /// True if `cwd` is the folder in which the context begins, and which its code can leave for good.
+    pub is_initial_cwd: bool,
     /// Environment variables in addition to those of the session.
     pub env: BTreeMap<String, String>,
     /// Files to add first.
@@ -509,6 +511,8 @@ impl Sessions {
         submission::variables(&settings.env)?;
         submission::variables(&step.env)?;
         let env: BTreeMap<&String, &String> = settings.env.iter().chain(&step.env).collect();
+        let replaced =
+            BTreeMap::from_iter(step.env.keys().map(|name| (name, settings.env.get(name))));
         let for_kernel = match place.is_chain {
             true => chains::in_request(settings),
             false => json!({ "idle_s": settings.idle_s }),
@@ -518,6 +522,7 @@ impl Sessions {
             "code": step.code, "command": step.command, "cwd": step.cwd.as_deref().unwrap_or("."),
             "env": env, "interactive": step.interactive, "run": place.id.number, "new": new,
             "removed": step.removed, "settings": for_kernel,
+            "replaced_env": replaced, "initial_cwd": step.is_initial_cwd,
         });
         // The client's files come first, so that errors have their numbers.
         let mut files = step.files.clone();

@@ -245,11 +245,11 @@ impl Executor {
             };
             match job_run.run_remaining(link, judge, input, cancel).await {
                 Ok(NextStep::Finished(result)) => {
-                    match job_run.program().keep_s() {
+                    match job_run.program().keep() {
                         None => self.sandboxes.release(lease, job_run.program()),
-                        Some(seconds) => {
+                        Some(keep) => {
                             let files = &result.output.files;
-                            if let Some(ended) = self.sessions.put(task, files, seconds, lease) {
+                            if let Some(ended) = self.sessions.put(task, files, keep, lease) {
                                 self.sandboxes.end(ended);
                             }
                         }

@@ -46,6 +46,7 @@ fn job() -> Run {
         close_stdin: true,
         terminal: None,
         keep: None,
+        upkeep: None,
         zygote: None,
         template: None,
     }

@@ -181,6 +181,7 @@ mod tests {
             close_stdin: true,
             terminal: None,
             keep: None,
+            upkeep: None,
             zygote: None,
             template: None,
         }))

@@ -38,25 +38,30 @@ pub(super) struct Kept {
 }
 
 impl Warden {
-    /// Ends the run of a program that has stopped, if it asks to be kept.
-    pub(super) fn keep_if_asked(&mut self) -> io::Result<()> {
+    /// Reads the message of a program that has stopped. It may ask to be kept, which ends the run, or
+    /// begin or end its upkeep.
+    pub(super) fn answer_stop(&mut self) -> io::Result<()> {
         let Some(job) = &mut self.job else {
             return Ok(());
         };
-        let (Some(name), Some(active)) = (&job.keep, &mut job.active) else {
+        let name = job.upkeep.as_ref().map(|upkeep| &upkeep.file);
+        let (Some(name), Some(active)) = (job.keep.as_ref().or(name), &mut job.active) else {
             return Ok(());
         };
         let acting = ActingAs::new(job.user)?;
-        let request = files::open(&self.options.work, name).ok();
-        let request = request.and_then(|(file, _)| {
-            let mut text = [0; MAX_REQUEST];
-            let length = rustix::io::pread(file, &mut text, 0).ok()?;
-            KeepRequest::parse(&text[..length])
-        });
+        let mut text = [0; MAX_REQUEST];
+        let file = files::open(&self.options.work, name).ok();
+        let length = file.and_then(|(file, _)| rustix::io::pread(file, &mut text, 0).ok());
         drop(acting);
-        if let Some(request) = request {
-            processes::signal_all(self.options.contained, Signal::STOP);
-            active.keep(request, &self.meters);
+        match &text[..length.unwrap_or_default()] {
+            b"upkeep" => active.switch(true, &self.meters),
+            b"program" => active.switch(false, &self.meters),
+            text => {
+                if let Some(request) = KeepRequest::parse(text).filter(|_| job.keep.is_some()) {
+                    processes::signal_all(self.options.contained, Signal::STOP);
+                    active.keep(request, &self.meters);
+                }
+            }
         }
         Ok(())
     }

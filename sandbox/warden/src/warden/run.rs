@@ -19,6 +19,7 @@ use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::{self, StdinFile};
 use crate::step::{RunningStep, StartCounters};
 use crate::template::Template;
+use crate::upkeep::Clock;
 use crate::user::User;
 use crate::zygote::WaitingZygote;
 use rustix::process::Signal;
@@ -61,6 +62,7 @@ impl Warden {
             close_stdin,
             terminal,
             keep,
+            upkeep,
             zygote,
             template: _,
         } = run;
@@ -99,6 +101,7 @@ impl Warden {
             stdin: StdinBuffer::new(stdin, close_stdin, terminal.is_some()),
             active: None,
             keep,
+            upkeep,
             kept: kept.and_then(|kept| kept.program),
             zygote: waiting,
             forked,
@@ -217,13 +220,14 @@ impl Warden {
         };
         let claimed = waiting.is_some();
         let (kept, keeps) = match &mut self.job {
-            Some(job) => (job.kept.take(), job.keep.is_some()),
+            Some(job) => (job.kept.take(), job.keep.is_some() || job.upkeep.is_some()),
             None => (None, false),
         };
         let lasting = (keeps && kind == StepKind::Run).then(|| spawn::lasting(step));
         let launched = lasting.as_ref().unwrap_or(step);
         let mut before = StartCounters::now(&self.meters);
-        if kept.is_some() {
+        let is_new = kept.is_none();
+        if !is_new {
             processes::signal_all(self.options.contained, Signal::CONT);
         }
         let released = waiting.and_then(WaitingZygote::release);
@@ -268,7 +272,10 @@ impl Warden {
                     StepKind::Run => std::mem::take(&mut job.stdin),
                 };
                 let limits = step.limits;
-                let active = RunningStep::new(kind, limits, program, &before, &self.meters, stdin);
+                let upkeep = job.upkeep.as_ref().filter(|_| kind == StepKind::Run);
+                let clock = upkeep.map(|upkeep| Clock::new(&limits, upkeep, is_new));
+                let active =
+                    RunningStep::new(kind, limits, clock, program, &before, &self.meters, stdin);
                 let active = job.active.insert(active);
                 if job.cancelled {
                     active.stop(LimitHit::Cancelled, &self.meters);
@@ -316,7 +323,7 @@ impl Warden {
                 }
             }
             if stopped {
-                self.keep_if_asked()?;
+                self.answer_stop()?;
             }
             let Some(active) = self.job.as_mut().and_then(|job| job.active.as_mut()) else {
                 return Ok(());

@@ -120,7 +120,7 @@ function Content({ run, onEnd }: ContentProps) {
   const names = texts.sessions;
   const { error, restored, not_saved: notSaved, results, ...job } = run;
   const about = run.run === 0 ? names.created : names.noCode;
-  const lost = restored?.lost ?? [];
+  const { lost = [], changed = [], processes = [] } = restored ?? {};
   return (
     <>
       {job.source ? (
@@ -134,6 +134,8 @@ function Content({ run, onEnd }: ContentProps) {
         <Result key={place} forms={forms} />
       ))}
       {lost.length > 0 && <p class="note">{names.lost(lost.join(", "))}</p>}
+      {changed.length > 0 && <p class="note">{names.changed(changed.join(", "))}</p>}
+      {processes.length > 0 && <p class="note">{names.ended(processes.join(", "))}</p>}
       {notSaved && <p class="note">{names.notSaved(notSaved)}</p>}
     </>
   );

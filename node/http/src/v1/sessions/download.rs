@@ -105,7 +105,7 @@ impl Tar {
 
 /// Returns what is before the content of a file, folder or link.
 fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
-    let is_folder = !entry.is_file() && !entry.is_link();
+    let is_folder = !entry.is_file() && !entry.is_link() && !entry.is_fifo();
     let name = [&entry.name[..], if is_folder { b"/" } else { b"" }].concat();
     let path = Path::new(OsStr::from_bytes(&name));
     // A program can write any index.
@@ -124,6 +124,8 @@ fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
     } else {
         if is_folder {
             header.set_entry_type(EntryType::Directory);
+        } else if entry.is_fifo() {
+            header.set_entry_type(EntryType::Fifo);
         } else {
             header.set_size(entry.size);
         }
