@@ -66,6 +66,8 @@ def run_commands() -> None:
     printed: list[str] = []
     done = at().commands.run("cat d/e/f; echo $B >&2", envs={"B": "2"}, on_stdout=printed.append)
     assert (done.stdout, done.stderr, "".join(printed)) == ("three", "2\n", "three"), done
+    cut = at().commands.run("head -c 5000000 /dev/zero")
+    assert cut.stderr == f"quorun: stdout was cut after {len(cut.stdout)} bytes\n", cut.stderr
     try:
         at().commands.run("pwd; exit 3", cwd="d")
     except CommandExitException as error:
@@ -114,6 +116,7 @@ def survive() -> None:
     code = "import time\nx += 1\nfor n in range(5):\n    print(n, flush=True)\n    time.sleep(0.3)\nx"
     cell = sandbox.run_code(code, on_stdout=tell)
     assert "".join(cell.logs.stdout) == "0\n1\n2\n3\n4\n" and cell.text == "2", cell
+    assert "the run is repeated" in "".join(cell.logs.stderr), cell
     assert sandbox.files.read("d/e/f") == "three"
     assert sandbox.run_code("x").text == "2"
 

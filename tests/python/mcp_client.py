@@ -65,6 +65,12 @@ async def main() -> None:
         assert shown.content[0].text == "6", shown
         read = await call(mode, "read_file", session_id=session, path="a.txt")
         assert read.content[0].text == "six", read
+        edits = [call(mode, "edit_file", session_id=session, path="a.txt", old_text=old, new_text=old.upper()) for old in "six"]
+        assert not any(edited.is_error for edited in await asyncio.gather(*edits))
+        printed = await call(mode, "run_command", session_id=session, command="cat a.txt")
+        assert printed.content[0].text == "SIX", printed
+        other = await call(mode, "run_in_session", session_id=session, code="typeof x", language="javascript")
+        assert other.content[0].text == "'undefined'", other
         await call(mode, "close_session", session_id=session)
         gone = await call(mode, "read_file", session_id=session, path="a.txt")
         assert gone.is_error and "expired" in gone.content[0].text, gone

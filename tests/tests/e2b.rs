@@ -179,23 +179,51 @@ async fn cells_answer_with_lines() {
     for (request, expected) in [
         (
             json!({ "code": "import os\nx = os.environ['A']\nx" }),
-            vec![result("'1'")],
+            vec![result("1")],
         ),
         (
             json!({ "code": "print('é\\n', end='')\ndisplay(2)\nx", "env_vars": { "A": "2" } }),
             vec![
                 printed("stdout", "é\n"),
                 json!({ "text": "2", "is_main_result": false }),
-                result("'1'"),
+                result("1"),
             ],
         ),
         (
             json!({ "code": "x", "context_id": "python", "language": null }),
-            vec![result("'1'")],
+            vec![result("1")],
         ),
         (
             json!({ "code": "1 / 0" }),
             vec![error("ZeroDivisionError", "division by zero")],
+        ),
+        (
+            json!({ "code": "raise ValueError('long' * 2000)" }),
+            vec![error("ValueError", &"long".repeat(2000))],
+        ),
+        (
+            json!({ "code": "import sqlite3\ndb = sqlite3.connect(':memory:')" }),
+            vec![],
+        ),
+        (
+            json!({ "code": "os._exit(0)" }),
+            vec![printed(
+                "stderr",
+                "quorun: files and variables are as before: the run was ended before it could save them\n",
+            )],
+        ),
+        (
+            json!({ "code": "pass" }),
+            vec![
+                printed(
+                    "stderr",
+                    "quorun: these variables of the run before could not be kept: db\n",
+                ),
+                printed(
+                    "stderr",
+                    "quorun: the session was restored, so these can be different: module sqlite3\n",
+                ),
+            ],
         ),
         (
             json!({ "code": "1 + 1", "language": "javascript" }),

@@ -19,6 +19,7 @@ mod judge0;
 #[cfg(test)]
 mod language_page;
 mod languages;
+mod losses;
 mod mcp;
 mod piston;
 mod sandboxfusion;

@@ -18,22 +18,26 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::output::{Event, Followed, Runs, take_text};
+use super::output::{Event, Followed, Runs, note, take_text};
 use super::sandbox::Sandbox;
 use super::{Answer, Failure, files, inside};
+use crate::losses::{self, Kind};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
 
 /// Forms of a result, by media type.
-const FORMS: [(&str, &str); 6] = [
+const FORMS: [(&str, &str); 9] = [
     ("text/plain", "text"),
     ("text/html", "html"),
     ("text/markdown", "markdown"),
     ("image/svg+xml", "svg"),
     ("image/png", "png"),
     ("image/jpeg", "jpeg"),
+    ("text/latex", "latex"),
+    ("application/javascript", "javascript"),
+    ("application/pdf", "pdf"),
 ];
 
 /// Variables that cells share. Each language has a context whose id is its name; the others are in the
@@ -78,6 +82,7 @@ impl Context {
             language: Some(self.language.clone()),
             context: Some(self.id.clone()).filter(|id| *id != self.language),
             cwd: files::cwd(Some(&self.cwd)),
+            is_initial_cwd: true,
             ..Step::default()
         }
     }
@@ -175,32 +180,56 @@ impl Running {
         if text.is_empty() {
             return text;
         }
-        let name = match stream {
-            Std::Stdout => "stdout",
-            Std::Stderr => "stderr",
-        };
-        let now = values::time(self.sessions.time_ms());
-        line(&json!({ "type": name, "text": text, "timestamp": now }))
+        printed(&self.sessions, stream, &text)
     }
 }
 
-/// Returns what a cell has shown, and how it has failed.
+fn printed(sessions: &Sessions, stream: Std, text: &str) -> String {
+    let name = match stream {
+        Std::Stdout => "stdout",
+        Std::Stderr => "stderr",
+    };
+    let now = values::time(sessions.time_ms());
+    line(&json!({ "type": name, "text": text, "timestamp": now }))
+}
+
+/// Returns a result in the forms that E2B has.
+fn result(forms: &BTreeMap<String, String>, is_main: bool) -> Value {
+    let mut result = json!({ "type": "result", "is_main_result": is_main });
+    for (kind, form) in forms {
+        let name = FORMS.iter().find(|(known, _)| known == kind);
+        match name.map(|(_, name)| *name) {
+            Some("text") => result["text"] = unquoted(form).into(),
+            Some(name) => result[name] = form.as_str().into(),
+            None => {
+                let value = serde_json::from_str(form).unwrap_or_else(|_| json!(form));
+                match kind.as_str() {
+                    "application/json" => result["json"] = value,
+                    _ => result["extra"][kind] = value,
+                }
+            }
+        }
+    }
+    result
+}
+
+/// Removes the quotes around a string, as E2B does.
+fn unquoted(text: &str) -> &str {
+    let inside = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
+    inside('\'').or_else(|| inside('"')).unwrap_or(text)
+}
+
+/// Returns what a cell has lost and shown, and how it has failed.
 async fn results(sessions: &Sessions, details: &Details) -> String {
     let report = match sessions.report(details).await {
         Ok(report) => report,
         Err(cause) => return line(&error("Lost", &cause.to_string(), "")),
     };
-    let results = report.results.iter().enumerate().map(|(index, forms)| {
-        let is_main = report.value == Some(index);
-        let mut result = json!({ "type": "result", "is_main_result": is_main });
-        for (kind, name) in FORMS {
-            if let Some(form) = forms.get(kind) {
-                result[name] = form.as_str().into();
-            }
-        }
-        line(&result)
-    });
-    let mut lines: String = results.collect();
+    let notes = losses::of(Kind::Code, &report, details).into_iter();
+    let notes = notes.map(|text| printed(sessions, Std::Stderr, &note(&text)));
+    let results = report.results.iter().enumerate();
+    let results = results.map(|(index, forms)| line(&result(forms, report.value == Some(index))));
+    let mut lines: String = notes.chain(results).collect();
     if let Some(raised) = &report.error {
         lines += &line(&error(&raised.name, &raised.value, &raised.traceback));
     } else if let Some(outcome) = &details.job.outcome
@@ -220,7 +249,7 @@ fn error(name: &str, value: &str, traceback: &str) -> Value {
 
 pub async fn contexts(client: SessionClient, headers: HeaderMap) -> Answer {
     let found = inside(&client, &headers).await?;
-    let mut contexts = vec![Context::of_language("python")];
+    let mut contexts = Vec::from(LANGUAGES.map(Context::of_language));
     contexts.extend(found.sandbox.contexts);
     Ok(Json(contexts).into_response())
 }

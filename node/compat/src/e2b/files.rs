@@ -263,10 +263,10 @@ fn is_below(path: &str, folder: &str, depth: usize) -> bool {
 
 /// Returns a file as clients see it.
 fn render(file: &Entry) -> Value {
-    let (kind, letter) = match (file.is_file(), file.is_folder()) {
-        (true, _) => ("FILE_TYPE_FILE", '-'),
+    let (kind, letter) = match (file.is_link(), file.is_folder()) {
+        (true, _) => ("FILE_TYPE_SYMLINK", 'L'),
         (_, true) => ("FILE_TYPE_DIRECTORY", 'd'),
-        _ => ("FILE_TYPE_SYMLINK", 'L'),
+        _ => ("FILE_TYPE_FILE", if file.is_fifo() { 'p' } else { '-' }),
     };
     let mode = file.mode & 0o777;
     let rights = "rwxrwxrwx".chars().enumerate();

@@ -10,6 +10,7 @@ use futures::{FutureExt as _, Stream, StreamExt as _};
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
+use quorun_engine::sessions::Sessions;
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::streams::input_connection::InputConnection;
 use quorun_executor::Stream as Std;
@@ -25,6 +26,7 @@ const QUIET: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct Runs {
     pub jobs: Jobs,
+    pub sessions: Sessions,
     shutdown: Shutdown,
 }
 
@@ -32,6 +34,7 @@ impl FromRef<App> for Runs {
     fn from_ref(app: &App) -> Self {
         Self {
             jobs: Jobs::from_ref(app),
+            sessions: app.sessions.clone(),
             shutdown: Shutdown::from_ref(app),
         }
     }
@@ -50,7 +53,7 @@ pub enum Event {
 /// A run that a client follows.
 ///
 /// If its node dies, another one repeats the run. Clients cannot take output back, so of the output of
-/// the new attempt they get what is behind the output that they have.
+/// the new attempt they get what is behind the output that they have, after a note on stderr.
 pub struct Followed {
     runs: Runs,
     job: JobId,
@@ -133,6 +136,14 @@ impl Followed {
                 } if self.is_interactive && self.input.is_none() => {
                     self.input = open_input(&self.runs, self.job, node, attempt).await;
                 }
+                JobEvent::Replaced(_) if self.sent != [0; 2] => {
+                    let text = format!(
+                        "the run is repeated from its start, and what it did so far is undone; \
+                         the output above is from the failed attempt, and job {} has that of the new one",
+                        self.job
+                    );
+                    return Event::Output(Std::Stderr, note(&text).into());
+                }
                 JobEvent::Finished(details) => {
                     self.over = true;
                     return Event::Ended(details);
@@ -141,6 +152,11 @@ impl Followed {
             }
         }
     }
+}
+
+/// Returns a line for stderr. E2B's protocol has no other place for what Quorun has to say about a run.
+pub fn note(text: &str) -> String {
+    format!("quorun: {text}\n")
 }
 
 /// Opens the input of an attempt, unless it is over before.

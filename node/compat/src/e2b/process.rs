@@ -8,6 +8,7 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
 use quorun_api::submission::LimitsRequest;
@@ -21,10 +22,11 @@ use quorun_ledger::{JobId, JobState, Verdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::output::{Event, Followed, Runs, input};
+use super::output::{Event, Followed, Runs, input, note};
 use super::sandbox::Found;
 use super::{Answer, Failure, connect, files, inside};
 use crate::ended::Ended;
+use crate::losses::{self, Kind};
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::request::body;
@@ -177,17 +179,39 @@ fn follow(runs: &Runs, run: Run, is_interactive: bool, waits: Permit) -> Respons
         followed
     };
     let begun = connect::message(&json!({ "event": { "start": { "pid": run.id.number } } }));
-    let frames = stream::unfold(Some(followed), |followed| async move {
-        let mut followed = followed?;
-        let event = followed.next().await;
-        let is_over = matches!(event, Event::Ended(_) | Event::Lost(_));
-        Some((render(event), (!is_over).then_some(followed)))
-    });
+    let frames = stream::unfold(
+        Some((followed, runs.sessions.clone())),
+        |state| async move {
+            let (mut followed, sessions) = state?;
+            let event = followed.next().await;
+            let (notes, is_over) = match &event {
+                Event::Ended(details) => (notes(&sessions, details).await, true),
+                event => (Bytes::new(), matches!(event, Event::Lost(_))),
+            };
+            let frames = Bytes::from([notes, render(event)].concat());
+            Some((frames, (!is_over).then_some((followed, sessions))))
+        },
+    );
     let frames = stream::iter([begun]).chain(frames).map(Ok::<_, Infallible>);
     connect::stream(Body::from_stream(frames))
 }
 
-fn render(event: Event) -> bytes::Bytes {
+/// Returns the frame that tells what a command has lost, or nothing.
+async fn notes(sessions: &Sessions, details: &Details) -> Bytes {
+    let notes = match sessions.report(details).await {
+        Ok(report) => losses::of(Kind::Command, &report, details),
+        Err(error) => vec![format!(
+            "it is not known whether the files were saved: {error}"
+        )],
+    };
+    let text: String = notes.iter().map(|text| note(text)).collect();
+    match text.is_empty() {
+        true => Bytes::new(),
+        false => render(Event::Output(Std::Stderr, text.into())),
+    }
+}
+
+fn render(event: Event) -> Bytes {
     let event = match event {
         Event::Output(stream, data) => {
             let name = match stream {
@@ -204,7 +228,7 @@ fn render(event: Event) -> bytes::Bytes {
 }
 
 /// Returns the last frames of a command.
-fn end(details: &Details) -> bytes::Bytes {
+fn end(details: &Details) -> Bytes {
     let Some(ended) = Ended::of(details) else {
         return connect::end(None);
     };

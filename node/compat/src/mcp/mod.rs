@@ -3,6 +3,7 @@
 //! Requests of the revision 2026-07-28 stand alone. Those of earlier revisions begin with a handshake,
 //! which leaves no state here either, so every node answers every request.
 
+mod files;
 mod request;
 mod results;
 mod tools;

@@ -3,11 +3,13 @@
 //! A result of a program has a text and `structuredContent`. Clients show a model only one of them,
 //! so each says everything.
 
-use quorun_api::session::SessionRun;
 use quorun_engine::jobs::Details;
+use quorun_engine::sessions::RunReport;
 use quorun_ledger::Verdict;
 use serde::Serialize;
 use serde_json::{Value, json};
+
+use crate::losses::{self, Kind};
 
 /// Number of characters that are kept of a long text, at its beginning and at its end each.
 const KEPT: usize = 4_000;
@@ -121,7 +123,7 @@ pub fn of_job(details: &Details) -> Value {
 }
 
 /// Returns the result of a run in a session.
-pub fn of_run(run: &SessionRun, details: &Details) -> Value {
+pub fn of_run(kind: Kind, run: &RunReport, details: &Details) -> Value {
     let mut report = Report::new(details);
     let mut images = Vec::new();
     for shown in &run.results {
@@ -146,21 +148,10 @@ pub fn of_run(run: &SessionRun, details: &Details) -> Value {
             "images attached: {count}; some clients do not pass them on"
         ));
     }
-    if let Some(restored) = run
-        .restored
-        .as_ref()
-        .filter(|restored| !restored.lost.is_empty())
-    {
-        let lost = restored.lost.join(", ");
-        report.notes.push(format!(
-            "these variables of the run before could not be kept: {lost}"
-        ));
-    }
-    if let Some(why) = &run.not_saved {
-        report
-            .notes
-            .push(format!("files and variables are as before: {why}"));
-    }
+    let losses = losses::of(kind, run, details);
+    report
+        .notes
+        .extend(losses.iter().map(|note| shortened(note)));
     let mut result = report.into_result();
     if let Some(content) = result["content"].as_array_mut() {
         content.extend(images);

@@ -1,6 +1,7 @@
 //! The tools that language models can call.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -15,13 +16,13 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
+use super::files;
 use super::results::{of_job, of_run, shortened, text};
+use crate::losses::Kind;
 use quorun_http::app::{App, Shutdown};
 use quorun_http::error::ApiError;
-use quorun_http::v1::sessions::{SessionClient, render_run};
+use quorun_http::v1::sessions::SessionClient;
 
-/// Maximum size of a file that a tool reads, in bytes.
-const MAX_READ: u64 = 8 << 20;
 /// Maximum time for a tool.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -51,13 +52,15 @@ pub enum Tool {
     RunCode,
     CreateSession,
     RunInSession,
+    RunCommand,
     ReadFile,
     WriteFile,
+    EditFile,
     CloseSession,
     ListLanguages,
 }
 
-const TOOLS: [(Tool, &str, &str); 7] = [
+const TOOLS: [(Tool, &str, &str); 9] = [
     (
         Tool::RunCode,
         "run_code",
@@ -74,14 +77,24 @@ const TOOLS: [(Tool, &str, &str); 7] = [
         "Run code in a session, with the files and variables of the runs before. The value of the last expression, plots and tables are returned.",
     ),
     (
+        Tool::RunCommand,
+        "run_command",
+        "Run a command in Bash, in the folder of a session. Files are kept, but nothing may stay in the background.",
+    ),
+    (
         Tool::ReadFile,
         "read_file",
-        "Read a text file of a session.",
+        "Read a text file of a session. Of a long one, choose the lines with offset and limit.",
     ),
     (
         Tool::WriteFile,
         "write_file",
         "Write a text file of a session.",
+    ),
+    (
+        Tool::EditFile,
+        "edit_file",
+        "Replace a text in a file of a session. It must occur exactly once, unless replace_all is true.",
     ),
     (
         Tool::CloseSession,
@@ -124,11 +137,35 @@ impl Tool {
                 &[],
             ),
             Self::RunInSession => (
-                json!({ "session_id": session(), "code": text("The code to run"), "timeout_ms": timeout() }),
+                json!({
+                    "session_id": session(),
+                    "code": text("The code to run"),
+                    "language": { "type": "string", "enum": LANGUAGES, "description": "That of the session by default" },
+                    "timeout_ms": timeout(),
+                }),
                 &["session_id", "code"],
             ),
+            Self::RunCommand => (
+                json!({ "session_id": session(), "command": text("The command line"), "timeout_ms": timeout() }),
+                &["session_id", "command"],
+            ),
+            Self::EditFile => (
+                json!({
+                    "session_id": session(),
+                    "path": path(),
+                    "old_text": text("The exact text to replace, with its indentation"),
+                    "new_text": text("The text to put in its place"),
+                    "replace_all": { "type": "boolean", "default": false },
+                }),
+                &["session_id", "path", "old_text", "new_text"],
+            ),
             Self::ReadFile => (
-                json!({ "session_id": session(), "path": path() }),
+                json!({
+                    "session_id": session(),
+                    "path": path(),
+                    "offset": { "type": "integer", "minimum": 1, "description": "Number of the first line, from 1" },
+                    "limit": { "type": "integer", "minimum": 1, "description": "Maximum number of lines" },
+                }),
                 &["session_id", "path"],
             ),
             Self::WriteFile => (
@@ -181,6 +218,12 @@ struct InSession {
     code: String,
     path: String,
     content: String,
+    command: String,
+    offset: Option<NonZeroUsize>,
+    limit: Option<NonZeroUsize>,
+    old_text: String,
+    new_text: String,
+    replace_all: bool,
     timeout_ms: Option<u64>,
 }
 
@@ -294,9 +337,15 @@ impl Call {
                 result["structuredContent"] = json!({ "session_id": id });
                 Ok(result)
             }
-            Tool::RunInSession => {
+            Tool::RunInSession | Tool::RunCommand => {
+                let (kind, code, command) = match tool {
+                    Tool::RunCommand => (Kind::Command, None, Some(arguments.command)),
+                    _ => (Kind::Code, Some(arguments.code), None),
+                };
                 let step = Step {
-                    code: Some(arguments.code),
+                    code,
+                    command,
+                    language: arguments.language,
                     limits: self.limits(arguments.timeout_ms),
                     key: self.key.clone(),
                     ..Step::default()
@@ -305,25 +354,24 @@ impl Call {
                 let run = sessions.run(user, id, step, deadline).await?;
                 self.start(run.job);
                 let details = sessions.wait(run, deadline).await?;
-                Ok(of_run(
-                    &render_run(sessions, run, &details).await?,
-                    &details,
-                ))
+                Ok(of_run(kind, &sessions.report(&details).await?, &details))
             }
             Tool::ReadFile => {
-                let (archive, file) = sessions.file(&user.principal, id, &arguments.path).await?;
-                if file.size > MAX_READ {
-                    let hint = format!(
-                        "the file has {} bytes; run code that reads a part of it",
-                        file.size
-                    );
-                    return Ok(text(&hint, true));
-                }
-                let content = archive.content(&file, 0, file.size).await?;
-                Ok(match std::str::from_utf8(&content) {
-                    Ok(content) => text(&shortened(content), false),
-                    Err(_) => text("the file is not text", true),
-                })
+                let content = files::read(&self.client, id, &arguments.path).await?;
+                let part = files::lines(&content, arguments.offset, arguments.limit)?;
+                Ok(text(&part, false))
+            }
+            Tool::EditFile => {
+                let edit = files::Edit {
+                    old: &arguments.old_text,
+                    new: &arguments.new_text,
+                    all: arguments.replace_all,
+                };
+                let count = files::edit(&self.client, id, &arguments.path, &edit).await?;
+                Ok(text(
+                    &format!("replacements in {}: {count}", arguments.path),
+                    false,
+                ))
             }
             Tool::WriteFile => {
                 let content = arguments.content.into_bytes();

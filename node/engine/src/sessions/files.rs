@@ -1,7 +1,10 @@
 //! Files of a session, between its runs.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorun_ledger::session::Session;
 
 use super::{Archive, Entry, Error, Sessions, Step, User};
 use crate::caller::Principal;
@@ -59,25 +62,46 @@ impl Sessions {
         content: Bytes,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            let stored = self
-                .node
-                .submissions
-                .store(&user.principal, content)
-                .await?;
-            let files = vec![DraftFile {
-                name: path.to_owned(),
-                data: Data::Stored(stored),
-            }];
-            self.apply(
-                user,
-                id,
-                Step {
-                    files,
-                    ..Step::default()
-                },
-            )
-            .await
-            .map(drop)
+            let step = self.writing(user, path, content).await?;
+            self.apply(user, id, step).await.map(drop)
+        })
+    }
+
+    /// Writes a file as the successor of the last run of `session`. Returns `false` and changes
+    /// nothing if another run has followed that one.
+    ///
+    /// # Errors
+    /// Like [`apply`](Self::apply).
+    pub fn write_file_after<'a>(
+        &'a self,
+        user: &'a User,
+        session: &'a Session,
+        path: &'a str,
+        content: Bytes,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<bool, Error>> {
+        Box::pin(async move {
+            if Instant::now() >= deadline {
+                return Err(Error::Busy(session.last_job));
+            }
+            let step = self.writing(user, path, content).await?;
+            match self.next_run(user, session, &step, deadline).await? {
+                Some(run) => self.applied(run).await.map(|_| true),
+                None => Ok(false),
+            }
+        })
+    }
+
+    /// Stores a file, and returns the step that puts it into a session.
+    async fn writing(&self, user: &User, path: &str, content: Bytes) -> Result<Step, Error> {
+        let stored = self
+            .node
+            .submissions
+            .store(&user.principal, content)
+            .await?;
+        Ok(Step {
+            files: vec![DraftFile::new(path, Data::Stored(stored))],
+            ..Step::default()
         })
     }
 
