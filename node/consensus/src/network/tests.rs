@@ -22,21 +22,21 @@ const CALLS: usize = 1500;
 /// Content of each request and reply, by which a test counts them.
 const MARK: &[u8] = &[0xA5; 300];
 
-/// One direction of a connection. It has the bytes that are held up, or `None` while they pass.
-type Direction = watch::Sender<Option<Vec<u8>>>;
+/// One direction of a connection. It counts the bytes of marks that are held up, and is `None` while
+/// they pass.
+type Direction = watch::Sender<Option<usize>>;
 
 async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, direction: Direction) {
     let (mut changes, mut pending) = (direction.subscribe(), Vec::new());
     loop {
         tokio::select! {
             read = from.read_buf(&mut pending) => {
-                if !matches!(read, Ok(1..)) {
+                let Ok(read @ 1..) = read else {
                     return;
-                }
-                direction.send_if_modified(|held| {
-                    let new = |held: &mut Vec<u8>| held.extend(&pending[held.len()..]);
-                    held.as_mut().map(new).is_some()
-                });
+                };
+                let new = pending.iter().rev().take(read);
+                let marks = new.filter(|byte| **byte == MARK[0]).count();
+                direction.send_if_modified(|held| held.as_mut().map(|held| *held += marks).is_some());
             }
             _ = changes.changed() => {}
         }
@@ -51,10 +51,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, direction: Direc
 
 /// Waits until this many messages are held up.
 async fn until_held(direction: &Direction, messages: usize) {
-    let is_enough = |held: &Option<Vec<u8>>| {
-        let runs = held.as_deref().unwrap().split(|byte| *byte != MARK[0]);
-        runs.filter(|run| run.len() > MARK.len() / 2).count() >= messages
-    };
+    let is_enough = |held: &Option<usize>| held.unwrap() >= messages * MARK.len();
     direction.subscribe().wait_for(is_enough).await.unwrap();
 }
 
@@ -90,7 +87,7 @@ async fn outlive_cancelled_calls(requests: &Direction, replies: &Direction, held
     let client = peers.consensus_in(Purpose::Snapshot, 2, &address).unwrap();
     let calls = async {
         call(client.clone()).await?;
-        held.send_replace(Some(Vec::new()));
+        held.send_replace(Some(0));
         let mut cancelled: JoinSet<_> = (0..CALLS).map(|_| call(client.clone())).collect();
         until_held(held, CALLS).await;
         cancelled.shutdown().await;
