@@ -157,6 +157,9 @@ class Context(Notebook):  # type: ignore[misc]
                     raise
                 self.lost |= failed | {name for name in rest if not can_pickle(values[name])}
                 is_first = False
+            finally:
+                # It takes a third as much memory as the objects in it.
+                pickler.memo = {}
 
     def learn(self, pickler: Pickler, values: dict[str, Any]) -> bool:
         """Notes which variables are large and which arrays share memory. Returns whether there is more of either than was assumed."""
@@ -178,7 +181,6 @@ class Context(Notebook):  # type: ignore[misc]
         values = self.values()
         pickler = self.dump(values, folder)
         if self.learn(pickler, values):
-            del pickler
             folder.drop_new()
             pickler = self.dump(values, folder)
             self.learn(pickler, values)
