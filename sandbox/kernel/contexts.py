@@ -113,6 +113,7 @@ class Context(Notebook):  # type: ignore[misc]
     """Variables that cells share, and what the last save has learned about them."""
 
     main: Any
+    flags: int
     imports: set[str]
     sources: dict[str, list[str]]
 
@@ -171,7 +172,9 @@ class Context(Notebook):  # type: ignore[misc]
         shared = {root for root, users in pickler.arrays.items() if len(users) > 1 and is_own(users)}
         is_new = not (shared <= self.shared and set(large) <= set(self.large))
         self.large, self.shared = large, shared
-        for users in pickler.arrays.values():
+        for root, users in pickler.arrays.items():
+            names = {name for name, _ in users} - {LAST}
+            pickler.changed.update(names if root not in shared and len(names) > 1 else ())
             pickler.changed.update(name for name, array in users if id(memory_of(array)) in own and array.base is not None)
         return is_new
 
@@ -192,7 +195,14 @@ class Context(Notebook):  # type: ignore[misc]
         names = [name for name in values if name not in self.lost | {LAST, STATES}]
         first = (names, sorted(self.imports & sys.modules.keys()), [str(folder) for folder in sys.path], saved)
         sources = {file: lines for file, lines in self.sources.items() if file in pickler.sources}
-        rest = {"chunks": len(writer.chunks), "count": self.count, "large": self.large, "sources": sources, "changed": changed}
+        rest = {
+            "chunks": len(writer.chunks),
+            "count": self.count,
+            "flags": self.flags,
+            "large": self.large,
+            "sources": sources,
+            "changed": changed,
+        }
         rest |= {"magic": importlib.util.MAGIC_NUMBER, "extra": sorted({LAST, STATES} & values.keys() - self.lost), "cwd": os.getcwd()}
         folder.variables[name] = pickle.dumps(first) + pickle.dumps(rest)
         folder.buffers[name] = writer.chunks + writer.buffers
@@ -206,7 +216,7 @@ class Context(Notebook):  # type: ignore[misc]
         parts, count = folder.contents.pop(name, []), rest.get("chunks", 0)
         chunks, buffers = parts[:count] or [saved], parts[count:]
         self.count, self.large, self.sources = rest.get("count", 0), rest.get("large", []), rest.get("sources", {})
-        self.imports = set(imports)
+        self.imports, self.flags = set(imports), rest.get("flags", self.flags)
         self.enter()
         modules.set_states({"sys": (folders, sys.getrecursionlimit(), sys.get_int_max_str_digits())})
         variables.is_code_readable = rest.get("magic", importlib.util.MAGIC_NUMBER) == importlib.util.MAGIC_NUMBER

@@ -1,7 +1,8 @@
 """Interpreters of other languages, which live as long as the kernel.
 
 An interpreter has a folder and two pipes. A line in the first pipe tells it to run the file `code`, with the settings in `run`.
-Then it writes its variables to `state` and the result to `about`, and a line to the second pipe.
+Then it writes its variables to `state` and the result to `about`. It writes a byte to the second pipe when it has restored its
+variables, when the code has ended, and when it has saved.
 """
 
 import json
@@ -12,6 +13,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+from contextlib import suppress
 from typing import Any
 
 import __processes__ as processes
@@ -19,8 +21,9 @@ import __warden__ as warden
 
 # In one line, so that the numbers of lines in messages are those of the code. The inner loop takes a `break` of the code.
 LOOP = (
-    '. "$3/session.sh"; { . "$__folder/state"; } 2> /dev/null; while builtin read -r __line <&"$__go"; do '
-    'for __once in 1; do builtin eval "$(< "$__folder/run")"; done; { __save $? false "$@"; } 2> /dev/null; done'
+    '. "$3/session.sh"; { . "$__folder/state"; } 2> /dev/null; builtin echo >&"$__done"; '
+    'while builtin read -r __line <&"$__go"; do for __once in 1; do builtin eval "$(< "$__folder/run")"; done; '
+    '{ __status=$?; builtin trap -p >| "$__folder/traps"; __save $__status false "$@"; } 2> /dev/null; done'
 )
 GRACE_S = 0.5
 """Seconds in which an interpreter must end its code at a time limit, or is ended itself."""
@@ -53,6 +56,7 @@ class Interpreter:
         self.process = subprocess.Popen(command, env=env, cwd=cwd, pass_fds=(reader, writer), process_group=0)
         os.close(reader)
         os.close(writer)
+        self.reaches_next()
 
     def write(self, name: str, content: bytes) -> None:
         """Writes a file for the interpreter."""
@@ -67,18 +71,23 @@ class Interpreter:
         except FileNotFoundError:
             return b""
 
-    def wait(self) -> dict[str, Any]:
-        """Waits until the code has run, and returns how it went."""
+    def reaches_next(self) -> bool:
+        """Waits for the next byte of the interpreter. Returns false if it ends instead."""
         late = 0.0
         # A process that the code has started may keep the pipe open.
         while not select.select([self.done], [], [], 0.1)[0]:
-            late += 0.1 * warden.is_late
+            late += 0.1 * (warden.is_late and not warden.is_upkeep)
             if late > GRACE_S:
                 processes.signal_group(self.process.pid, signal.SIGKILL)
-            if self.process.poll() is not None:
-                break
-        else:
-            if os.read(self.done, 1):
+            if self.has_ended() and not select.select([self.done], [], [], 0)[0]:
+                return False
+        return bool(os.read(self.done, 1))
+
+    def wait(self) -> dict[str, Any]:
+        """Waits until the code has run, and returns how it went."""
+        if self.reaches_next():
+            warden.begin_upkeep()
+            if self.reaches_next():
                 about: dict[str, Any] = json.loads(self.read("about"))
                 if about["ended"]:
                     self.process.wait()
@@ -108,7 +117,8 @@ class Interpreter:
         else:
             self.write("run", json.dumps({"env": env, "cwd": cwd}).encode())
         with processes.interrupts_to(self.process.pid, signal.SIGINT):
-            os.write(self.go, b"\n")
+            with suppress(BrokenPipeError):
+                os.write(self.go, b"\n")
             about = self.wait()
         if about.get("error"):
             about["error"] = [about["error"]]

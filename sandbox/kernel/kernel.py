@@ -8,6 +8,7 @@ With every save the kernel notes what a restore would lose or could change. The 
 """
 
 import functools
+import io
 import json
 import os
 import signal
@@ -55,16 +56,24 @@ def for_python() -> Any:
 
 
 def read_stdin() -> bool:
-    """Makes the input of the request the standard input, for programs that it starts as well. Returns whether there is one."""
-    name = f"{OWN}/stdin"
-    is_given = os.access(name, os.F_OK)
-    given = os.open(name if is_given else os.devnull, os.O_RDONLY)
+    """Makes the input of the request the standard input, for programs that it starts as well. Returns whether there is one.
+
+    Also opens the other streams again if code has closed them.
+    """
+    path = f"{OWN}/stdin"
+    is_given = os.access(path, os.F_OK)
+    given = os.open(path if is_given else os.devnull, os.O_RDONLY)
     # The code of an earlier run may have closed the descriptor.
     if given == 0:
         os.set_inheritable(0, True)
     else:
         os.dup2(given, 0)
         os.close(given)
+    for number, name in (1, "stdout"), (2, "stderr"):
+        if getattr(getattr(sys, name), "closed", False):
+            with suppress(OSError):
+                stream = io.TextIOWrapper(io.FileIO(number, "w", closefd=False), "utf-8", "backslashreplace", write_through=True)
+                vars(sys).update({name: stream, f"__{name}__": stream})
     sys.stdin = os.fdopen(0, encoding="utf-8", errors="surrogateescape", closefd=False)
     return is_given
 
@@ -103,6 +112,8 @@ class Session:
         self.ended: list[str] = about.get("processes", [])
         """Command lines of the processes that have not survived the restore, until a run has reported them."""
         self.background: dict[int, str] = {}
+        self.knows_env = "replaced_env" in request
+        """False if this process has begun with the request of an older node."""
         env = request["env"] | replaced_env(request)
         set_environment({name: value for name, value in env.items() if value is not None})
         self.env, self.encoded = dict(os.environ), dict(vars(os.environ)["_data"])
@@ -134,6 +145,7 @@ class Session:
                 return context
             context.close()
             self.restored[name] = self.run or 0
+        warden.begin_upkeep()
         cwd = os.getcwd() if is_initial(request) else HOME
         context = self.contexts[name] = Interpreter(request["language"], self.folder.variables.get(name, b""), self.env, cwd)
         return context
@@ -159,12 +171,14 @@ class Session:
         except OSError as error:
             print(f"cwd: {error}", file=sys.stderr)
             return {"code": 1}
+        interpreter = self.interpreter(request, has_stdin) if code is not None and context is None else None
+        warden.end_upkeep()
+        self.folder.keep_reserve()
         if self.is_interrupted:
             return {"code": 128 + signal.SIGINT}
-        warden.end_upkeep()
-        if code is not None and context is None:
+        if interpreter:
             cwd = None if is_initial(request) else os.getcwd()
-            return {**self.interpreter(request, has_stdin).run(code, own_env(request), cwd), "has_run": True}
+            return {**interpreter.run(code, own_env(request), cwd), "has_run": True}
         before = set_environment({**own_env(request)})
         try:
             if context is None:
@@ -205,8 +219,8 @@ class Session:
         """Finds the processes that runs have left, and tells the user about new ones."""
         known = self.background
         self.background = processes.in_background([item.process.pid for item in self.contexts.values() if isinstance(item, Interpreter)])
-        own = processes.read("self/cmdline").rstrip(b"\0").replace(b"\0", b" ").decode(errors="replace")
-        new = [line for pid, line in self.background.items() if pid not in known and line != own[:200]]
+        # The workers of a pool are copies of this process, and have nothing to do between runs.
+        new = [line for pid, line in self.background.items() if pid not in known and line != processes.command_line(os.getpid())]
         if new and not warden.is_late:
             with suppress(OSError):
                 os.write(2, f"processes in the background are paused between runs: {'; '.join(new)}\n".encode())
@@ -214,6 +228,8 @@ class Session:
     def serve(self, request: Report) -> Report:
         """Carries out a request, and returns its report."""
         name = request["context"]
+        if not self.knows_env:
+            request.pop("replaced_env", None)
         has_stdin = not request["interactive"] and read_stdin()
         saved.remove_own()
         self.folder.keep_modes(request["new"])
@@ -231,6 +247,7 @@ class Session:
                 stream.flush()
         os.chdir(HOME)
         saved.remove_own()
+        self.folder.use_reserve()
         warden.begin_upkeep()
         report: Report = {"display": [], "error": [], "value": None}
         report |= {key: result[key] for key in ("display", "error", "value", "code") if result.get(key) is not None}
@@ -250,7 +267,9 @@ class Session:
             os.mkdir(OWN)
             self.is_live, report["parts"], report["not_saved"] = False, {}, f"the session's folder cannot be saved: {error}"
         live = self.contexts.keys() - self.restored.keys()
-        report["unsaved"] = bool(self.background) or any(self.lost.get(name) or self.changed.get(name) for name in live)
+        is_lost = self.background or any(map(self.lost.get, live))
+        report["worth"] = 2 if is_lost else int(any(map(self.changed.get, live)))
+        report["unsaved"] = report["worth"] > 0
         return report
 
     def about(self) -> Report:
@@ -349,7 +368,7 @@ def start() -> None:
         code = report.get("code", failed[0].get("code", 1) if failed else 0) & 255
         report["waits_s"] = request["settings"]["idle_s"] if session.is_live else 0
         answer(shortened(report))
-        warden.wait(code, report["waits_s"], report["unsaved"])
+        warden.wait(code, report["waits_s"], report["worth"])
         session.is_interrupted = False
         request = read_request()
 

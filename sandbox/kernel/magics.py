@@ -87,7 +87,7 @@ def create(shown: list[dict[str, str]], show: Show, errors: list[BaseException])
     config.PlainTextFormatter.pprint = False
     hooks = {"display_pub_class": Publisher, "displayhook_class": Hook, "display_page": True}
     shell = Shell.instance(config=config, ipython_dir=tempfile.mkdtemp(), colors="nocolor", user_module=ModuleType("__main__"), **hooks)
-    shell.builtin_trap.auto_builtins = {}
+    shell.builtin_trap.auto_builtins, shell.db = {}, {}
     return shell
 
 

@@ -1,5 +1,7 @@
 """Runs cells of Python as a notebook does, and returns what each has shown."""
 
+import __future__
+
 import ast
 import base64
 import builtins
@@ -37,6 +39,8 @@ SETTINGS = re.compile(r"run_line_magic\('(alias\w*|autocall|automagic|bookmark|c
 """Matches the magics that change the shell itself."""
 OWN_FILES = (os.path.dirname(__file__), "<frozen importlib._bootstrap", ast.__file__)
 """Beginnings of the names of the files whose frames a traceback leaves out."""
+AGAIN_S = 0.3
+"""Seconds after which a cell that has reached its time limit is interrupted again."""
 
 Bundle = dict[str, str]
 shown: list[Bundle] = []
@@ -47,6 +51,7 @@ last_figure: list[Any] = []
 loop: Any = None
 """Event loop of the cells that wait for something."""
 shell: Any = None
+is_running = False
 
 
 class Notebook:
@@ -60,6 +65,8 @@ class Notebook:
         """Lines of the cells, by their file names."""
         self.imports: set[str] = set()
         """Modules that cells have imported."""
+        self.flags = ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
+        """Flags of the compiler. Imports from `__future__` add to them."""
         self.last: object = None
         """Last value of a cell. It is `_`, unless a variable has that name."""
 
@@ -202,7 +209,9 @@ def compiled(source: str, notebook: Notebook) -> tuple[CodeType, CodeType | None
             notebook.imports.update(alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom) and node.module:
             notebook.imports.add(node.module)
-    flags = ast.PyCF_ALLOW_TOP_LEVEL_AWAIT
+            if node.module == "__future__" and any(alias.name == "annotations" for alias in node.names):
+                notebook.flags |= __future__.annotations.compiler_flag
+    flags = notebook.flags
     last = tree.body[-1] if tree.body else None
     if not isinstance(last, ast.Expr) or text.rstrip().endswith(";"):
         return compile(tree, name, "exec", flags), None
@@ -240,7 +249,11 @@ def described(error: BaseException) -> dict[str, Any]:
 
 def end_at_time_limit(*_: object) -> None:
     warden.on_time_limit()
-    raise warden.TimeLimit
+    if is_running:
+        # Code may wait again while it cleans up, for example for the threads of a pool.
+        signal.signal(signal.SIGALRM, end_at_time_limit)
+        signal.setitimer(signal.ITIMER_REAL, AGAIN_S)
+        raise warden.TimeLimit
 
 
 def run_cell(source: str, notebook: Notebook) -> int | None:
@@ -258,6 +271,7 @@ def run_cell(source: str, notebook: Notebook) -> int | None:
 
 def run(source: str, notebook: Notebook) -> dict[str, Any]:
     """Runs a cell until it ends, is interrupted, or reaches its time limit."""
+    global is_running
     for left in shown, caught, last_figure:
         left.clear()
     place, pid, before = None, os.getpid(), signal.getsignal(signal.SIGINT)
@@ -266,6 +280,7 @@ def run(source: str, notebook: Notebook) -> dict[str, Any]:
         try:
             signal.signal(signal.SIGINT, signal.default_int_handler)
             signal.signal(signal.SIGXCPU, end_at_time_limit)
+            is_running = True
             if not warden.is_late:
                 try:
                     place = run_cell(source, notebook)
@@ -275,10 +290,14 @@ def run(source: str, notebook: Notebook) -> dict[str, Any]:
                 for number in pyplot.get_fignums() if pyplot else ():
                     show_figure(sys.modules["matplotlib.pyplot"].figure(number))
         finally:
+            is_running = False
             signal.signal(signal.SIGINT, before)
-            signal.signal(signal.SIGXCPU, warden.on_time_limit)
     except BaseException as error:  # noqa: BLE001 (the next cell runs anyway)
         caught.append(error)
+    is_running = False
+    signal.signal(signal.SIGINT, before)
+    if warden.is_late:
+        signal.setitimer(signal.ITIMER_REAL, 0)
     errors = [described(error) for error in caught[:1] if not isinstance(error, warden.TimeLimit)]
     caught.clear()
     if os.getpid() != pid:

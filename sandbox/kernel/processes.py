@@ -5,6 +5,7 @@ import select
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 
@@ -12,6 +13,8 @@ import __warden__ as warden
 
 GRACE_S = 1
 """Seconds that the processes of a command have to end after it."""
+KILL_S = 3
+"""Seconds for which the kernel waits for processes that it has killed, or that are starting."""
 MOST_ARGUMENT = 100 << 10
 """Size in bytes up to which a command is an argument of Bash. Linux allows 128 KiB."""
 
@@ -60,13 +63,15 @@ def run_command(command: str) -> int:
         os.close(script)
     with interrupts_to(process.pid, signal.SIGKILL):
         code = process.wait()
-        in_time = select.select([ended], [], [], GRACE_S)[0]
+        is_left = not select.select([ended], [], [], GRACE_S)[0]
+    if is_left:
+        warden.begin_upkeep()
+        signal_group(process.pid, signal.SIGKILL)
+        # Processes that have left the group stay, and are reported with those of cells.
+        select.select([ended], [], [], KILL_S)
+        print("processes in the background end with the run of their command", file=sys.stderr)
     os.close(ended)
-    if in_time:
-        return code if code >= 0 else 128 - code
-    signal_group(process.pid, signal.SIGKILL)
-    print("processes in the background end with the run of their command", file=sys.stderr)
-    return code or 1
+    return (code if code >= 0 else 128 - code) or int(is_left)
 
 
 def read(path: str) -> bytes:
@@ -87,6 +92,19 @@ def children(pid: int) -> list[int]:
     return [int(child) for thread in threads for child in read(f"{pid}/task/{thread}/children").split()]
 
 
+def command_line(pid: int) -> str:
+    """Returns the beginning of the command line of a process, or nothing if that has ended."""
+    deadline = time.monotonic() + KILL_S
+    # A process has none either while it loads its program.
+    while (
+        not (line := read(f"{pid}/cmdline"))
+        and read(f"{pid}/stat").rpartition(b") ")[2][:1] in (b"R", b"D")
+        and time.monotonic() < deadline
+    ):
+        time.sleep(0.001)
+    return line.rstrip(b"\0").replace(b"\0", b" ").decode(errors="replace")[:200]
+
+
 WARDEN = os.getppid()
 """The warden adopts every orphan, so all processes of the session descend from it."""
 FOREIGN = set(children(WARDEN)) - {os.getpid()}
@@ -99,8 +117,8 @@ def in_background(interpreters: Collection[int]) -> dict[int, str]:
     for pid in pids:
         pids += children(pid)
         if pid != os.getpid() and pid not in interpreters:
-            line = read(f"{pid}/cmdline").rstrip(b"\0").replace(b"\0", b" ").decode(errors="replace")
-            # A process that has ended has no line. The helper of `multiprocessing` starts anew when it is needed.
+            line = command_line(pid)
+            # The helper of `multiprocessing` starts anew when it is needed.
             if line and "multiprocessing.resource_tracker" not in line:
-                found[pid] = line[:200]
+                found[pid] = line
     return found

@@ -5,6 +5,7 @@ buffers are parts of their own, in a folder where each has the name of its hash.
 again. If there are many small files, such as those of a package, they share a part, a pack.
 """
 
+import errno
 import hashlib
 import json
 import os
@@ -23,6 +24,10 @@ MOST_NEW, MOST = 100, 1000
 """Maximum number of parts that a run can leave, and that a session can have."""
 PACK, MOST_PACKS = 32 << 10, 64
 """Size in bytes from which small files become a pack, and the number of packs at which all are merged."""
+MEMORY = int(os.environ.pop("QUORUN_MEMORY_KB", "0")) << 10
+"""Memory limit in bytes, if it is known."""
+RESERVE = 1 << 20
+"""Space in bytes that code cannot fill, so that the session can still be saved and restored."""
 to_json = json.JSONEncoder(separators=(",", ":")).encode
 """Encoder that stays as it is if code changes the module `json`."""
 
@@ -57,6 +62,18 @@ def read(entry: dict[str, Any]) -> bytes:
         return file.read(entry["size"]).ljust(entry["size"], b"\0")
 
 
+def check_memory(size: int) -> None:
+    """Raises an error if a new file of this size would exceed the memory limit, which would end the whole session."""
+    folder = os.statvfs(".")
+    # In a container the folder is a part of the memory.
+    if folder.f_blocks * folder.f_frsize <= MEMORY:
+        with open("/proc/self/statm", "rb") as file:
+            resident, shared = map(int, file.read().split()[1:3])
+        used = (resident - shared) * os.sysconf("SC_PAGESIZE") + (folder.f_blocks - folder.f_bfree) * folder.f_frsize
+        if used + size + 4 * RESERVE > MEMORY:
+            raise OSError(errno.ENOMEM, os.strerror(errno.ENOMEM))
+
+
 class Folder:
     """Files of a session, and its variables in the form in which they are saved."""
 
@@ -75,6 +92,25 @@ class Folder:
         """Hashes and sizes of the parts of variables that the current run has left."""
         self.modes: dict[str, int] = {}
         """Permissions of the files in the last state, by their paths."""
+        self.reserve: Any = None
+        """File without a name that takes up the reserve."""
+
+    def keep_reserve(self) -> None:
+        """Takes the reserve, if it has been given up and there is room."""
+        with suppress(OSError):
+            if self.reserve is None:
+                reserve = open(os.open(".", os.O_TMPFILE | os.O_WRONLY, 0o600), "wb", buffering=0)  # noqa: SIM115
+                self.reserve = reserve
+                os.posix_fallocate(reserve.fileno(), 0, RESERVE)
+
+    def use_reserve(self) -> None:
+        """Gives up the reserve if the folder is nearly full."""
+        folder = os.statvfs(".")
+        if self.reserve and folder.f_bavail * folder.f_frsize < RESERVE:
+            # Code may have closed its descriptor.
+            with suppress(OSError):
+                self.reserve.close()
+            self.reserve = None
 
     def restore(self, skipped: set[str], with_variables: bool) -> dict[str, Any]:
         """Unpacks the files but those that the request brings. Returns what else was saved."""
@@ -230,9 +266,11 @@ class Folder:
             digest.update(piece)
         name = digest.hexdigest()
         if name not in self.parts and name not in self.new:
+            size = sum(map(len, pieces))
+            check_memory(size)
             with open(f"{PARTS}/{name}", "wb") as file:
                 file.writelines(pieces)
-            self.new[name] = sum(map(len, pieces))
+            self.new[name] = size
         return name
 
     def add_file(self, path: str, parts: dict[str, int]) -> str:

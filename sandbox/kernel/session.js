@@ -84,9 +84,10 @@ function fail(error) {
 }
 
 function save(code, ended) {
+  const shown = value === undefined ? null : util.inspect(value);
+  writeSync(Number(done), "\n");
   leave();
   const { lost, changed } = variables.save(`${folder}/state`);
-  const shown = value === undefined ? null : util.inspect(value);
   const about = { code, ended, lost, changed, shown, error: failure, unrestored };
   writeFileSync(`${folder}/about`, JSON.stringify(about));
   unrestored = [];
@@ -122,5 +123,9 @@ variables.restore(`${folder}/state`).then((names) => {
     setImmediate(run);
   });
   process.on("exit", (code) => save(code, true));
+  // The first output adds listeners.
+  void [process.stdout, process.stderr];
+  variables.begin();
+  writeSync(Number(done), "\n");
   setImmediate(run);
 });

@@ -4,7 +4,7 @@
 # Code can change options, PATH and IFS, and can give a function the name of any command. So this uses only built-in
 # commands, and saves in a subshell in which it has undone such changes.
 
-__folder=$3 __start=$PWD __back=
+__folder=$3 __start=$PWD __back='' __status=0
 # Code may open the descriptors up to 9.
 # shellcheck disable=SC2034 # the loop in interpreter.py reads from __go
 exec {__go}<&"$1" {__done}>&"$2" {__stdout}>&1
@@ -16,7 +16,7 @@ declare -A __first __special
 for __name in $(compgen -v); do
     [[ $__name == BASH_* ]] || __first[$__name]=${!__name-}
 done
-for __name in __{back,done,first,folder,go,limits,line,name,names,once,options,special,start,stdout} _ BASH{,OPTS,PID} COMP_WORDBREAKS \
+for __name in __{back,done,first,folder,go,limits,line,name,names,once,options,special,start,status,stdout} _ BASH{,OPTS,PID} COMP_WORDBREAKS \
     DIRSTACK EPOCH{REALTIME,SECONDS} {E,}UID FUNCNAME GROUPS HISTCMD LINENO {OLD,}PWD PIPESTATUS PPID {S,}RANDOM SECONDS SHELLOPTS; do
     __special[$__name]=1
 done
@@ -31,7 +31,7 @@ __state() {
     )
     [[ $- != *e* ]] || __options+=$'\nset -e'
     builtin set +eu
-    builtin trap -p >| "$__folder/traps"
+    builtin shopt -u xpg_echo
     builtin trap - DEBUG ERR RETURN
     IFS=$'\n' builtin read -r -d '' -a __names < <(builtin compgen -v)
     # The patterns of a function are read with the function.
@@ -49,6 +49,7 @@ __state() {
         builtin printf 'cd %q\n' "$PWD"
     fi
     [[ ! -v OLDPWD ]] || builtin declare -p OLDPWD
+    [[ ! -v BASH_REMATCH ]] || builtin declare -p BASH_REMATCH
     builtin umask -p
     IFS=$'\n' builtin read -r -d '' -a __names < <(builtin compgen -A function)
     for __name in "${__names[@]}"; do
@@ -56,7 +57,7 @@ __state() {
     done
     builtin alias -p
     builtin printf '%s\n' "$(< "$__folder/traps")"
-    ((! $#)) || builtin printf 'builtin set -- %s\n' "${*@Q}"
+    ((! $#)) || builtin echo 'builtin set --' "${@@Q}"
     builtin printf '%s\n' "$__options"
 }
 
@@ -72,6 +73,7 @@ __changes() {
 }
 
 __save() { # EXIT_CODE HAS_ENDED PARAMETER...
+    builtin echo >&"$__done"
     [[ -z $__back ]] || builtin cd -- "$__back" || builtin :
     __back=
     (
@@ -81,5 +83,6 @@ __save() { # EXIT_CODE HAS_ENDED PARAMETER...
     builtin echo "{\"code\": $1, \"ended\": $2, \"lost\": []}" >| "$__folder/about"
     builtin echo >&"$__done"
 }
-trap '{ __save $? true "$@"; } 2> /dev/null' EXIT
+# Within a function, trap does not show all traps.
+trap '{ __status=$?; builtin trap -p >| "$__folder/traps"; __save $__status true "$@"; } 2> /dev/null' EXIT
 trap 'exit 130' INT

@@ -58,7 +58,7 @@ const objectGroup = "run";
 const properties = (object) => Object.values(describe(object)).map(({ value }) => value);
 /** Built-in objects that programs extend, with their names and their first properties. */
 const builtIns =
-  "Array Boolean Date Function JSON Map Math Number Object Promise Set String console"
+  "Array Boolean Date Error Function JSON Map Math Number Object Promise Set String console"
     .split(" ")
     .flatMap((name) => [
       [name, globalThis[name]],
@@ -66,6 +66,19 @@ const builtIns =
     ])
     .filter(([, object]) => object)
     .map(([name, object]) => [name, object, properties(object)]);
+
+/** Settings that are not saved, by their names. */
+const settings = {
+  "listeners of process": () => process.eventNames().map((name) => process.listenerCount(name)),
+  "util.inspect": () => util.inspect.defaultOptions,
+};
+const showSettings = () => Object.values(settings).map((get) => JSON.stringify(get()));
+let firstSettings;
+
+/** Notes the settings as they are before any code. */
+function begin() {
+  firstSettings = showSettings();
+}
 
 /** Calls a method that the inspector answers at once. */
 function ask(method, parameters) {
@@ -117,19 +130,21 @@ function isLikeItsSource(value) {
   );
 }
 
-/** Adds the variable `name` to `changed` if a clone of its value lacks something. `buffers` has the first view of each buffer. */
+/** Adds the variable `name` to `changed` if a clone of its value lacks something. `buffers` has the views of each buffer. */
 function inspect(root, name, changed, buffers) {
   const seen = new Set([root]);
   for (const value of seen) {
     if (Object(value) !== value) continue;
     const isView = ArrayBuffer.isView(value);
     if (isView || util.types.isAnyArrayBuffer(value)) {
-      // Small buffers of Node are parts of a pool.
-      const memory = isView ? value.buffer : value;
-      if (Buffer.isBuffer(value) && memory.byteLength === Buffer.poolSize) continue;
-      if (!buffers.has(memory)) buffers.set(memory, [name, value]);
-      const [first, view] = buffers.get(memory);
-      if (view !== value) changed.add(name).add(first);
+      // Small buffers of Node are parts of a pool, so only views that overlap count.
+      const [memory, from] = isView ? [value.buffer, value.byteOffset] : [value, 0];
+      const to = from + value.byteLength;
+      if (!buffers.has(memory)) buffers.set(memory, []);
+      for (const [other, view, start, end] of buffers.get(memory).slice(-100)) {
+        if (view !== value && start < to && from < end) changed.add(name).add(other);
+      }
+      buffers.get(memory).push([name, value, from, to]);
       continue;
     }
     if (!Object.isExtensible(value) || (util.types.isRegExp(value) && value.lastIndex)) {
@@ -221,6 +236,9 @@ function save(file) {
     const isSame = now.length === before.length && now.every((v, n) => Object.is(v, before[n]));
     if (!isSame) changed.add(name);
   }
+  showSettings().forEach(
+    (now, n) => now === firstSettings[n] || changed.add(Object.keys(settings)[n]),
+  );
   for (const name of modules) {
     const isPlain = /^(node:)?(assert|buffer|crypto|fs|os|path|url|util|zlib)(\/|$)/.test(name);
     if (!isPlain) changed.add(`module ${name}`);
@@ -228,6 +246,7 @@ function save(file) {
   const env = Object.keys({ ...firstEnv, ...process.env }).map((name) => [name, process.env[name]]);
   state.env = env.filter(([name, value]) => value !== firstEnv[name]);
   state.imports = [...imports];
+  process.umask((state.umask = process.umask(0o22)));
   state.cwd = existsSync(".") && path.relative(start, process.cwd());
   writeFileSync(file, v8.serialize(state));
   return { lost, changed: [...changed].sort() };
@@ -252,6 +271,7 @@ async function restore(file) {
     if (value === undefined) delete process.env[name];
     else process.env[name] = value;
   }
+  if ("umask" in state) process.umask(state.umask);
   // The variables of a module that is gone fail below.
   for (const key of state.imports ?? []) {
     await globalThis.__import__(...JSON.parse(key)).catch(() => {});
@@ -288,4 +308,4 @@ async function restore(file) {
   return state.cwd && !changeFolder(state.cwd) ? [...missing, "working folder"] : missing;
 }
 
-module.exports = { changeFolder, objectGroup, passed, restore, save, session, valueOf };
+module.exports = { begin, changeFolder, objectGroup, passed, restore, save, session, valueOf };

@@ -173,6 +173,12 @@ def is_by_value(kind: type) -> bool:
     return is_made or any(type(item) is FunctionType for item in vars(kind).values())
 
 
+def registered(base: object) -> list[type]:
+    """Returns the classes that have been registered with an abstract one."""
+    references = vars(abc)["_get_dump"](base)[0] if isinstance(base, abc.ABCMeta) else ()
+    return [kind for reference in references if (kind := reference())]
+
+
 def of_cell(cell: CellType) -> Any:
     try:
         return CellType, (), (cell.cell_contents,), None, None, fill_cell
@@ -263,8 +269,14 @@ class Pickler(pickle.Pickler):
         for base, reducer in reducers:
             if issubclass(kind, base):
                 return reducer
+        if issubclass(kind, BaseException):
+            reduce = self.reducer_of_instances(kind) if is_by_value(kind) else lambda _: NotImplemented
+            return lambda error: self.of_error(error, reduce)
         if is_by_value(kind):
             return self.reducer_of_instances(kind)
+        if kind is getattr(numpy, "void", None):
+            # It can be a view of a row.
+            return self.inexact
         if kind in COPIED:
             return self.inexact
         if kind in REDUCERS:
@@ -280,6 +292,11 @@ class Pickler(pickle.Pickler):
     def inexact(self, _: object) -> Any:
         self.changed.add(self.name)
         return NotImplemented
+
+    def of_error(self, error: BaseException, reduce: Callable[[Any], Any]) -> Any:
+        if error.__traceback__ or error.__cause__ or error.__context__:
+            self.inexact(error)
+        return reduce(error)
 
     def of_name(self, name: Name) -> Any:
         self.name = str.__str__(name)
@@ -326,6 +343,12 @@ class Pickler(pickle.Pickler):
             self.inexact(function)
         return make_cached, (function.__wrapped__, function.cache_parameters())
 
+    @functools.cached_property
+    def registries(self) -> list[tuple[type, list[type]]]:
+        """Abstract classes of the library, with the classes that are registered with them."""
+        bases = [item for name in ("collections.abc", "numbers", "os") for item in vars(sys.modules.get(name, abc)).values()]
+        return [(base, registered(base)) for base in bases]
+
     def of_class(self, kind: type) -> Any:
         if id(kind) in TYPES and not is_importable(kind):
             return getattr, (Call(importlib.import_module, "types"), TYPES[id(kind)])
@@ -343,8 +366,8 @@ class Pickler(pickle.Pickler):
         steps = [Call(type.__setattr__, kind, name, item) for name, item in ordered if name not in ("_abc_impl", "__slotnames__")]
         # The order of the attributes is that of their first assignment.
         empty |= dict.fromkeys(name for name, _ in items if not name.startswith("_"))
-        if isinstance(kind, abc.ABCMeta):
-            steps += [Call(abc.ABCMeta.register, kind, registered()) for registered in vars(abc)["_get_dump"](kind)[0] if registered()]
+        steps += [Call(abc.ABCMeta.register, kind, other) for other in registered(kind)]
+        steps += [Call(abc.ABCMeta.register, base, kind) for base, others in self.registries if kind in others]
         return make_empty_class, (type(kind), kind.__name__, kind.__bases__, empty), steps, None, None, fill_nothing
 
     def reducer_of_instances(self, kind: Any) -> Callable[[Any], Any]:

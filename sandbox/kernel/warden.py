@@ -70,15 +70,18 @@ def upkeep() -> Iterator[None]:
         end_upkeep()
 
 
-def wait(code: int, seconds: int, is_unsaved: bool) -> None:
-    """Ends the run, and waits for the next one for at most so many seconds. Ends the process if it cannot wait."""
+def wait(code: int, seconds: int, worth: int) -> None:
+    """Ends the run, and waits for the next one for at most so many seconds. Ends the process if it cannot wait.
+
+    A node with too many kernels ends one of those with the least `worth`.
+    """
     global is_upkeep, is_late
     if not CAN_WAIT or not seconds:
         # Other threads of the program end with it.
         os._exit(code)
     try:
         with open(FILE, "wb", buffering=0) as file:
-            file.write(b"%d %d %d" % (code, seconds, is_unsaved))
+            file.write(b"%d %d %d" % (code, seconds, worth))
     except OSError:
         os._exit(code)
     os.kill(os.getpid(), signal.SIGSTOP)

@@ -7,6 +7,7 @@ to the first node. Once it runs, the script says so, and its node may die.
 import itertools
 import os
 import sys
+import tempfile
 
 from e2b import CommandExitException, NotFoundException, SandboxNotFoundException, TimeoutException
 from e2b_code_interpreter import OutputMessage, Sandbox
@@ -113,8 +114,19 @@ def survive() -> None:
             print("running", flush=True)
             sys.stdin.readline()
 
-    code = "import time\nx += 1\nfor n in range(5):\n    print(n, flush=True)\n    time.sleep(0.3)\nx"
-    cell = sandbox.run_code(code, on_stdout=tell)
+    with tempfile.NamedTemporaryFile() as attempts:
+        # The first attempt waits for its end.
+        code = f"""
+            import time
+            x += 1
+            with open({attempts.name!r}, "a") as file:
+                is_first = file.tell() == 0
+                file.write("+")
+            for n in range(5):
+                print(n, flush=True)
+                time.sleep(600 * is_first)
+            x"""
+        cell = sandbox.run_code(code, on_stdout=tell)
     assert "".join(cell.logs.stdout) == "0\n1\n2\n3\n4\n" and cell.text == "2", cell
     assert "the run is repeated" in "".join(cell.logs.stderr), cell
     assert sandbox.files.read("d/e/f") == "three"

@@ -65,7 +65,7 @@ async def main() -> None:
         assert shown.content[0].text == "6", shown
         read = await call(mode, "read_file", session_id=session, path="a.txt")
         assert read.content[0].text == "six", read
-        edits = [call(mode, "edit_file", session_id=session, path="a.txt", old_text=old, new_text=old.upper()) for old in "six"]
+        edits = [call(mode, "edit_file", session_id=session, path="./a.txt", old_text=old, new_text=old.upper()) for old in "six"]
         assert not any(edited.is_error for edited in await asyncio.gather(*edits))
         printed = await call(mode, "run_command", session_id=session, command="cat a.txt")
         assert printed.content[0].text == "SIX", printed

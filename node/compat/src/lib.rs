@@ -14,6 +14,7 @@ mod base64_text;
 mod callback_body;
 mod e2b;
 mod ended;
+mod home;
 mod jobe;
 mod judge0;
 #[cfg(test)]

@@ -251,6 +251,12 @@ impl Executor {
         self.sandboxes.health.check().is_ok() && self.sessions.has(spec)
     }
 
+    /// Returns the runs whose interpreters wait.
+    #[must_use]
+    pub fn interpreters(&self) -> Vec<JobId> {
+        self.sessions.runs()
+    }
+
     /// Ends the interpreter that a run has left, if it still waits.
     pub fn end_interpreter(&self, job: JobId) {
         if let Some(lease) = self.sessions.left_by(job) {

@@ -208,7 +208,7 @@ impl<'a> JobProgram<'a> {
         self.keep = match &transcript.end {
             End::Ran(report) => report.keep_s.map(|seconds| Keep {
                 seconds,
-                unsaved: report.unsaved,
+                worth: report.worth,
             }),
             _ => None,
         };
@@ -288,6 +288,11 @@ impl<'a> JobProgram<'a> {
             if let Some(compared) = compared {
                 step.limits.stdout_bytes = compared;
                 step.limits.printed_bytes = step.limits.printed_bytes.max(compared);
+            }
+            if run.upkeep.is_some() {
+                let memory_kb = limits.memory_kb.to_string();
+                step.env
+                    .push((sessions::MEMORY_VARIABLE.to_owned(), memory_kb));
             }
             if self.can_wait {
                 step.env

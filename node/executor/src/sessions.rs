@@ -21,6 +21,9 @@ use crate::task::Task;
 /// Name of the environment variable that tells a program that it can ask to be kept.
 pub(crate) const KEEP_VARIABLE: &str = "QUORUN_KEEP";
 
+/// Name of the environment variable that tells it its memory limit, in KiB.
+pub(crate) const MEMORY_VARIABLE: &str = "QUORUN_MEMORY_KB";
+
 /// Name of the file with which it asks, and with which it begins and ends its upkeep.
 pub(crate) const KEEP_FILE: &str = "__session__/keep";
 
@@ -32,8 +35,8 @@ pub(crate) const UPKEEP_WALL_S: u64 = 120;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Keep {
     pub(crate) seconds: u32,
-    /// True if a restore would not bring back everything that the program has.
-    pub(crate) unsaved: bool,
+    /// 0 if a restore would be exact, 1 if it may change something, and 2 if it would lose something.
+    pub(crate) worth: u8,
 }
 
 /// Returns the time that a task has for its upkeep, if it is a run of a session.
@@ -67,7 +70,7 @@ struct Waiting {
     /// State that the program has left. It names all other parts.
     state: SourceFile,
     until: Instant,
-    unsaved: bool,
+    worth: u8,
     lease: Lease,
 }
 
@@ -144,6 +147,11 @@ impl Sessions {
         found.is_some_and(|waiting| waiting.fits(spec))
     }
 
+    /// Returns the runs that have left the programs.
+    pub(crate) fn runs(&self) -> Vec<JobId> {
+        self.waiting().iter().map(|waiting| waiting.job).collect()
+    }
+
     /// Returns the sandbox of the program that a run has left.
     pub(crate) fn left_by(&self, job: JobId) -> Option<Lease> {
         let mut waiting = self.waiting();
@@ -181,7 +189,7 @@ impl Sessions {
     }
 
     /// Keeps the program of a task for some seconds. Returns the sandbox of the program that has to
-    /// give way, if possible one whose state is all saved.
+    /// give way, which is one of those with the least to lose.
     pub(crate) fn put(
         &self,
         task: &Task,
@@ -202,13 +210,13 @@ impl Sessions {
             limits: lasting(&task.spec.limits),
             state,
             until: Instant::now() + Duration::from_secs(keep.seconds.min(MAX_KEPT_S).into()),
-            unsaved: keep.unsaved,
+            worth: keep.worth,
             lease,
         });
         if waiting.len() <= self.most {
             return None;
         }
-        let worth = |index: &usize| (waiting[*index].unsaved, waiting[*index].until);
+        let worth = |index: &usize| (waiting[*index].worth, waiting[*index].until);
         let first = (0..waiting.len()).min_by_key(worth)?;
         Some(taken_back(waiting.swap_remove(first)))
     }

@@ -181,16 +181,13 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
             Reason::Sockets,
             format!("more than {MAX_SOCKETS} internet sockets"),
         ),
-        Some(LimitHit::Upkeep) => failed(
-            if report.cpu_us >= UPKEEP_CPU_S * 1_000_000 {
-                Reason::CpuTime
-            } else {
-                Reason::WallTime
-            },
-            format!(
-                "restoring and saving the session took more than {UPKEEP_CPU_S} s of CPU time \
-                 or {UPKEEP_WALL_S} s of wall-clock time"
-            ),
+        Some(LimitHit::UpkeepCpu) => failed(
+            Reason::CpuTime,
+            format!("restoring and saving took more than {UPKEEP_CPU_S} s of CPU time"),
+        ),
+        Some(LimitHit::UpkeepWall) => failed(
+            Reason::WallTime,
+            format!("restoring and saving took more than {UPKEEP_WALL_S} s"),
         ),
         Some(LimitHit::Cancelled) => Outcome::without_run(Verdict::Cancelled, "cancelled"),
         None => match (report.exit_code, report.signal) {
@@ -224,11 +221,11 @@ fn not_compiled(task: &Task, report: &Report) -> Outcome {
         Some(LimitHit::Cancelled) => {
             return Outcome::without_run(Verdict::Cancelled, "cancelled while it was compiled");
         }
-        Some(LimitHit::Cpu) => (
+        Some(LimitHit::Cpu | LimitHit::UpkeepCpu) => (
             Reason::CpuTime,
             format!("took more than {} ms of CPU time", times.cpu_ms),
         ),
-        Some(LimitHit::Wall | LimitHit::Upkeep) => (
+        Some(LimitHit::Wall | LimitHit::UpkeepWall) => (
             Reason::WallTime,
             format!("took more than {} ms of wall-clock time", times.wall_ms),
         ),

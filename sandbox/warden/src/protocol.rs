@@ -163,8 +163,8 @@ pub struct Run {
     /// output then arrives as stdout, and the end of stdin is a control-D.
     pub terminal: Option<WindowSize>,
     /// Name of a file in the box with which the program can ask to be kept. It writes its exit code
-    /// there, the number of seconds for which it wants to be kept, and 1 if it has state that is not
-    /// saved or else 0, with blanks between them. Then it sends itself `SIGSTOP`. The run ends as if
+    /// there, the number of seconds for which it wants to be kept, and its [`Report::worth`],
+    /// with blanks between them. Then it sends itself `SIGSTOP`. The run ends as if
     /// the program had ended, and all of its processes stay stopped.
     pub keep: Option<String>,
     /// Time that the program has beyond its limits.
@@ -520,8 +520,8 @@ pub struct Report {
     pub start_error: Option<StartError>,
     /// Number of seconds for which the program wants to be kept, if it has stopped ([`Run::keep`]).
     pub keep_s: Option<u32>,
-    /// `true` if that program says that it has state that is not saved.
-    pub unsaved: bool,
+    /// Number by which that program says how much would be lost with it.
+    pub worth: u8,
 }
 
 /// Reason for which a step was ended early.
@@ -540,8 +540,10 @@ pub enum LimitHit {
     Processes,
     /// More than [`network::MAX_SOCKETS`].
     Sockets,
-    /// Time of [`Upkeep`].
-    Upkeep,
+    /// CPU time of the [`Upkeep`].
+    UpkeepCpu,
+    /// Wall-clock time of the [`Upkeep`].
+    UpkeepWall,
     /// Not a limit: the node sent [`Request::Kill`].
     Cancelled,
 }

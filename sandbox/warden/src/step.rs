@@ -270,8 +270,10 @@ impl RunningStep {
         if self.killing.is_none() {
             // The kernel does not always kill a program that has nearly filled its memory. Such a
             // program spends its time on reloading pages that the kernel has reclaimed.
-            let starved = matches!(limit, LimitHit::Cpu | LimitHit::Wall | LimitHit::Upkeep)
-                && meters.cgroup.is_nearly_full() == Some(true);
+            let starved = matches!(
+                limit,
+                LimitHit::Cpu | LimitHit::Wall | LimitHit::UpkeepCpu | LimitHit::UpkeepWall
+            ) && meters.cgroup.is_nearly_full() == Some(true);
             self.limit = Some(if starved { LimitHit::Memory } else { limit });
             self.kill(meters);
         }
@@ -436,7 +438,7 @@ impl RunningStep {
             limit,
             start_error: None,
             keep_s: self.keep.map(|keep| keep.seconds),
-            unsaved: self.keep.is_some_and(|keep| keep.unsaved),
+            worth: self.keep.map_or(0, |keep| keep.worth),
         }
     }
 }
@@ -476,19 +478,19 @@ pub(crate) struct KeepRequest {
     pub(crate) exit_code: i32,
     /// Time for which it wants to be kept.
     pub(crate) seconds: u32,
-    /// `true` if it has state that is not saved.
-    pub(crate) unsaved: bool,
+    /// See [`Report::worth`].
+    pub(crate) worth: u8,
 }
 
 impl KeepRequest {
     /// Reads the fields in their order, with blanks between them.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let (exit_code, rest) = std::str::from_utf8(text).ok()?.trim().split_once(' ')?;
-        let (seconds, unsaved) = rest.split_once(' ')?;
+        let (seconds, worth) = rest.split_once(' ')?;
         Some(Self {
             exit_code: exit_code.parse().ok()?,
             seconds: seconds.parse().ok()?,
-            unsaved: unsaved.parse::<u8>().ok()? > 0,
+            worth: worth.parse().ok()?,
         })
     }
 }
@@ -502,7 +504,7 @@ mod tests {
         let request = KeepRequest {
             exit_code: 3,
             seconds: 60,
-            unsaved: true,
+            worth: 1,
         };
         assert_eq!(KeepRequest::parse(b"3 60 1\n"), Some(request));
         for other in [&b""[..], b"3 60", b"3 -1 0", b"3 4 0 5", b"\xff 1 0"] {

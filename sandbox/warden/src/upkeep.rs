@@ -6,7 +6,7 @@ use quorun_warden::protocol::{LimitHit, Limits, Upkeep};
 
 /// Time in which a program must begin its upkeep after it has reached a limit.
 const GRACE: Times = Times {
-    cpu_us: 1_000_000,
+    cpu_us: 2_000_000,
     wall_us: 5_000_000,
 };
 
@@ -117,7 +117,10 @@ impl Clock {
             self.overrun = Some(limit);
             return None;
         }
-        Some(self.overrun.unwrap_or(LimitHit::Upkeep))
+        Some(self.overrun.unwrap_or(match limit {
+            LimitHit::Cpu => LimitHit::UpkeepCpu,
+            _ => LimitHit::UpkeepWall,
+        }))
     }
 
     /// Returns the limit that the program has reached, even if it was not ended for it.
@@ -156,7 +159,7 @@ mod tests {
         clock.switch(true, seconds(11, 22));
         clock.switch(true, seconds(15, 30));
         assert_eq!((clock.limits(), clock.overrun()), (seconds(31, 102), None));
-        assert_eq!(clock.reach(LimitHit::Cpu), Some(LimitHit::Upkeep));
+        assert_eq!(clock.reach(LimitHit::Cpu), Some(LimitHit::UpkeepCpu));
     }
 
     #[test]

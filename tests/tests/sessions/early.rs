@@ -106,6 +106,36 @@ async fn early_run_is_followed_interrupted_and_cancelled() {
 }
 
 #[test]
+async fn interpreter_ends_with_its_session() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let client = cluster.any();
+    let (removed, kept) = (
+        create(client, &json!({})).await,
+        create(client, &json!({})).await,
+    );
+    for session in [&removed, &kept] {
+        run(client, session, "n = 0").await;
+    }
+    interpreters(client, 2.0).await;
+    assert_eq!(client.delete(&removed).await.status, 204);
+    interpreters(client, 1.0).await;
+    count(client, &kept, "", 1).await;
+}
+
+#[test]
+async fn interpreter_with_least_to_lose_gives_way() {
+    let plan = Plan::new(Executor::Process).nodes(1);
+    let cluster = Cluster::start(plan.arg("--live-sessions=1")).await;
+    let client = cluster.any();
+    let mut sessions = Vec::new();
+    for code in ["n, rest = 0, (n for n in [])", "import logging", "n = 0"] {
+        sessions.push(create(client, &json!({})).await);
+        run(client, &sessions[sessions.len() - 1], code).await;
+    }
+    count(client, &sessions[0], "", 1).await;
+}
+
+#[test]
 async fn refused_run_changes_nothing() {
     let plan = Plan::new(Executor::Process).arg("--max-queue-mb=1");
     let cluster = Cluster::start(plan.arg("--max-source-kb=1024")).await;

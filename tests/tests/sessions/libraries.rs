@@ -3,7 +3,7 @@
 use quorun_tests::SharedCluster;
 use serde_json::json;
 
-use super::restores::{check, shown};
+use super::restores::{check, fork, shown};
 use super::state::limits;
 use super::{create, run};
 
@@ -40,6 +40,34 @@ async fn each_figure_is_shown_once() {
             .count();
         assert_eq!(count, images, "{code}: {}", ran["error"]);
     }
+}
+
+#[test]
+async fn full_folder_and_memory_keep_the_interpreter() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let limits = json!({ "cpu_ms": 20_000, "wall_ms": 60_000, "memory_kb": 65_536 });
+    let session = create(client, &json!({ "limits": limits })).await;
+    let fill =
+        "import os\nn = 1\nwith open('f', 'wb', 0) as f:\n    while True: f.write(bytes(4096))";
+    let filled = run(client, &session, fill).await;
+    assert_eq!(filled["error"]["name"], "OSError", "{filled}");
+    // It fits into the memory once, and its saved copy would not.
+    let large = run(
+        client,
+        &session,
+        "os.remove('f')\nlarge = os.urandom(33 << 20)",
+    )
+    .await;
+    for ran in [&filled, &large] {
+        assert!(
+            ran["not_saved"].is_null() && ran["restored"].is_null(),
+            "{ran}"
+        );
+    }
+    let after = run(client, &fork(client, &session).await, "n").await;
+    assert_eq!(shown(&after), "1", "{after}");
+    assert_eq!(after["restored"]["lost"], json!(["large"]));
 }
 
 #[test]

@@ -23,6 +23,11 @@ async fn run_at_its_time_limit_keeps_what_it_did() {
         ),
         (
             "python",
+            json!({ "code": "try:\n    while True: pass\nfinally:\n    x = '2 f'\n    while True: pass" }),
+            "print(x)",
+        ),
+        (
+            "python",
             json!({ "command": "printf '2 f' > f; while :; do :; done" }),
             "print(open('f').read())",
         ),

@@ -21,6 +21,7 @@ use uuid::Uuid;
 use super::output::{Event, Followed, Runs, note, take_text};
 use super::sandbox::Sandbox;
 use super::{Answer, Failure, files, inside};
+use crate::home::HOME;
 use crate::losses::{self, Kind};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
@@ -54,7 +55,7 @@ impl Context {
         Self {
             id: language.to_owned(),
             language: language.to_owned(),
-            cwd: files::HOME.to_owned(),
+            cwd: HOME.to_owned(),
         }
     }
 
@@ -272,7 +273,7 @@ pub async fn create_context(
     let context = Context {
         id: Uuid::now_v7().to_string(),
         language: Context::language(&languages, request.language.as_deref()),
-        cwd: request.cwd.unwrap_or_else(|| files::HOME.to_owned()),
+        cwd: request.cwd.unwrap_or_else(|| HOME.to_owned()),
     };
     // The run fails if the language or the folder is wrong.
     client

@@ -15,40 +15,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Answer, Failure, inside};
+use crate::home::{HOME, local};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::files::{Uploads, receive};
 use quorun_http::v1::sessions::SessionClient;
-
-/// Home folder of a sandbox in E2B, which is the folder of the session here.
-pub const HOME: &str = "/home/user";
-/// Other names of that folder.
-const SAME: [&str; 3] = [HOME, "/box", "~"];
-
-/// Returns a path in the folder of the session, or `None` if it is elsewhere.
-fn local(path: &str) -> Option<String> {
-    let below = SAME.iter().find_map(|folder| {
-        let rest = path.strip_prefix(*folder)?;
-        (rest.is_empty() || rest.starts_with('/')).then_some(rest)
-    });
-    let rest = match below {
-        Some(rest) => rest,
-        None if path.starts_with('/') => return None,
-        None => path,
-    };
-    let mut parts = Vec::new();
-    for part in rest.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => {
-                parts.pop()?;
-            }
-            part => parts.push(part),
-        }
-    }
-    Some(parts.join("/"))
-}
 
 /// Returns the folder in which a run begins. Those of the image are found there, too.
 pub fn cwd(path: Option<&str>) -> Option<String> {
@@ -305,22 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_below_home_are_local() {
-        for (path, own) in [
-            ("a.txt", Some("a.txt")),
-            ("./a//b/../c", Some("a/c")),
-            ("/home/user/a", Some("a")),
-            ("/home/user", Some("")),
-            ("/home/users", None),
-            ("~/a", Some("a")),
-            ("~a", Some("~a")),
-            ("/box/a", Some("a")),
-            ("/tmp/a", None),
-            ("../a", None),
-            ("/home/user/../x", None),
-        ] {
-            assert_eq!(local(path).as_deref(), own, "{path}");
-        }
+    fn runs_can_begin_outside_of_home() {
         assert_eq!(cwd(Some("/tmp")).as_deref(), Some("/tmp"));
         assert_eq!(cwd(Some(HOME)), None);
     }

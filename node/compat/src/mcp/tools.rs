@@ -18,6 +18,7 @@ use serde_json::{Map, Value, json};
 
 use super::files;
 use super::results::{of_job, of_run, shortened, text};
+use crate::home;
 use crate::losses::Kind;
 use quorun_http::app::{App, Shutdown};
 use quorun_http::error::ApiError;
@@ -219,7 +220,7 @@ struct InSession {
     path: String,
     content: String,
     command: String,
-    offset: Option<NonZeroUsize>,
+    offset: usize,
     limit: Option<NonZeroUsize>,
     old_text: String,
     new_text: String,
@@ -320,7 +321,13 @@ impl Call {
         *self.started.lock().unwrap_or_else(PoisonError::into_inner) = Some(job);
     }
 
-    async fn in_session(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
+    async fn in_session(&self, tool: Tool, mut arguments: InSession) -> Result<Value, ApiError> {
+        arguments.path = home::local(&arguments.path).ok_or_else(|| {
+            ApiError::invalid(
+                "path",
+                "path: only the files in the session's folder are kept",
+            )
+        })?;
         let SessionClient { sessions, user, .. } = &self.client;
         let id = arguments.session_id.as_str();
         match tool {
@@ -358,7 +365,11 @@ impl Call {
             }
             Tool::ReadFile => {
                 let content = files::read(&self.client, id, &arguments.path).await?;
-                let part = files::lines(&content, arguments.offset, arguments.limit)?;
+                let part = files::lines(
+                    &content,
+                    NonZeroUsize::new(arguments.offset),
+                    arguments.limit,
+                )?;
                 Ok(text(&part, false))
             }
             Tool::EditFile => {

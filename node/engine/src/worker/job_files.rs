@@ -57,6 +57,10 @@ impl JobExecutor for ExecutorWithFiles {
         self.executor.has_interpreter(spec)
     }
 
+    fn interpreters(&self) -> Vec<JobId> {
+        self.executor.interpreters()
+    }
+
     fn end_interpreter(&self, job: JobId) {
         self.executor.end_interpreter(job);
     }

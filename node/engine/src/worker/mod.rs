@@ -103,6 +103,11 @@ pub trait JobExecutor: Send + Sync {
         false
     }
 
+    /// Returns the runs whose interpreters wait.
+    fn interpreters(&self) -> Vec<JobId> {
+        Vec::new()
+    }
+
     /// Ends the interpreter that a run has left.
     fn end_interpreter(&self, _job: JobId) {}
 }
