@@ -58,7 +58,7 @@ def for_python() -> Any:
 def read_stdin() -> bool:
     """Makes the input of the request the standard input, for programs that it starts as well. Returns whether there is one.
 
-    Also opens the other streams again if code has closed them.
+    Also undoes what earlier code has done to the other streams.
     """
     path = f"{OWN}/stdin"
     is_given = os.access(path, os.F_OK)
@@ -70,6 +70,9 @@ def read_stdin() -> bool:
         os.dup2(given, 0)
         os.close(given)
     for number, name in (1, "stdout"), (2, "stderr"):
+        # Node makes them non-blocking for all processes, whose long output would then fail.
+        with suppress(OSError):
+            os.set_blocking(number, True)
         if getattr(getattr(sys, name), "closed", False):
             with suppress(OSError):
                 stream = io.TextIOWrapper(io.FileIO(number, "w", closefd=False), "utf-8", "backslashreplace", write_through=True)

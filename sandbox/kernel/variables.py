@@ -360,7 +360,11 @@ class Pickler(pickle.Pickler):
             **{name: own.pop(name) for name in ("__module__", "__slots__") if name in own},
         }
         made = (types.GetSetDescriptorType, types.MemberDescriptorType)
-        items = [(name, item) for name, item in own.items() if not (isinstance(item, made) and item.__objclass__ is kind)]
+        items = [
+            (name, item)
+            for name, item in own.items()
+            if not (isinstance(item, made) and (item.__objclass__ is kind or name == "__weakref__"))
+        ]
         # Methods come first, because an attribute may have objects of the class in a set.
         ordered = sorted(items, key=lambda item: not isinstance(item[1], FunctionType))
         steps = [Call(type.__setattr__, kind, name, item) for name, item in ordered if name not in ("_abc_impl", "__slotnames__")]

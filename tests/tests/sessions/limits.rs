@@ -23,7 +23,7 @@ async fn run_at_its_time_limit_keeps_what_it_did() {
         ),
         (
             "python",
-            json!({ "code": "try:\n    while True: pass\nfinally:\n    x = '2 f'\n    while True: pass" }),
+            json!({ "code": "try:\n    x = 0\n    while True: pass\nfinally:\n    x = '2 f'\n    while True: pass" }),
             "print(x)",
         ),
         (
