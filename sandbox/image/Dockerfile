@@ -162,6 +162,8 @@ RUN set -eu; \
     apt-get update; \
     DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
         curl git make patch python-is-python3 python3-ipython python3-venv unzip; \
+    # setuptools comes with them, and would load a module into every Python program
+    rm /usr/lib/python3/dist-packages/distutils-precedence.pth; \
     apt-get clean; \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
 

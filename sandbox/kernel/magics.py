@@ -3,6 +3,7 @@
 Loading it takes ten times as long as starting the kernel, so that waits for the first cell that needs it.
 """
 
+import importlib
 import subprocess
 import sys
 import tempfile
@@ -24,6 +25,8 @@ def system(command: str) -> int:
     if not is_direct:
         sys.stdout.write(done.stdout)
         sys.stderr.write(done.stderr)
+    # It may have installed a package.
+    importlib.invalidate_caches()
     return done.returncode
 
 

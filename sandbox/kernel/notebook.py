@@ -174,7 +174,7 @@ def without_ipython(source: str, name: str) -> str:
             at = (error.lineno or 1) - 1
             line = "".join(lines[at : at + 1])
             if magic := re.match(r"(\s*)(?:(?:!|%(?=pip ))(.*)|%matplotlib)", line):
-                lines[at] = magic[1] + (f"__shell__({magic[2]!r}); __import__('importlib').invalidate_caches()\n" if magic[2] else "pass\n")
+                lines[at] = magic[1] + (f"__shell__({magic[2]!r})\n" if magic[2] else "pass\n")
                 continue
             if line.lstrip().startswith("%"):
                 error.msg = "this magic needs IPython, which the image of the session does not have"

@@ -265,15 +265,16 @@ async fn log_of_large_entries_keeps_fewer() {
 
 /// The transfer of the snapshot takes longer than it takes the others to write several times as
 /// many entries as lie between two snapshots. For each new entry, the link carries a little more of
-/// the snapshot.
+/// the snapshot. A ping waits behind the whole transfer, so that must take few entries: on a busy
+/// machine only seven are written in a second.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_slow_snapshot_suffices_under_load() {
     const AWAY: u64 = 3;
-    const BYTES_FOR_AN_ENTRY: usize = 16 * 1024;
+    const BYTES_FOR_AN_ENTRY: usize = 32 * 1024;
     /// Entries within which the node must catch up. They pace the link, so they measure the time too.
     const MOST_ENTRIES: u64 = 2_000;
     let mut cluster = Cluster::new(3);
-    cluster.snapshot_after = 100;
+    cluster.snapshot_after = 20;
     let address = cluster.members[&AWAY].peer.clone();
     let link = Link::to(address.clone()).await;
     cluster.dial.insert(address, link.address.clone());
@@ -285,7 +286,7 @@ async fn one_slow_snapshot_suffices_under_load() {
     cluster.propose(1, submit(0, 10)).await;
     cluster.settled().await;
     cluster.stop(AWAY).await;
-    for number in 1..=250 {
+    for number in 1..=120 {
         let size = if number % 5 == 0 { 100_000 } else { 100 };
         cluster.propose(1, submit(number, size)).await;
     }
