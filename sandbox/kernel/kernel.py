@@ -166,14 +166,14 @@ class Session:
     def execute(self, request: Report, has_stdin: bool) -> Report:
         """Runs the code or the command of a request."""
         code, name = request["code"], request["context"]
-        if code is None and request["command"] is None:
-            return {}
         context = self.python(name) if code is not None and request["language"] == "python" else None
         try:
             self.enter_folder(request)
         except OSError as error:
             print(f"cwd: {error}", file=sys.stderr)
             return {"code": 1}
+        if code is None and request["command"] is None:
+            return {}
         interpreter = self.interpreter(request, has_stdin) if code is not None and context is None else None
         warden.end_upkeep()
         self.folder.keep_reserve()

@@ -9,7 +9,7 @@ import os
 import sys
 import tempfile
 
-from e2b import CommandExitException, NotFoundException, SandboxNotFoundException, TimeoutException
+from e2b import CommandExitException, NotFoundException, SandboxException, SandboxNotFoundException, TimeoutException
 from e2b_code_interpreter import OutputMessage, Sandbox
 
 urls = [f"{url}/e2b" for url in sys.argv[1:]]
@@ -40,6 +40,12 @@ def run_cells() -> None:
     assert at().run_code("x").text == "1"
     assert context.id in {known.id for known in at().list_code_contexts()}
     at().remove_code_context(context)
+    try:
+        at().create_code_context(cwd="/home/user/none")
+    except SandboxException as error:
+        assert "No such file or directory" in str(error), error
+    else:
+        raise AssertionError("a context was created in a folder that does not exist")
 
 
 def use_files() -> None:
