@@ -1,6 +1,9 @@
 //! The kernel, the program that carries out the runs of a session (`sandbox/kernel`), and the files
 //! through which it talks to the node.
 
+use quorun_ledger::JobSpec;
+use quorun_warden::protocol::Upkeep;
+
 /// Program with which the kernel starts.
 pub const MAIN: &str = "__session__/kernel.py";
 /// Request of a run.
@@ -13,6 +16,28 @@ pub const RESULT: &str = "__session__/result.json";
 pub const STATE: &str = "__session__/state";
 /// Folder of the large parts of the saved state.
 pub const PARTS: &str = "__session__/parts/";
+
+/// Name of the environment variable that tells the kernel that it can ask to be kept.
+pub(crate) const KEEP_VARIABLE: &str = "QUORUN_KEEP";
+
+/// Name of the environment variable that tells it its memory limit, in KiB.
+pub(crate) const MEMORY_VARIABLE: &str = "QUORUN_MEMORY_KB";
+
+/// Name of the file with which it asks, and with which it begins and ends its upkeep.
+pub(crate) const KEEP_FILE: &str = "__session__/keep";
+
+/// CPU time and wall-clock time that a run has for restoring and saving, beyond its limits.
+pub(crate) const UPKEEP_CPU_S: u64 = 30;
+pub(crate) const UPKEEP_WALL_S: u64 = 120;
+
+/// Returns the time that a job has for its upkeep, if it is a run of a session.
+pub(crate) fn upkeep(spec: &JobSpec) -> Option<Upkeep> {
+    spec.session.as_ref().map(|_| Upkeep {
+        file: KEEP_FILE.to_owned(),
+        cpu_us: UPKEEP_CPU_S * 1_000_000,
+        wall_us: UPKEEP_WALL_S * 1_000_000,
+    })
+}
 
 macro_rules! source {
     ($name:literal) => {

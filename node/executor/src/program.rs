@@ -17,7 +17,7 @@ use crate::pool::DiscardReason;
 use crate::sessions::Keep;
 use crate::task::{self, Task};
 use crate::warden_client::{Interrupted, Link, NotReusable, SandboxError, Transcript};
-use crate::{files, runtime_errors, sessions, text, verdict};
+use crate::{files, kernel, runtime_errors, text, verdict};
 
 /// Time that a sandbox has in addition to the limits of a job's steps before it is considered hung.
 /// It allows for a very busy machine, and for the time that the warden waits for processes that do
@@ -292,12 +292,12 @@ impl<'a> JobProgram<'a> {
             if run.upkeep.is_some() {
                 let memory_kb = limits.memory_kb.to_string();
                 step.env
-                    .push((sessions::MEMORY_VARIABLE.to_owned(), memory_kb));
+                    .push((kernel::MEMORY_VARIABLE.to_owned(), memory_kb));
             }
             if self.can_wait {
                 step.env
-                    .push((sessions::KEEP_VARIABLE.to_owned(), "1".to_owned()));
-                run.keep = Some(sessions::KEEP_FILE.to_owned());
+                    .push((kernel::KEEP_VARIABLE.to_owned(), "1".to_owned()));
+                run.keep = Some(kernel::KEEP_FILE.to_owned());
             }
             run.template = self
                 .forks
@@ -580,7 +580,7 @@ fn run_timeout(task: &Task, limits: &Limits) -> Duration {
         Some(_) => task.language.compile_limits.wall_ms,
         None => 0,
     };
-    let upkeep = sessions::upkeep(task).map_or(0, |upkeep| upkeep.wall_us / 1000);
+    let upkeep = kernel::upkeep(&task.spec).map_or(0, |upkeep| upkeep.wall_us / 1000);
     Duration::from_millis(
         compile
             .saturating_add(limits.wall_ms)

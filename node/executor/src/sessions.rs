@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use quorun_ledger::job::{Limits, OutputFile};
 use quorun_ledger::session::RUNS_PER_SLOT;
 use quorun_ledger::{Content, JobId, JobSpec, SourceFile, StoredContent};
-use quorun_warden::protocol::Upkeep;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::deadline::Step;
@@ -18,34 +17,12 @@ use crate::kernel;
 use crate::pool::{DiscardReason, Lease};
 use crate::task::Task;
 
-/// Name of the environment variable that tells a program that it can ask to be kept.
-pub(crate) const KEEP_VARIABLE: &str = "QUORUN_KEEP";
-
-/// Name of the environment variable that tells it its memory limit, in KiB.
-pub(crate) const MEMORY_VARIABLE: &str = "QUORUN_MEMORY_KB";
-
-/// Name of the file with which it asks, and with which it begins and ends its upkeep.
-pub(crate) const KEEP_FILE: &str = "__session__/keep";
-
-/// CPU time and wall-clock time that a run has for restoring and saving, beyond its limits.
-pub(crate) const UPKEEP_CPU_S: u64 = 30;
-pub(crate) const UPKEEP_WALL_S: u64 = 120;
-
 /// Request of a program to wait for its next run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Keep {
     pub(crate) seconds: u32,
     /// 0 if a restore would be exact, 1 if it may change something, and 2 if it would lose something.
     pub(crate) worth: u8,
-}
-
-/// Returns the time that a task has for its upkeep, if it is a run of a session.
-pub(crate) fn upkeep(task: &Task) -> Option<Upkeep> {
-    task.spec.session.as_ref().map(|_| Upkeep {
-        file: KEEP_FILE.to_owned(),
-        cpu_us: UPKEEP_CPU_S * 1_000_000,
-        wall_us: UPKEEP_WALL_S * 1_000_000,
-    })
 }
 
 /// Maximum time for which a program is kept, in seconds.

@@ -9,7 +9,7 @@ use quorun_warden::protocol::{Collect, File, Limits, Program, Run, Step, Templat
 
 use crate::files::{JobFiles, announced};
 use crate::warden_client::Network;
-use crate::{input, sessions};
+use crate::{input, kernel};
 
 /// One attempt at a job.
 #[derive(Clone, Debug)]
@@ -266,7 +266,7 @@ pub(crate) fn request(task: &Task, limits: &job::Limits, program: Program) -> Ru
         close_stdin: true,
         terminal: spec.terminal.map(input::window_size),
         keep: None,
-        upkeep: sessions::upkeep(task),
+        upkeep: kernel::upkeep(spec),
         zygote: None,
         template: None,
     }

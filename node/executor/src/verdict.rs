@@ -8,8 +8,8 @@ use quorun_warden::protocol::network::MAX_SOCKETS;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
 use crate::input::Input;
+use crate::kernel::{UPKEEP_CPU_S, UPKEEP_WALL_S};
 use crate::runtime_errors;
-use crate::sessions::{UPKEEP_CPU_S, UPKEEP_WALL_S};
 use crate::task::{self, OUTPUT_EXCESS, Task};
 use crate::text;
 use crate::warden_client::{Compiled, Transcript};
