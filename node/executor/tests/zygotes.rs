@@ -309,20 +309,42 @@ fn zygote_that_exits_is_harmless() {
     });
 }
 
+/// Runs a program that has no hook at which it could wait, and that never ends by itself. Each run
+/// but the first finds it started in advance.
+async fn run_without_hook(executor: &Executor, times: usize) {
+    let mut language = common::language("sleep", None, &["sleep", "1000"]);
+    language.zygote.insert("A".into(), "1".into());
+    for _ in 0..times {
+        let mut task = common::task(language.clone(), "");
+        task.spec.limits.wall_ms = 200;
+        let result = common::run(executor, task).await;
+        assert_eq!(result.outcome.verdict, Verdict::TimeLimit, "{result:?}");
+        common::sandboxes(executor, |counts| counts["busy"] == 0).await;
+    }
+}
+
+#[test]
+fn late_zygote_does_not_disable_the_next() {
+    with(|executor| async move {
+        for _ in 0..2 {
+            run_without_hook(&executor, 3).await;
+            let before = executor.sandboxes()["zygotes"];
+            let deadline = tokio::time::Instant::now() + common::TIMEOUT;
+            while executor.sandboxes()["zygotes"] == before {
+                assert!(tokio::time::Instant::now() < deadline, "no more zygotes");
+                common::run(&executor, common::task(common::python(), "")).await;
+                // The next job gets the same sandbox once it is clean.
+                common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
+            }
+        }
+    });
+}
+
 #[test]
 fn zygote_that_does_not_wait_is_harmless() {
     with(|executor| async move {
-        // The program has no hook at which it could wait, and it never ends by itself. When it is
-        // started in advance, it must not be taken for the program of a later job.
-        let mut language = common::language("sleep", None, &["sleep", "1000"]);
-        language.zygote.insert("A".into(), "1".into());
-        for _ in 0..3 {
-            let mut task = common::task(language.clone(), "");
-            task.spec.limits.wall_ms = 200;
-            let result = common::run(&executor, task).await;
-            assert_eq!(result.outcome.verdict, Verdict::TimeLimit, "{result:?}");
-            common::sandboxes(&executor, |counts| counts["busy"] == 0).await;
-        }
+        // It must not be taken for the program of a later job.
+        run_without_hook(&executor, 5).await;
         let result = common::run(&executor, common::task(common::bash(), "echo on")).await;
         common::assert_prints(&result, b"on\n");
         assert_eq!(executor.sandboxes()["zygotes"], 0);

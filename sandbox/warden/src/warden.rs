@@ -83,6 +83,8 @@ pub(crate) struct Warden {
     /// Set when a zygote has failed. From then on interpreters are started only when they are
     /// needed.
     no_zygotes: bool,
+    /// Number of zygotes in a row that did not wait in time.
+    late_zygotes: u32,
     /// Interpreter from which programs are forked.
     template: Option<Template>,
     /// Set when a template has failed. From then on no program is forked.
@@ -218,6 +220,7 @@ impl Warden {
             zygote: None,
             next_zygote: None,
             no_zygotes: false,
+            late_zygotes: 0,
             template: None,
             no_templates: false,
             network,

@@ -12,6 +12,10 @@ use crate::processes;
 use crate::stdin_file;
 use crate::zygote::WaitingZygote;
 
+/// Number of zygotes in a row that must be late until their language is taken to have no hook. One
+/// can be late because the machine is busy.
+const MOST_LATE: u32 = 3;
+
 impl Warden {
     /// Returns the waiting interpreter if it fits this run. Ends it otherwise.
     pub(super) fn claim(&mut self, run: &Run) -> io::Result<Option<WaitingZygote>> {
@@ -27,9 +31,13 @@ impl Warden {
             // Check this before the box is filled: an interpreter that does not wait must find
             // nothing there.
             if waiting.is_ready()? {
+                self.late_zygotes = 0;
                 return Ok(Some(waiting));
             }
-            self.disable_zygotes("does not wait");
+            self.late_zygotes += 1;
+            if self.late_zygotes == MOST_LATE {
+                self.disable_zygotes("does not wait");
+            }
         }
         self.end_all()?;
         let left = self.clean(waiting.user());
