@@ -201,8 +201,9 @@ print(left <= 0, len(bytearray(b"x" * (32 << 20))))
 #[test]
 fn cached_paths_take_no_memory_from_the_next_job() {
     small(|sandbox| {
-        // The kernel also remembers that a path does not exist.
-        let lookups = Job::perl("stat \"/usr/$_\" for 1..100_000; print 'done'");
+        // The kernel also remembers that a path does not exist, once for each layer of the image
+        // that has the folder. With many layers it would reach the limit, and forget most of them.
+        let lookups = Job::perl("stat '/srv/' . 'x' x 240 . $_ for 1..40_000; print 'done'");
         assert_eq!(sandbox.attack_prints(After::Discarded, &lookups), "done");
         assert_eq!(sandbox.count("discarded.worn"), 1);
     });
