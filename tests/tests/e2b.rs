@@ -528,19 +528,26 @@ async fn public_sdk_survives_death_of_node() {
     let others = cluster.ids().into_iter().filter(|id| *id != first);
     command.args(others.map(|id| cluster.client(id).url().to_owned()));
     command.env("E2B_API_KEY", &key);
+    let errors = tempfile::NamedTempFile::new().expect("a file");
     let mut command = tokio::process::Command::from(command);
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
+        .stderr(errors.reopen().expect("a file"))
         .kill_on_drop(true);
     let mut script = command.spawn().expect("the script");
     let mut lines = BufReader::new(script.stdout.take().expect("stdout")).lines();
-    assert_eq!(lines.next_line().await.unwrap().as_deref(), Some("running"));
+    let mut expect = async |expected| {
+        let line = lines.next_line().await.unwrap();
+        let errors = std::fs::read_to_string(errors.path()).unwrap();
+        assert_eq!(line.as_deref(), Some(expected), "{errors}");
+    };
+    expect("running").await;
     let running = client.get("/v1/jobs?state=running").await.expect(200);
     let victim = running["jobs"][0]["node"].as_u64().expect("a node");
     cluster.node(victim).kill();
     let mut stdin = script.stdin.take().expect("stdin");
     stdin.write_all(b"go on\n").await.unwrap();
-    assert_eq!(lines.next_line().await.unwrap().as_deref(), Some("ok"));
+    expect("ok").await;
     assert!(script.wait().await.unwrap().success());
 }
