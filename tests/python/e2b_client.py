@@ -49,7 +49,7 @@ def run_cells() -> None:
 
 
 def use_files() -> None:
-    """Writes, reads, lists and moves files."""
+    """Writes, reads, lists, moves and watches files, and keeps them in a snapshot."""
     at().files.write("notes/a.txt", "one")
     at().files.write_files([{"path": "/home/user/b.bin", "data": b"\0\xff"}, {"path": "c", "data": "three"}])
     assert at().files.read("/home/user/notes/a.txt") == "one"
@@ -59,7 +59,15 @@ def use_files() -> None:
     assert at().files.make_dir("d/e") and not at().files.make_dir("d/e")
     assert at().files.rename("c", "d/e/f").path == "/home/user/d/e/f"
     assert at().files.get_info("d/e/f").size == 5
+    watcher = at().files.watch_dir("notes")
+    at().files.write("notes/long.txt", "many words " * 50_000, gzip=True)
+    assert [(event.type.value, event.name) for event in watcher.get_new_events()] == [("create", "long.txt"), ("write", "long.txt")]
+    watcher.stop()
+    snapshot = at().create_snapshot().snapshot_id
     at().files.remove("notes")
+    copy = Sandbox.create(snapshot)
+    assert copy.files.read("notes/long.txt") == "many words " * 50_000
+    assert copy.kill() and Sandbox.delete_snapshot(snapshot)
     assert not at().files.exists("notes/a.txt")
     try:
         at().files.read("nothing")

@@ -1,5 +1,8 @@
 //! The API of E2B: requests with the answers that its reference describes, and its public SDK.
 
+mod snapshots;
+mod watch;
+
 use std::process::Stdio;
 
 use futures::StreamExt as _;
@@ -34,6 +37,15 @@ fn to(client: &Client, id: &str, method: Method, path: &str) -> reqwest::Request
     request.header("E2b-Sandbox-Id", id)
 }
 
+/// Runs a cell, and returns the text of its value.
+async fn value(client: &Client, id: &str, code: &str) -> String {
+    let request = to(client, id, Method::POST, "/execute").json(&json!({ "code": code }));
+    let lines = client.send(request).await.text();
+    let last = lines.lines().last().expect("a line");
+    let last: Value = serde_json::from_str(last).expect("JSON");
+    last["text"].as_str().expect(&lines).to_owned()
+}
+
 #[test]
 async fn sandboxes_are_managed() {
     let cluster = SharedCluster::join().await;
@@ -57,7 +69,7 @@ async fn sandboxes_are_managed() {
         (Method::GET, path("/metrics"), json!(null), 501, &json!({ "code": 501 })),
         (Method::POST, path("/timeout"), json!({}), 400, &json!({ "code": 400, "message": "timeout is missing" })),
         (Method::POST, "/e2b/sandboxes".to_owned(), json!({ "templateID": "mine" }), 404,
-            &json!({ "message": "there is no template \"mine\"; code-interpreter-v1 and base are" })),
+            &json!({ "message": "there is no snapshot \"mine:default\"; the other templates are code-interpreter-v1 and base" })),
         (Method::GET, "/e2b/sandboxes/x".to_owned(), json!(null), 404, &json!({ "code": 404 })),
         (Method::DELETE, path(""), json!(null), 204, &json!({})),
         (Method::DELETE, path(""), json!(null), 404, &json!({ "code": 404 })),
@@ -137,6 +149,11 @@ async fn sandboxes_are_listed() {
     let rest = list(&format!("metadata=user%3Da&limit=1&nextToken={next}")).await;
     assert_eq!(rest, (vec![ids[0].clone()], None));
     assert_eq!(list("").await.0.len(), 3);
+    let (oldest, next) = list("order=asc&limit=2").await;
+    assert_eq!(oldest, ids[..2]);
+    let next = next.expect("more").to_str().unwrap().to_owned();
+    let rest = list(&format!("order=asc&limit=1&nextToken={next}")).await;
+    assert_eq!(rest, (vec![ids[2].clone()], None));
 }
 
 #[test]
@@ -320,6 +337,15 @@ async fn files_are_used_like_in_e2b() {
             .await
     };
     assert_eq!(read("c").await.text(), "three");
+    for (header, value, status) in [
+        ("Content-Encoding", "gzip", 400),
+        ("X-Metadata-A", "b", 501),
+    ] {
+        let request = to(client, &id, Method::POST, "/files?path=c").header(header, value);
+        let answer = client.send(request.body("neither of the two")).await;
+        answer.expect(status);
+        assert_eq!(read("c").await.text(), "three");
+    }
     assert_eq!(read("/etc/passwd").await.expect(404)["code"], 404);
     let entry = |path: &str, more: Value| {
         let mut entry = json!({ "path": format!("/home/user/{path}") });
@@ -389,7 +415,7 @@ async fn files_are_used_like_in_e2b() {
             json!({ "code": "invalid_argument" }),
         ),
         (
-            "WatchDir",
+            "Unknown",
             json!({}),
             501,
             json!({ "code": "unimplemented" }),

@@ -1,6 +1,7 @@
 //! Sessions.
 
 mod bounds;
+mod diff;
 mod early;
 mod libraries;
 mod limits;

@@ -238,3 +238,46 @@ pub struct SessionFile {
 pub struct SessionFiles {
     pub files: Vec<SessionFile>,
 }
+
+/// How a path differs between two runs.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum PathChange {
+    Added,
+    Removed,
+    Modified,
+}
+
+/// What a path of a session is.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum PathType {
+    File,
+    Folder,
+    Link,
+    Fifo,
+}
+
+/// A path that differs between two runs. One that has changed its type is removed and added.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct ChangedPath {
+    pub change: PathChange,
+    /// Permissions in octal digits: after `to`, or after `from` if it is removed.
+    pub mode: String,
+    pub path: String,
+    /// Size in bytes, at the same time as `mode`.
+    pub size: u64,
+    #[serde(rename = "type")]
+    pub kind: PathType,
+}
+
+/// Paths whose content, target or permissions differ between two runs.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct SessionDiff {
+    pub changes: Vec<ChangedPath>,
+    /// Run whose files are compared. Null if only run 0 is asked for: all its paths count as added.
+    #[schema(required = true)]
+    pub from: Option<u32>,
+    /// Run with whose files they are compared.
+    pub to: u32,
+}

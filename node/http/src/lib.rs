@@ -92,6 +92,7 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(sessions::interrupt))
         .routes(routes!(sessions::fork))
         .routes(routes!(sessions::rewind))
+        .routes(routes!(sessions::diff::diff))
         .routes(routes!(sessions::download::archive))
         .routes(routes!(sessions::files::list_files))
         .routes(routes!(

@@ -47,6 +47,8 @@ async fn sessions_are_used_from_the_command_line() {
     let listed = out(&run(&["files", "ls", &copy], "").await);
     let paths: Vec<_> = listed.lines().map(|line| line.split("  ").next()).collect();
     assert_eq!(paths, [Some("path"), Some("data.csv"), Some("new file")], "{listed}");
+    let changed = out(&run(&["diff", &copy, "--from", "0"], "").await);
+    assert_eq!(changed, "change  type  mode  size  path\nadded   file  644   3     new file\n");
     let all = run(&["files", "get", &copy, "--all", "-o", "all.tar"], "").await;
     assert!(all.status.success(), "{all:?}");
     assert!(std::fs::read(home.join("all.tar")).expect("the archive").len() >= 3 * 1024);

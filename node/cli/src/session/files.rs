@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::Subcommand;
 use http::Method;
-use quorun_api::session::{SessionFiles, SessionRun};
+use quorun_api::session::{SessionDiff, SessionFiles, SessionRun};
 use quorun_client::target::Target;
 use quorun_client::{Client, parse};
 use serde_json::{Value, json};
@@ -127,6 +127,37 @@ async fn list(session: &str, target: &Target) -> anyhow::Result<ExitCode> {
     let mut rows = vec![["path", "size", "changed"].map(str::to_owned).to_vec()];
     let files = parse::<SessionFiles>(&body)?.files.into_iter();
     rows.extend(files.map(|file| vec![file.path, file.size.to_string(), file.modified_at]));
+    print!("{}", table(&rows));
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the paths that differ between two runs.
+pub async fn diff(
+    session: &str,
+    from: Option<u32>,
+    to: Option<u32>,
+    target: &Target,
+) -> anyhow::Result<ExitCode> {
+    let runs = [("from", from), ("to", to)].into_iter();
+    let runs = runs.filter_map(|(name, run)| Some(format!("{name}={}", run?)));
+    let path = format!("{}/diff?{}", path(session)?, Vec::from_iter(runs).join("&"));
+    let body: Value = target.client()?.ask(Method::GET, &path, None).await?;
+    if target.json {
+        println!("{body:#}");
+        return Ok(ExitCode::SUCCESS);
+    }
+    let word = |value: Value| value.as_str().unwrap_or_default().to_owned();
+    let heads = ["change", "type", "mode", "size", "path"];
+    let mut rows = vec![heads.map(str::to_owned).to_vec()];
+    rows.extend(
+        parse::<SessionDiff>(&body)?
+            .changes
+            .into_iter()
+            .map(|path| {
+                let (change, kind) = (word(json!(path.change)), word(json!(path.kind)));
+                vec![change, kind, path.mode, path.size.to_string(), path.path]
+            }),
+    );
     print!("{}", table(&rows));
     Ok(ExitCode::SUCCESS)
 }

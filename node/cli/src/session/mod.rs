@@ -81,6 +81,20 @@ pub enum SessionCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// List the paths that differ between two runs
+    Diff {
+        /// Id of the session
+        session: String,
+        /// Number of the first run [default: the one before the second]
+        #[arg(long, value_name = "N")]
+        from: Option<u32>,
+        /// Number of the second run [default: the last one]
+        #[arg(long, value_name = "N")]
+        to: Option<u32>,
+        /// Cluster to talk to.
+        #[command(flatten)]
+        target: Target,
+    },
     /// List the sessions, newest first
     #[command(visible_alias = "ls")]
     List {
@@ -167,6 +181,12 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 }
                 Ok(ExitCode::SUCCESS)
             }
+            SessionCommand::Diff {
+                session,
+                from,
+                to,
+                target,
+            } => files::diff(&session, from, to, &target).await,
             SessionCommand::List { target } => list(&target).await,
             SessionCommand::Delete { sessions, target } => {
                 let paths = sessions.iter().map(|id| path(id));

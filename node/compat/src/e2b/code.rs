@@ -324,6 +324,24 @@ async fn reset(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
+/// Removes all variables of a session: those of each language, and those of these contexts.
+pub async fn forget_variables(
+    client: &SessionClient,
+    id: &str,
+    own: &[Context],
+) -> Result<(), Failure> {
+    for context in LANGUAGES.map(Context::of_language).iter().chain(own) {
+        let step = Step {
+            reset: true,
+            // The folder of the context may be gone.
+            cwd: None,
+            ..context.step()
+        };
+        client.sessions.apply(&client.user, id, step).await?;
+    }
+    Ok(())
+}
+
 pub async fn remove_context(
     client: SessionClient,
     Path(id): Path<String>,

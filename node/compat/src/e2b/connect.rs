@@ -4,7 +4,7 @@
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use http::{StatusCode, header};
+use http::{HeaderMap, StatusCode, header};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -25,6 +25,7 @@ pub const fn code(status: StatusCode) -> &'static str {
         StatusCode::FORBIDDEN => "permission_denied",
         StatusCode::NOT_FOUND => "not_found",
         StatusCode::CONFLICT => "already_exists",
+        StatusCode::GONE => "data_loss",
         StatusCode::PAYLOAD_TOO_LARGE | StatusCode::TOO_MANY_REQUESTS => "resource_exhausted",
         StatusCode::NOT_IMPLEMENTED => "unimplemented",
         StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE => "unavailable",
@@ -62,6 +63,12 @@ pub fn stream(body: Body) -> Response {
 /// in the stream.
 pub fn failed(status: StatusCode, text: &str) -> Response {
     stream(end(Some((status, text))).into())
+}
+
+/// Returns the time within which a client wants its call to end, in milliseconds.
+pub fn timeout_ms(headers: &HeaderMap) -> Option<u64> {
+    let asked = headers.get("connect-timeout-ms")?;
+    asked.to_str().ok()?.parse().ok()
 }
 
 /// Reads the only message of a stream.

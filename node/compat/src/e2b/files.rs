@@ -14,11 +14,13 @@ use quorun_ledger::FileHash;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Answer, Failure, inside};
+use super::output::Runs;
+use super::{Answer, Failure, connect, gzip, inside, watch};
 use crate::home::{HOME, local};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
+use quorun_http::request::body;
 use quorun_http::v1::files::{Uploads, receive};
 use quorun_http::v1::sessions::SessionClient;
 
@@ -43,7 +45,7 @@ fn own(path: &str) -> Result<String, Failure> {
 
 fn missing(path: &str) -> Failure {
     let text = format!(
-        "there is no file {}; only those below {HOME} are kept",
+        "there is no file {} among those that are saved, below {HOME}",
         quoted(path)
     );
     Failure::new(StatusCode::NOT_FOUND, text)
@@ -70,10 +72,17 @@ pub async fn write(
     State(stored): State<Files>,
     client: SessionClient,
     Query(Named { path }): Query<Named>,
-    headers: HeaderMap,
+    mut headers: HeaderMap,
     body: Body,
 ) -> Answer {
     let found = inside(&client, &headers).await?;
+    if headers
+        .keys()
+        .any(|name| name.as_str().starts_with("x-metadata-"))
+    {
+        let text = "files cannot have metadata; write the file without it";
+        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
+    }
     let mut files = BTreeMap::new();
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
@@ -97,6 +106,8 @@ pub async fn write(
         }
     } else {
         let name = own(&path.unwrap_or_default())?;
+        // The reader of forms would keep in memory whatever a decoder yields.
+        let body = gzip::decoded(&mut headers, body);
         files.insert(
             name,
             store(&uploads, &stored, &client, &headers, body).await?,
@@ -139,33 +150,49 @@ fn last(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or_default()
 }
 
+/// Request of any call of the service.
 #[derive(Default, Deserialize)]
-#[serde(default)]
-struct Request {
-    path: String,
+#[serde(default, rename_all = "camelCase")]
+pub struct Request {
+    pub path: String,
     depth: usize,
     source: String,
     destination: String,
+    pub recursive: bool,
+    pub include_entry: bool,
+    pub watcher_id: String,
 }
 
 /// Answers a call of the service `filesystem.Filesystem`.
 pub async fn call(
+    State(runs): State<Runs>,
     client: SessionClient,
     Path(call): Path<String>,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
+    if call == "WatchDir" {
+        let limit = client.requester.largest_body();
+        let request = connect::read(&body::whole(&headers, body, limit).await?)?;
+        let found = inside(&client, &headers).await?;
+        return watch::stream(
+            runs,
+            client,
+            &found,
+            &request,
+            connect::timeout_ms(&headers),
+        )
+        .await;
+    }
     let request: Request = client.read(&headers, body).await?;
-    let id = inside(&client, &headers).await?.id();
+    let found = inside(&client, &headers).await?;
+    let id = found.id();
     let path = &request.path;
     let answer = match call.as_str() {
         "ListDir" => {
-            let files = list(&client, &id).await?;
-            let folder = local(path).ok_or_else(|| missing(path))?;
-            if !find(&files, &folder, path)?.is_folder() {
-                let text = format!("{} is not a folder", quoted(path));
-                return Err(Failure::new(StatusCode::BAD_REQUEST, text));
-            }
+            let mut files = list(&client, &id).await?;
+            let folder = folder(&files, path)?;
+            files.sort_by(Entry::walk_order);
             let depth = request.depth.max(1);
             let inside = files
                 .iter()
@@ -203,8 +230,11 @@ pub async fn call(
                 .await?;
             json!({})
         }
+        "CreateWatcher" => watch::create(&client, &found, &request).await?,
+        "GetWatcherEvents" => watch::events(&client, &found, &request).await?,
+        "RemoveWatcher" => watch::remove(&client, &found, &request).await?,
         call => {
-            let text = format!("Quorun does not have {call}: folders cannot be watched");
+            let text = format!("Quorun does not have the call {}", quoted(call));
             return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
         }
     };
@@ -214,7 +244,21 @@ pub async fn call(
 /// Returns all files, beginning with the home folder.
 async fn list(client: &SessionClient, id: &str) -> Result<Vec<Entry>, Failure> {
     let (_, files) = client.sessions.files(&client.user.principal, id).await?;
-    Ok([Entry::home()].into_iter().chain(files).collect())
+    Ok(with_home(files))
+}
+
+pub fn with_home(files: Vec<Entry>) -> Vec<Entry> {
+    [Entry::home()].into_iter().chain(files).collect()
+}
+
+/// Returns the path of a folder below the home folder.
+pub fn folder(files: &[Entry], path: &str) -> Result<String, Failure> {
+    let folder = local(path).ok_or_else(|| missing(path))?;
+    if !find(files, &folder, path)?.is_folder() {
+        let text = format!("{} is not a folder", quoted(path));
+        return Err(Failure::new(StatusCode::BAD_REQUEST, text));
+    }
+    Ok(folder)
 }
 
 fn find<'a>(files: &'a [Entry], own: &str, path: &str) -> Result<&'a Entry, Failure> {
@@ -223,7 +267,7 @@ fn find<'a>(files: &'a [Entry], own: &str, path: &str) -> Result<&'a Entry, Fail
 }
 
 /// Returns whether a path leads to something in a folder, at most `depth` levels below it.
-fn is_below(path: &str, folder: &str, depth: usize) -> bool {
+pub fn is_below(path: &str, folder: &str, depth: usize) -> bool {
     let rest = if folder.is_empty() {
         Some(path)
     } else {
@@ -234,7 +278,7 @@ fn is_below(path: &str, folder: &str, depth: usize) -> bool {
 }
 
 /// Returns a file as clients see it.
-fn render(file: &Entry) -> Value {
+pub fn render(file: &Entry) -> Value {
     let (kind, letter) = match (file.is_link(), file.is_folder()) {
         (true, _) => ("FILE_TYPE_SYMLINK", 'L'),
         (_, true) => ("FILE_TYPE_DIRECTORY", 'd'),

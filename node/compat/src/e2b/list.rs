@@ -1,10 +1,14 @@
-//! Lists of sandboxes.
+//! Lists of sandboxes, and pages of any list.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
 
 use axum::extract::RawQuery;
 use axum::response::IntoResponse;
+use futures::{Stream, TryStreamExt as _, stream};
 use http::{HeaderName, HeaderValue};
+use quorun_engine::sessions;
+use quorun_ledger::session::Session;
 use serde_json::Value;
 use url::form_urlencoded::parse;
 use uuid::Uuid;
@@ -16,9 +20,9 @@ use quorun_http::render::json::Json;
 use quorun_http::v1::jobs::list::moment;
 use quorun_http::v1::sessions::SessionClient;
 
-/// Maximum number of sandboxes on a page.
+/// Maximum number of entries on a page.
 const PAGE: usize = 100;
-/// Header with the id of the last sandbox on a page, if others follow.
+/// Header with the id of the last session on a page, if others follow.
 const NEXT: HeaderName = HeaderName::from_static("x-next-token");
 
 /// Sandboxes that a client wants.
@@ -29,8 +33,6 @@ struct Filter {
     template: Option<String>,
     /// Earliest start, in Unix milliseconds.
     from_ms: u64,
-    limit: usize,
-    behind: Option<Uuid>,
 }
 
 impl Filter {
@@ -40,8 +42,6 @@ impl Filter {
             states: Vec::new(),
             template: None,
             from_ms: 0,
-            limit: PAGE,
-            behind: None,
         };
         for (name, value) in parse(query.as_bytes()) {
             match &*name {
@@ -51,26 +51,6 @@ impl Filter {
                 "startedAfter" => {
                     let time = value.replace("+00:00", "Z");
                     filter.from_ms = moment("startedAfter", Some(&time))?.unwrap_or_default();
-                }
-                "limit" => {
-                    let limit = value
-                        .parse()
-                        .ok()
-                        .filter(|limit| (1..=PAGE).contains(limit));
-                    let should = format!("1 to {PAGE}");
-                    filter.limit =
-                        limit.ok_or_else(|| ApiError::no_such("limit", &value, &should))?;
-                }
-                "nextToken" => {
-                    let behind = value.parse().ok();
-                    let should = "the x-next-token of the page before";
-                    let behind =
-                        behind.ok_or_else(|| ApiError::no_such("nextToken", &value, should));
-                    filter.behind = Some(behind?);
-                }
-                "order" if value == "asc" => {
-                    let text = "order: sandboxes are listed from the newest to the oldest only";
-                    return Err(ApiError::invalid("order", text));
                 }
                 _ => {}
             }
@@ -99,35 +79,104 @@ fn metadata(text: &str) -> BTreeMap<String, String> {
 }
 
 pub async fn list(client: SessionClient, RawQuery(query): RawQuery) -> Answer {
-    let filter = Filter::read(query.as_deref().unwrap_or_default())?;
-    let mut behind = filter.behind;
-    let mut page = Vec::new();
-    let mut next = None;
-    'page: loop {
-        let sessions = client
+    let query = query.unwrap_or_default();
+    let filter = Filter::read(&query)?;
+    let pick = |session| {
+        let found = Found::of(&client, session)?;
+        let rendered = found.render(&client);
+        filter.admits(&found, &rendered).then_some(rendered)
+    };
+    page(&client, Paging::read(&query)?, &pick).await
+}
+
+/// Page that a client wants.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Paging {
+    limit: usize,
+    behind: Option<Uuid>,
+    is_oldest_first: bool,
+}
+
+impl Paging {
+    pub fn read(query: &str) -> Result<Self, ApiError> {
+        let mut paging = Self {
+            limit: PAGE,
+            behind: None,
+            is_oldest_first: false,
+        };
+        for (name, value) in parse(query.as_bytes()) {
+            let wrong = |should: &str| ApiError::no_such(&name, &value, should);
+            match &*name {
+                "limit" => {
+                    let limit = value.parse().ok();
+                    let limit = limit.filter(|limit| (1..=PAGE).contains(limit));
+                    paging.limit = limit.ok_or_else(|| wrong(&format!("1 to {PAGE}")))?;
+                }
+                "nextToken" => {
+                    let should = "the x-next-token of the page before";
+                    paging.behind = Some(value.parse().map_err(|_| wrong(should))?);
+                }
+                "order" => paging.is_oldest_first = value == "asc",
+                _ => {}
+            }
+        }
+        Ok(paging)
+    }
+}
+
+/// Returns the sessions that a client reaches, newest first: all, or those older than `behind`.
+pub fn newest(
+    client: &SessionClient,
+    behind: Option<Uuid>,
+) -> impl Stream<Item = Result<Session, sessions::Error>> {
+    let pages = stream::try_unfold(behind, move |behind| async move {
+        let page = client
             .sessions
             .list(&client.user.principal, behind, PAGE)
             .await?;
-        if sessions.is_empty() {
+        let last = page.last().map(|session| session.id);
+        let page = stream::iter(page.into_iter().map(Ok));
+        Ok::<_, sessions::Error>(last.map(|last| (page, Some(last))))
+    });
+    pages.try_flatten()
+}
+
+/// Answers with a page of the sessions that `pick` renders.
+pub async fn page(
+    client: &SessionClient,
+    paging: Paging,
+    pick: &(dyn Fn(Session) -> Option<Value> + Sync),
+) -> Answer {
+    let Paging {
+        limit,
+        behind,
+        is_oldest_first,
+    } = paging;
+    // One more than fits shows that another page follows.
+    let mut picked = VecDeque::new();
+    let mut sessions = pin!(newest(client, behind.filter(|_| !is_oldest_first)));
+    while let Some(session) = sessions.try_next().await? {
+        let id = session.id;
+        if is_oldest_first && Some(id) <= behind {
             break;
         }
-        for session in sessions {
-            let id = session.id;
-            let found = Found::of(&client, session).map(|found| (found.render(&client), found));
-            if let Some((rendered, found)) = found
-                && filter.admits(&found, &rendered)
-            {
-                if page.len() == filter.limit {
-                    next = behind;
-                    break 'page;
-                }
-                page.push(rendered);
+        let Some(rendered) = pick(session) else {
+            continue;
+        };
+        if is_oldest_first {
+            picked.push_front((id, rendered));
+            picked.truncate(limit + 1);
+        } else {
+            picked.push_back((id, rendered));
+            if picked.len() > limit {
+                break;
             }
-            behind = Some(id);
         }
     }
-    let mut response = Json(page).into_response();
-    if let Some(next) = next.and_then(|id| HeaderValue::from_str(&id.to_string()).ok()) {
+    let next = (picked.len() > limit).then(|| picked[limit - 1].0.to_string());
+    let page = picked.into_iter().take(limit).map(|(_, rendered)| rendered);
+    let mut response = Json(Vec::from_iter(page)).into_response();
+    if let Some(next) = next.and_then(|id| HeaderValue::from_str(&id).ok()) {
         response.headers_mut().insert(NEXT, next);
     }
     Ok(response)
@@ -148,10 +197,11 @@ mod tests {
             [("a b", "c&d"), ("e", "f")].map(|(name, value)| (name.to_owned(), value.to_owned()));
         assert_eq!(filter.metadata, metadata.into());
         assert_eq!(filter.states, ["running", "paused"]);
-        assert_eq!((filter.limit, filter.from_ms), (5, 1000));
-        assert_eq!(filter.behind, id.parse().ok());
-        for wrong in ["limit=0", "limit=x", "nextToken=1", "order=asc"] {
-            assert!(Filter::read(wrong).is_err(), "{wrong}");
+        assert_eq!(filter.from_ms, 1000);
+        let paging = Paging::read(&query).unwrap();
+        assert_eq!((paging.limit, paging.behind), (5, id.parse().ok()));
+        for wrong in ["limit=0", "limit=x", "nextToken=1"] {
+            assert!(Paging::read(wrong).is_err(), "{wrong}");
         }
     }
 }

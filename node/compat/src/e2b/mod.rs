@@ -5,22 +5,28 @@
 //! takes the next call.
 //!
 //! - `sandbox` creates, finds and ends sandboxes, and `list` lists them.
+//! - `snapshots` makes templates of sandboxes.
 //! - `code` runs cells in their contexts.
 //! - `files` and `process` are the two services inside of a sandbox. They speak Connect, see `connect`.
+//! - `watch` reports changes of files, and `gzip` decodes uploads.
 //! - `output` follows what a run prints.
 
 mod code;
 mod connect;
 mod files;
+mod gzip;
 mod list;
 mod output;
 mod process;
 mod sandbox;
+mod snapshots;
+mod watch;
 
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, delete, get, post};
+use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use serde_json::json;
 
@@ -57,6 +63,9 @@ pub fn routes() -> Router<App> {
         .route("/sandboxes/{id}/timeout", post(sandbox::set_timeout))
         .route("/sandboxes/{id}/pause", post(sandbox::pause))
         .route("/sandboxes/{id}/fork", post(sandbox::fork))
+        .route("/sandboxes/{id}/snapshots", post(snapshots::create))
+        .route("/snapshots", get(snapshots::list))
+        .route("/templates/{id}", delete(snapshots::remove))
         .route("/sandboxes/{id}/{call}", any(missing))
         .route("/health", get(health))
         .route("/execute", post(code::execute))
@@ -80,6 +89,13 @@ enum Failure {
 impl Failure {
     fn new(status: StatusCode, detail: impl Into<String>) -> Self {
         Self::Other(status, detail.into())
+    }
+
+    /// Returns it as the end of a stream that has begun.
+    fn into_frame(self) -> Bytes {
+        let response = self.into_response();
+        let why = response.extensions().get::<Explanation>();
+        connect::end(Some((response.status(), why.map_or("", |why| &why.detail))))
     }
 }
 

@@ -20,14 +20,14 @@ use quorun_http::app::{App, Shutdown};
 
 /// Time without output after which the client gets a sign of life. Writing it also shows whether the
 /// client is still there.
-const QUIET: Duration = Duration::from_secs(5);
+pub const QUIET: Duration = Duration::from_secs(5);
 
 /// Services with which a client follows a run.
 #[derive(Clone)]
 pub struct Runs {
     pub jobs: Jobs,
     pub sessions: Sessions,
-    shutdown: Shutdown,
+    pub shutdown: Shutdown,
 }
 
 impl FromRef<App> for Runs {

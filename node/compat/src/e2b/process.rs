@@ -149,9 +149,7 @@ async fn start(
     }
     let command = command(&request.process)?;
     let most = client.sessions.most_limits().wall_ms;
-    let asked = headers.get("connect-timeout-ms");
-    let asked = asked.and_then(|asked| asked.to_str().ok()?.parse::<u64>().ok());
-    let wall_ms = asked.map(|asked| asked.clamp(LEAST.wall_ms, most));
+    let wall_ms = connect::timeout_ms(headers).map(|asked| asked.clamp(LEAST.wall_ms, most));
     let step = Step {
         command: Some(command),
         env: request.process.envs,

@@ -12,8 +12,9 @@ use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::code::Context;
-use super::{Answer, Failure, LIFETIME_S};
+use super::code::{self, Context};
+use super::watch::Watcher;
+use super::{Answer, Failure, LIFETIME_S, snapshots};
 use crate::Api;
 use quorun_http::access::Caller;
 use quorun_http::error::{ApiError, quoted};
@@ -21,10 +22,10 @@ use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
 
-/// Templates that sandboxes can be made from. All of them are the image of Python.
-const TEMPLATES: [&str; 2] = ["code-interpreter-v1", "base"];
+/// Templates that every cluster has. All of them are the image of Python.
+pub const TEMPLATES: [&str; 2] = ["code-interpreter-v1", "base"];
 /// Version of E2B's own service, on which its clients depend.
-const VERSION: &str = "0.5.7";
+const VERSION: &str = "0.6.4";
 /// Memory of a sandbox that asks for none, in KiB.
 const MEMORY_KB: u64 = 1 << 20;
 /// Maximum number of copies in a request.
@@ -40,6 +41,8 @@ pub struct Sandbox {
     /// Whether it is kept after its end, and can be resumed.
     pauses: bool,
     pub contexts: Vec<Context>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub watchers: Vec<Watcher>,
 }
 
 impl Sandbox {
@@ -160,7 +163,7 @@ pub fn unknown(status: StatusCode, id: &str) -> Failure {
     Failure::new(status, text)
 }
 
-async fn known(client: &SessionClient, id: &str) -> Result<Found, Failure> {
+pub async fn known(client: &SessionClient, id: &str) -> Result<Found, Failure> {
     let found = find(client, id).await?;
     found.ok_or_else(|| unknown(StatusCode::NOT_FOUND, id))
 }
@@ -193,49 +196,59 @@ pub async fn create(client: SessionClient, headers: HeaderMap, body: Body, defau
     let new: New = client.read(&headers, body).await?;
     let seconds = lifetime(&client, new.timeout, default)?;
     let template = new.template.unwrap_or_else(|| TEMPLATES[0].to_owned());
-    if !TEMPLATES.contains(&template.as_str()) {
-        let text = format!(
-            "there is no template {}; {} are",
-            quoted(&template),
-            TEMPLATES.join(" and ")
-        );
-        return Err(Failure::new(StatusCode::NOT_FOUND, text));
-    }
+    let snapshot = match TEMPLATES.contains(&template.as_str()) {
+        true => None,
+        false => Some(snapshots::find(&client, &template).await?),
+    };
     if new.volume_mounts.is_some_and(|mounts| !mounts.is_empty()) {
         let text = "volumeMounts: there are no volumes; write files into the sandbox";
         return Err(ApiError::invalid("volumeMounts", text).into());
     }
     let most = client.sessions.most_limits();
-    let memory_kb = new
-        .memory_mb
-        .map_or(MEMORY_KB, |mb| mb.saturating_mul(1024));
+    let asked_kb = new.memory_mb.map(|mb| mb.saturating_mul(1024));
+    let contexts = snapshot
+        .as_ref()
+        .map(|stored| stored.snapshot.contexts.clone());
     let sandbox = Sandbox {
         template,
         metadata: new.metadata.unwrap_or_default(),
         end_ms: 0,
         pauses: new.auto_pause.unwrap_or_default(),
-        contexts: Vec::new(),
+        contexts: contexts.unwrap_or_default(),
+        watchers: Vec::new(),
     };
-    let mut settings = SessionSettings {
-        retention_ms: 0,
-        limits: SessionLimits {
-            cpu_ms: Some(most.cpu_ms),
-            wall_ms: Some(most.wall_ms),
-            memory_kb: Some(memory_kb.clamp(LEAST.memory_kb, most.memory_kb)),
-            processes: Some(most.processes.into()),
-            output_kb: Some(most.output_kb),
-            ..SessionLimits::default()
-        },
-        env: new.env_vars.unwrap_or_default(),
-        data: Some(json!(sandbox).to_string()),
-        labels: vec![Api::E2b.name().to_owned()],
-        ..client.sessions.default_settings()
+    let (sessions, user) = (&client.sessions, &client.user);
+    let default = sessions.default_settings();
+    // Of a snapshot's settings, the environment and the memory limit stay.
+    let begin = |settings: &mut SessionSettings| {
+        let memory_kb = asked_kb.or(settings.limits.memory_kb).unwrap_or(MEMORY_KB);
+        let mut env = std::mem::take(&mut settings.env);
+        env.extend(new.env_vars.clone().unwrap_or_default());
+        *settings = SessionSettings {
+            retention_ms: 0,
+            limits: SessionLimits {
+                cpu_ms: Some(most.cpu_ms),
+                wall_ms: Some(most.wall_ms),
+                memory_kb: Some(memory_kb.clamp(LEAST.memory_kb, most.memory_kb)),
+                processes: Some(most.processes.into()),
+                output_kb: Some(most.output_kb),
+                ..SessionLimits::default()
+            },
+            env,
+            data: Some(json!(sandbox).to_string()),
+            labels: vec![Api::E2b.name().to_owned()],
+            ..default.clone()
+        };
+        Sandbox::live(&client, settings, seconds);
     };
-    Sandbox::live(&client, &mut settings, seconds);
-    let session = client
-        .sessions
-        .create(&client.user, settings, Step::default())
-        .await?;
+    let session = if let Some(stored) = snapshot {
+        let id = stored.session.id.to_string();
+        sessions.fork(user, &id, None, None, &begin).await?
+    } else {
+        let mut settings = default.clone();
+        begin(&mut settings);
+        sessions.create(user, settings, Step::default()).await?
+    };
     opened(&client, &headers, session, StatusCode::CREATED)
 }
 
@@ -303,8 +316,22 @@ pub async fn set_timeout(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-pub async fn pause(client: SessionClient, Path(id): Path<String>) -> Answer {
-    if !known(&client, &id).await?.is_running(&client) {
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Pause {
+    /// Whether the variables are kept.
+    memory: Option<bool>,
+}
+
+pub async fn pause(
+    client: SessionClient,
+    Path(id): Path<String>,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
+    let request: Pause = client.read(&headers, body).await?;
+    let found = known(&client, &id).await?;
+    if !found.is_running(&client) {
         return Err(Failure::new(
             StatusCode::CONFLICT,
             "the sandbox is paused already",
@@ -315,6 +342,10 @@ pub async fn pause(client: SessionClient, Path(id): Path<String>) -> Answer {
         keep(settings, client.sessions.longest_retention_s());
     };
     client.sessions.change(&client.user, &id, &pause).await?;
+    // No cell can come in between any more.
+    if request.memory == Some(false) {
+        code::forget_variables(&client, &id, &found.sandbox.contexts).await?;
+    }
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
@@ -332,7 +363,10 @@ pub async fn fork(
     }
     // All copies begin with the same checkpoint.
     let from = Some(known(&client, &id).await?.session.last_run);
-    let live = |settings: &mut SessionSettings| Sandbox::live(&client, settings, seconds);
+    let live = |settings: &mut SessionSettings| {
+        Sandbox::change(settings, |sandbox| sandbox.watchers.clear());
+        Sandbox::live(&client, settings, seconds);
+    };
     let mut copies = Vec::new();
     for _ in 0..count {
         let copy = client

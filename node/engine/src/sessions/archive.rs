@@ -1,5 +1,7 @@
 //! The files of a session, as its kernel saves them (`sandbox/kernel/saved.py`).
 
+use std::cmp::Ordering;
+use std::collections::HashMap;
 use std::fmt::Display;
 
 use bytes::Bytes;
@@ -83,6 +85,27 @@ impl Entry {
     pub const fn is_link(&self) -> bool {
         self.mode & TYPE == LINK
     }
+
+    /// Compares paths as a walk meets them: what is in a folder follows that folder directly.
+    pub fn walk_order(&self, other: &Self) -> Ordering {
+        let is_slash = |byte: &u8| *byte == b'/';
+        self.name.split(is_slash).cmp(other.name.split(is_slash))
+    }
+
+    /// Returns the name of the checkpoint's file that has the content.
+    fn holder(&self) -> String {
+        let part = self.part.as_ref();
+        part.map_or_else(|| STATE.to_owned(), |part| format!("{PARTS}{part}"))
+    }
+
+    pub(super) const fn has_type_of(&self, other: &Self) -> bool {
+        self.mode & TYPE == other.mode & TYPE
+    }
+
+    /// Returns whether both contents begin at the same place of the same part.
+    pub(super) fn has_place_of(&self, other: &Self) -> bool {
+        self.part.is_some() && (&self.part, self.offset) == (&other.part, other.offset)
+    }
 }
 
 /// Reads a time. A file can have one before 1970 or after 2554, which becomes the nearest in range.
@@ -119,17 +142,9 @@ impl Archive {
 
     /// Reads a part of one of the files that make up the state.
     async fn read(&self, name: &str, from: u64, size: u64) -> Result<Bytes, Error> {
-        let damaged = || Error::Damaged("the files of the session are damaged".to_owned());
         let file = self.state.iter().find(|file| file.name == name);
         let stored = match &file.ok_or_else(damaged)?.content {
-            Content::Inline(bytes) => {
-                let range = usize::try_from(from)
-                    .ok()
-                    .zip(usize::try_from(from.saturating_add(size)).ok());
-                let (from, to) = range.ok_or_else(damaged)?;
-                let part = (to <= bytes.len()).then(|| bytes.slice(from..to));
-                return part.ok_or_else(damaged);
-            }
+            Content::Inline(bytes) => return slice(bytes, from, size),
             Content::Stored(stored) => stored,
         };
         let mut opened = self.files.open(stored.hash).await?;
@@ -151,10 +166,7 @@ impl Archive {
     /// Returns an error if the checkpoint cannot be read.
     pub async fn content(&self, file: &Entry, from: u64, size: u64) -> Result<Bytes, Error> {
         let from = file.offset.saturating_add(from);
-        match &file.part {
-            Some(part) => self.read(&format!("{PARTS}{part}"), from, size).await,
-            None => self.read(STATE, from, size).await,
-        }
+        self.read(&file.holder(), from, size).await
     }
 
     /// Returns a file of the session in pieces.
@@ -184,6 +196,65 @@ impl Archive {
         }
         entries(&self.read(STATE, 8, length).await?)
     }
+}
+
+/// Reader of many files in a checkpoint. Stored files are read in blocks, which can hold thousands of
+/// them, so it keeps the first parts that it needs.
+pub(super) struct Cached {
+    archive: Archive,
+    sizes: HashMap<String, u64>,
+    parts: HashMap<String, Bytes>,
+    /// Number of bytes that it may still keep.
+    room: u64,
+}
+
+impl Cached {
+    pub fn new(archive: Archive, room: u64) -> Self {
+        let state = archive.state.iter();
+        Self {
+            sizes: state
+                .map(|file| (file.name.clone(), file.content.size()))
+                .collect(),
+            archive,
+            parts: HashMap::new(),
+            room,
+        }
+    }
+
+    /// Returns the hash of a file that is a whole part, which has that hash as its name.
+    pub fn hash<'a>(&self, file: &'a Entry) -> Option<&'a str> {
+        let is_whole = self.sizes.get(&file.holder()) == Some(&file.size);
+        file.part.as_deref().filter(|_| is_whole)
+    }
+
+    /// Like [`Archive::content`].
+    pub async fn content(&mut self, file: &Entry, from: u64, size: u64) -> Result<Bytes, Error> {
+        let name = file.holder();
+        if let Some(&whole) = self.sizes.get(&name)
+            && whole <= self.room
+            && !self.parts.contains_key(&name)
+        {
+            let part = self.archive.read(&name, 0, whole).await?;
+            self.parts.insert(name.clone(), part);
+            self.room -= whole;
+        }
+        match self.parts.get(&name) {
+            Some(part) => slice(part, file.offset.saturating_add(from), size),
+            None => self.archive.content(file, from, size).await,
+        }
+    }
+}
+
+fn slice(bytes: &Bytes, from: u64, size: u64) -> Result<Bytes, Error> {
+    let [from, to] = [from, from.saturating_add(size)].map(usize::try_from);
+    let range = from.ok().zip(to.ok()).filter(|(_, to)| *to <= bytes.len());
+    range
+        .map(|(from, to)| bytes.slice(from..to))
+        .ok_or_else(damaged)
+}
+
+fn damaged() -> Error {
+    Error::Damaged("the files of the session are damaged".to_owned())
 }
 
 /// Returns the entries of an index. A program can write any index.

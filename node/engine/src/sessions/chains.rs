@@ -33,7 +33,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(300);
 const AT_ONCE: usize = 100;
 
 /// Returns whether a session has no record.
-pub(super) const fn is_chain(session: &Session) -> bool {
+#[must_use]
+pub const fn is_chain(session: &Session) -> bool {
     session.version == NO_RECORD
 }
 

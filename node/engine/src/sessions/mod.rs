@@ -13,7 +13,7 @@
 //! **Checkpoint.** The kernel saves files and variables as output files of the job (`checkpoint`). One
 //! entry of the log therefore commits a run's answer and the state after it. A run that saves nothing
 //! passes on the checkpoint that it began with. Forking and rewinding begin a run with another
-//! checkpoint, and files are read from one without any run (`archive`).
+//! checkpoint, and files are read (`archive`) and compared (`changes`) without any run.
 //!
 //! **Live or parked.** After a run the executor keeps the interpreter, stopped, in its sandbox. The
 //! session is then live on that node, and the next run goes there. When the interpreter's time is over,
@@ -28,6 +28,7 @@
 
 mod archive;
 mod chains;
+mod changes;
 mod checkpoint;
 mod error;
 mod files;
@@ -57,6 +58,8 @@ use crate::ledger;
 use crate::submission::{Invalid, Submissions};
 
 pub use archive::{Archive, Entry, PIECE, entries};
+pub use chains::is_chain;
+pub use changes::{Change, Difference};
 pub use checkpoint::RunReport;
 pub use error::Error;
 pub use run::{LANGUAGES, Run, Source, Step, session_limits};
@@ -222,7 +225,9 @@ impl Sessions {
                 None => original.last_job,
             };
             let from = Some(self.checkpoint_of(job).await?);
+            let before = data_size(&original.settings);
             edit(&mut original.settings);
+            self.check_size(&original.settings, before)?;
             let first = Step {
                 from,
                 key,

@@ -1,6 +1,7 @@
 //! `/v1/sessions`: sandboxes that keep files and variables between runs.
 
 mod client;
+pub(crate) mod diff;
 pub(crate) mod download;
 pub mod files;
 
