@@ -11,6 +11,7 @@
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
+#include <locale.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 
@@ -53,6 +54,8 @@ static value load_iseq(value class, value path) {
 }
 
 int main(int argc, char **argv) {
+    /* Without it, Ruby takes input for ASCII whatever LANG says. */
+    setlocale(LC_CTYPE, "");
     ruby_sysinit(&argc, &argv);
     void *start;
     ruby_init_stack(&start);
