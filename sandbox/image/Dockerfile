@@ -167,6 +167,17 @@ RUN set -eu; \
     apt-get clean; \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
 
+# Tools and libraries that benchmarks and courses assume. SandboxFusion parses TypeScript with esbuild, and compiles C++ with
+# these flags.
+RUN set -eu; \
+    apt-get update; \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+        esbuild libassertj-core-java libdata-compare-perl libtest-deep-perl pylint python3-networkx python3-yaml; \
+    header=$(echo /usr/include/*/c++/*/bits/stdc++.h); \
+    g++ -std=c++17 -x c++-header -o "$header.gch/c++17.gch" "$header"; \
+    apt-get clean; \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+
 # What lets interpreters wait that are started ahead of their program: zygotes and templates.
 COPY zygote /usr/local/lib/quorun/zygote
 RUN set -eu; \
