@@ -449,6 +449,10 @@ pub struct TestResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub points: Option<f64>,
+    /// Value that the function has returned, as JSON text. Beyond 1 KiB it is cut, and ends with `…`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub returned: Option<String>,
     /// Score of the test case, from 0 to 1, before its weight is applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, minimum = 0, maximum = 1)]

@@ -50,6 +50,23 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 64)]
     pub parallel: Option<u32>,
+    /// Function that each test case calls with its `arguments`, such as `twice` or `Solution.twoSum`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 128)]
+    pub function: Option<String>,
+    /// Permitted difference between a returned number and the expected one; 1e-9 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 0)]
+    pub tolerance: Option<f64>,
+    /// Accept the items of a returned list in any order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub any_order: bool,
+    /// Code that runs after the program and before the `assertion` of a test case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<String>,
+    /// Let calls of the function, or assertions, run in the same process.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share_process: bool,
     /// Limits of submissions; those of the language apply to the others. A submission can change them.
     #[serde(default)]
     pub limits: LimitsRequest,

@@ -6,6 +6,7 @@ use std::fmt;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
 use utoipa::openapi::schema::{
     AdditionalProperties, ArrayBuilder, ObjectBuilder, OneOfBuilder, Type,
 };
@@ -96,6 +97,23 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 64)]
     pub parallel: Option<u32>,
+    /// Function that each test case calls with its `arguments`, such as `twice` or `Solution.twoSum`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 128)]
+    pub function: Option<String>,
+    /// Permitted difference between a returned number and the expected one; 1e-9 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 0)]
+    pub tolerance: Option<f64>,
+    /// Accept the items of a returned list in any order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub any_order: bool,
+    /// Code that runs after the program and before the `assertion` of a test case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setup: Option<String>,
+    /// Let calls of the function, or assertions, run in the same process.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share_process: bool,
     /// Names or patterns of files in the job's folder to return with the result.
     #[serde(default)]
     #[schema(value_type = Vec<String>, max_items = 16)]
@@ -202,6 +220,22 @@ pub struct TestRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
     pub expected_sha256: Option<String>,
+    /// Arguments of the job's `function`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Value>>)]
+    pub arguments: Option<Box<RawValue>>,
+    /// Value that the function must return, which may be null.
+    #[serde(
+        default,
+        deserialize_with = "super::present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Value)]
+    pub returns: Option<Box<RawValue>>,
+    /// Code that must run to its end after the program, such as `assert twice(2) == 4`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1)]
+    pub assertion: Option<String>,
     /// Weight in the score; 1 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 1000000)]

@@ -74,6 +74,7 @@ words! {
         SyntaxError,
         WrongAnswer,
         LongAnswer,
+        EndedEarly,
         NotCompiled,
         InvalidResult,
         Internal,

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use quorun_ledger::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
 
 use crate::task::Task;
+use crate::tokens::tokens;
 
 const EXTENSION: &str = ".java";
 
@@ -235,46 +236,6 @@ impl<'a> Unit<'a> {
 
 fn is_word(token: &str) -> bool {
     token.starts_with(|c: char| c.is_alphabetic() || matches!(c, '_' | '$'))
-}
-
-/// Returns the words and punctuation of a source, without comments and string or character
-/// literals.
-fn tokens(text: &str) -> Vec<&str> {
-    let mut tokens = Vec::new();
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$');
-        let length = if rest.starts_with("//") {
-            rest.find('\n').unwrap_or(rest.len())
-        } else if let Some(comment) = rest.strip_prefix("/*") {
-            comment.find("*/").map_or(rest.len(), |end| end + 4)
-        } else if let Some(block) = rest.strip_prefix("\"\"\"") {
-            3 + literal(block, "\"\"\"")
-        } else if matches!(first, '"' | '\'') {
-            1 + literal(&rest[1..], &rest[..1])
-        } else {
-            let end = rest.find(|c| !word(c)).unwrap_or(rest.len());
-            let length = end.max(first.len_utf8());
-            if !first.is_whitespace() {
-                tokens.push(&rest[..length]);
-            }
-            length
-        };
-        rest = &rest[length..];
-    }
-    tokens
-}
-
-/// Returns the length of a literal's text including the closing quotes.
-fn literal(text: &str, quotes: &str) -> usize {
-    let mut escaped = false;
-    for (at, c) in text.char_indices() {
-        if !escaped && text[at..].starts_with(quotes) {
-            return at + quotes.len();
-        }
-        escaped = c == '\\' && !escaped;
-    }
-    text.len()
 }
 
 #[cfg(test)]

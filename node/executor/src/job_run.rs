@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use crate::artefacts::{Artefact, ArtefactKey};
 use crate::input::Input;
 use crate::judging::built_in;
+use crate::judging::calls::Batch;
 use crate::judging::cases::{Cases, MAX_CASE_OUTPUT, Turn, beginning, is_over};
 use crate::judging::interaction;
 use crate::judging::judge::{CheckResult, Judge, Pass};
@@ -41,9 +42,6 @@ const SYNTAX_ERROR: &str = "the program has a syntax error";
 /// Maximum length of the quote from a program's stderr in a job's message, in characters.
 const MAX_QUOTE: usize = 200;
 
-/// Total length in bytes above which two texts are compared on a thread for blocking work.
-const BLOCKING_BYTES: usize = 64 << 10;
-
 /// The runs of a task, one after the other.
 #[derive(Debug)]
 pub(crate) struct JobRun<'a> {
@@ -55,6 +53,8 @@ pub(crate) struct JobRun<'a> {
     /// Passes of the current test case.
     passes: Passes,
     helpers: Helpers<'a>,
+    /// Test cases that call a function may share a run.
+    may_share: bool,
 }
 
 /// Compiled programs of a job, for its further runs.
@@ -109,6 +109,7 @@ impl<'a> JobRun<'a> {
             turn: cases.begin(),
             passes: Passes::default(),
             helpers,
+            may_share: true,
         }
     }
 
@@ -148,6 +149,7 @@ impl<'a> JobRun<'a> {
                 compared: None,
                 data: Vec::new(),
                 further: false,
+                collect: None,
             };
             let transcript = self
                 .program
@@ -179,7 +181,8 @@ impl<'a> JobRun<'a> {
                 input: self.passes.input().cloned(),
                 args: self.cases.groups().checker_args(case),
             };
-            let params = RunParams {
+            let mut params = RunParams {
+                collect: None,
                 stdin: pass.stdin(),
                 limits,
                 args: case.args.clone(),
@@ -187,6 +190,10 @@ impl<'a> JobRun<'a> {
                 data: case.files.clone(),
                 further: self.task.spec.tests.len() > index + 1 || self.task.spec.passes.is_some(),
             };
+            let batch = Batch::new(self.task, index, self.may_share);
+            if let Some(batch) = &batch {
+                batch.adapt(&mut params);
+            }
             // The output of a test case has a log without readers because it may be secret.
             let output = OutputLog::default();
             let interactor = judge.as_mut().filter(|judge| judge.is_interactor());
@@ -225,19 +232,23 @@ impl<'a> JobRun<'a> {
             if index == 0 && self.program.has_syntax_error(&result, link, cancel).await {
                 return Ok(NextStep::Finished(Box::new(not_run(result, hidden))));
             }
-            let checked = match dialogue {
-                Some(dialogue) => dialogue.verdict(&result.outcome),
-                None => self.check(&pass, &result, judge, cancel).await,
+            let decided = match (batch, dialogue) {
+                (Some(batch), _) => Box::pin(batch.results(result))
+                    .await
+                    .map_err(RunResult::Retry),
+                (None, Some(dialogue)) => dialogue
+                    .verdict(&result.outcome)
+                    .map(|checked| vec![(result, checked)]),
+                (None, None) => {
+                    let checked = self.check(&pass, &result, judge, cancel).await;
+                    checked.map(|checked| vec![(result, checked)])
+                }
             };
-            let mut checked = match checked {
-                Ok(checked) => checked,
+            let ended = match decided {
+                Ok(decided) => self.run_ended(index, decided).await,
                 Err(run_result) => return Ok(NextStep::NotJudged(run_result)),
             };
-            if !self
-                .passes
-                .ended(&result, checked.as_mut(), &self.task.spec)
-                && let Some(result) = self.case_ended(result, checked).await
-            {
+            if let Some(result) = ended {
                 return Ok(NextStep::Finished(Box::new(result)));
             }
             if self.program.is_lost() {
@@ -248,6 +259,37 @@ impl<'a> JobRun<'a> {
             }
         }
         Ok(NextStep::Finished(Box::new(self.summary())))
+    }
+
+    /// Records what a run has decided, from the case `first` on. Returns the job's result if no case is
+    /// left.
+    async fn run_ended(
+        &mut self,
+        first: usize,
+        decided: Vec<(JobResult, Option<CheckResult>)>,
+    ) -> Option<JobResult> {
+        for (index, (result, mut checked)) in (first..).zip(decided) {
+            let is_skipped = self.case().is_none_or(|(current, _)| current != index);
+            if !is_skipped
+                && !self
+                    .passes
+                    .ended(&result, checked.as_mut(), &self.task.spec)
+                && let Some(result) = self.case_ended(result, checked).await
+            {
+                return Some(result);
+            }
+        }
+        None
+    }
+
+    /// Gives each further case a run of its own. Returns whether the last run had several, so that none
+    /// of them can be blamed for the loss of its sandbox.
+    pub(crate) fn stop_sharing(&mut self) -> bool {
+        let may_share = std::mem::take(&mut self.may_share);
+        let batch = self
+            .case()
+            .and_then(|(index, _)| Batch::new(self.task, index, may_share));
+        batch.is_some_and(|batch| batch.is_shared())
     }
 
     /// Returns whether no test case is left for this run.
@@ -461,12 +503,9 @@ fn how_it_failed(case: &TestResult) -> String {
 /// run.
 async fn is_right(checker: &Checker, printed: Bytes, expected: Bytes) -> Option<bool> {
     let comparison = built_in::comparison(checker)?;
-    let is_short = printed.len() + expected.len() <= BLOCKING_BYTES;
+    let length = printed.len() + expected.len();
     let accepts = move || comparison.first_mismatch(&printed, &expected).is_none();
-    if is_short {
-        return Some(accepts());
-    }
-    tokio::task::spawn_blocking(accepts).await.ok()
+    built_in::compute(length, accepts).await
 }
 
 /// Returns the result of a job with test cases whose program cannot run at all. The interpreter's

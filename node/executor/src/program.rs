@@ -72,6 +72,8 @@ pub(crate) struct RunParams {
     pub(crate) compared: Option<u64>,
     /// Files that exist only during this run.
     pub(crate) data: Vec<SourceFile>,
+    /// Files to collect in place of those of the task.
+    pub(crate) collect: Option<Collect>,
     /// Other runs follow.
     pub(crate) further: bool,
 }
@@ -247,9 +249,11 @@ impl<'a> JobProgram<'a> {
             compared,
             data,
             further,
+            collect,
         } = params;
         let from_source = matches!(content, BoxContent::Files(_));
         let mut run = task::request(self.task, &limits, content);
+        run.collect = collect.unwrap_or(run.collect);
         let files = &self.task.files;
         input.restart();
         let mut announced = Vec::new();

@@ -91,7 +91,7 @@ impl Task {
     /// Returns whether clients may follow the program's output while it runs. The output of test
     /// cases and checkers is not shown.
     pub(crate) fn is_watched(&self) -> bool {
-        self.attempt > 0 && self.spec.tests.is_empty()
+        self.attempt > 0 && self.spec.tests.is_empty() && !self.spec.buffered
     }
 
     /// Returns the names of the files to collect from the box. A job with test cases has none,
@@ -349,16 +349,32 @@ pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
 }
 
 /// Returns whether one of the words occurs in a job's source files, those with the extension of its
-/// entrypoint. A stored file is not read, and may have any word. The files of a session's run are those
+/// entrypoint, or in its assertions. A stored file is not read, and may have any word. The files of a session's run are those
 /// of the kernel, and do not count.
 fn mentions(spec: &JobSpec, words: &str) -> bool {
     let extension = Path::new(&spec.entrypoint).extension();
     let is_source = |file: &&SourceFile| Path::new(&file.name).extension() == extension;
+    let has_word = |text: &str| words.split(' ').any(|word| text.contains(word));
+    let assertions = spec
+        .checker
+        .calls()
+        .filter(|calls| calls.function.is_none());
+    let sources = spec
+        .files
+        .iter()
+        .filter(is_source)
+        .map(|file| &file.content);
+    let mut code = sources.chain(
+        assertions
+            .iter()
+            .flat_map(|_| &spec.tests)
+            .map(|case| &case.stdin),
+    );
     spec.session.is_none()
-        && spec.files.iter().filter(is_source).any(|file| {
-            let text = String::from_utf8_lossy(file.content.inline());
-            file.content.stored().is_some() || words.split(' ').any(|word| text.contains(word))
-        })
+        && (assertions.is_some_and(|calls| has_word(&calls.setup))
+            || code.any(|code| {
+                code.stored().is_some() || has_word(&String::from_utf8_lossy(code.inline()))
+            }))
 }
 
 fn has_hidden_files(task: &Task) -> bool {

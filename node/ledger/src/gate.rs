@@ -13,8 +13,9 @@ use crate::callback::{Callback, CallbackFormat};
 use crate::command::{Command, Submission};
 use crate::content::Content;
 use crate::job::{
-    Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged, Outcome,
-    Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup, TestResult, Words,
+    Calls, Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged,
+    Outcome, Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup,
+    TestResult, Words,
 };
 use crate::language::{Language, Pinned};
 use crate::owner::Owner;
@@ -92,6 +93,7 @@ unchanged_since! { RULES_FILES:
 }
 
 unchanged_since! { RULES_KEEPING:
+    Calls { function, setup, tolerance, any_order, share_process }
     Recorded { id, max_bytes }
     SessionLimits { cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
 }
@@ -208,6 +210,7 @@ impl JobSpec {
             rejudge,
             session,
             output_order,
+            buffered,
             network,
             trace,
         } = self;
@@ -233,6 +236,7 @@ impl JobSpec {
             if_used(*output_order, RULES_FILES),
             if_used(!network.is_empty(), RULES_FILES),
             if_used(trace.is_some(), RULES_FILES),
+            if_used(*buffered, RULES_KEEPING),
         ])
     }
 }
@@ -293,6 +297,7 @@ impl Gated for Checker {
             Self::Program(program) => program.rules(),
             Self::Words(words) => words.rules(),
             Self::Interactor(program) => program.rules().max(RULES_FILES),
+            Self::Calls(calls) => calls.rules(),
         }
     }
 }
@@ -443,6 +448,7 @@ impl JobResult {
             let TestResult {
                 outcome, stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, name: _,
                 hidden: _, score: _, checker: _, group: _, team_message: _, points: _, skipped: _,
+                returned: _,
             } = test;
             restrict(outcome, rules);
         }
@@ -485,6 +491,7 @@ impl Gated for Cause {
                 | Reason::SyntaxError
                 | Reason::WrongAnswer
                 | Reason::LongAnswer
+                | Reason::EndedEarly
                 | Reason::NotCompiled
                 | Reason::InvalidResult
                 | Reason::Internal,

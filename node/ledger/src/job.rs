@@ -20,8 +20,8 @@ use uuid::Uuid;
 pub use self::cause::{Cause, Party, Reason};
 pub use self::groups::{Aggregation, Earned, GroupResult, GroupTree, Points, TestGroup};
 pub use self::judging::{
-    Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase, TestResult, Tolerance,
-    Words,
+    Calls, Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase, TestResult,
+    Tolerance, Words,
 };
 pub use self::references::{
     IdempotencyKey, JobProblem, Judgement, Rejudge, RejudgingId, Replacement,

@@ -93,8 +93,8 @@ pub use file::{FileHash, FileTotals, StoredFile};
 pub use gate::NewField;
 pub use hash::StateHash;
 pub use job::{
-    Aggregation, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree, Job,
-    JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Party, Points,
+    Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree,
+    Job, JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Party, Points,
     Protocol, Reason, Score, Terminal, TestCase, TestGroup, TestResult, Tolerance, Verdict, Words,
 };
 pub use language::{Definition, Language, LanguageEntry, Pinned};

@@ -2,6 +2,7 @@
 //! in stored files.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,7 @@ use crate::file::FileHash;
 pub use crate::job::JobProblem;
 use crate::job::JobSpec;
 use crate::program::SourceFile;
+use crate::versions::RULES_KEEPING;
 
 /// A problem of one owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +67,9 @@ pub struct Manifest {
     /// True if submissions are answers, one file for each test case, instead of programs.
     #[serde(default, skip_serializing_if = "is_false")]
     pub answers: bool,
+    /// True if an included `main` is started in place of the entrypoint.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub drivers: bool,
 }
 
 impl Manifest {
@@ -89,6 +94,15 @@ impl Manifest {
         stored
     }
 
+    /// Drops what a node with these rules would ignore, so that all nodes judge alike.
+    pub const fn restrict_to(&mut self, rules: u32) {
+        if rules < RULES_KEEPING {
+            let own = &mut self.limits;
+            (own.stack_kb, own.processes, own.open_files, own.file_kb) = (None, None, None, None);
+            self.drivers = false;
+        }
+    }
+
     /// Adds to a job what the problem has: the judging part, and the included files unless the job
     /// takes only the tests.
     pub fn complete(&self, spec: &mut JobSpec) {
@@ -107,7 +121,23 @@ impl Manifest {
             spec.files.retain(|submitted| submitted.name != file.name);
             spec.files.push(file.clone());
         }
+        if let Some(driver) = own
+            .into_iter()
+            .flatten()
+            .find(|file| self.drivers && is_driver(&file.name, &spec.entrypoint))
+        {
+            spec.entrypoint.clone_from(&driver.name);
+        }
     }
+}
+
+/// Returns whether an included file starts a program in place of its entrypoint: it is called `main`, has
+/// the same extension, and is in the same folder.
+fn is_driver(name: &str, entrypoint: &str) -> bool {
+    let (path, entrypoint) = (Path::new(name), Path::new(entrypoint));
+    let stem = path.file_stem().unwrap_or_default();
+    (stem.eq_ignore_ascii_case("main") || stem == "__main__")
+        && (path.parent(), path.extension()) == (entrypoint.parent(), entrypoint.extension())
 }
 
 /// Limits of a problem.
@@ -125,6 +155,18 @@ pub struct ProblemLimits {
     /// Output that is kept, in KiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output_kb: Option<u64>,
+    /// Stack, in KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stack_kb: Option<u64>,
+    /// Number of processes and threads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub processes: Option<u64>,
+    /// Number of open files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_files: Option<u64>,
+    /// Size of a written file, in KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_kb: Option<u64>,
     /// Size of the submitted files, in KiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_kb: Option<u64>,

@@ -22,7 +22,8 @@ pub const RULES_FILES: u32 = 5;
 
 /// Rules 6: the ledger keeps what is needed. Files in use cannot be removed, the cluster has a random
 /// identity, rejudgings obey the limits of jobs, and jobs can wait for the file storage. Results
-/// have [causes](crate::Cause), and sessions have [records](crate::session::Session).
+/// have [causes](crate::Cause), and sessions have [records](crate::session::Session). Test cases
+/// can be [calls](crate::Calls).
 pub const RULES_KEEPING: u32 = 6;
 
 /// The newest rules that this program knows. The effect of a command may only change through

@@ -4,10 +4,11 @@
 //! Legacy code pages are rejected, and the error names them. The same bytes mean different letters
 //! in each of them, so a wrong guess would go unnoticed.
 //!
-//! [`compare`] has the comparisons of the built-in checkers.
+//! [`compare`] has the comparisons of the built-in checkers, and [`values`] that of returned values.
 
 pub mod compare;
 pub mod document;
+pub mod values;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;

@@ -265,3 +265,21 @@ sys.exit(42 if printed == [open(feedback + 'text').read()] else 43)
         "{done}"
     );
 }
+
+#[test]
+async fn problem_brings_its_driver_and_all_limits() {
+    let cluster = SharedCluster::with_containers().await;
+    let driver = json!([{ "name": "main.sh", "content": ". ./solution.sh; echo $answer $(ulimit -s) $(ulimit -n)" }]);
+    let problem = json!({
+        "tests": [{ "expected": "42 131072 99" }], "included": { "bash": driver },
+        "limits": { "stack_kb": 131_072, "open_files": 99, "wall_ms": 60_000 },
+    });
+    let client = cluster.any();
+    let request = client.request(reqwest::Method::PUT, "/v1/problems/driven");
+    client.send(request.json(&problem)).await.expect(201);
+    let files = json!([{ "name": "solution.sh", "content": "answer=42" }]);
+    let done = client
+        .run(&json!({ "problem": "driven", "language": "bash", "files": files }))
+        .await;
+    assert_eq!(done["verdict"], "accepted", "{done}");
+}

@@ -10,8 +10,8 @@ use super::rules::{Rules, words};
 use super::source_files::is_below;
 use crate::wording::quoted;
 
-/// Default tolerance of a `floats` checker, absolute and relative.
-const DEFAULT_TOLERANCE: f64 = 1e-9;
+/// Default tolerance of numbers, absolute and relative.
+pub(super) const DEFAULT_TOLERANCE: f64 = 1e-9;
 
 /// The runs that a checker or an interactor judges.
 #[derive(Clone, Copy)]
@@ -176,7 +176,7 @@ impl Rules<'_> {
     }
 }
 
-fn tolerance(field: &str, value: f64) -> Result<Tolerance, Invalid> {
+pub(super) fn tolerance(field: &str, value: f64) -> Result<Tolerance, Invalid> {
     Tolerance::new(value).ok_or_else(|| {
         Invalid::new(
             field,

@@ -68,6 +68,8 @@ pub struct Draft {
     pub network: Vec<String>,
     /// Record the order in which the program wrote to stdout and stderr, if all nodes can.
     pub output_order: bool,
+    /// Let the program buffer its output, if all nodes can. A program that is killed loses its buffer.
+    pub buffered: bool,
 }
 
 impl Draft {
@@ -164,6 +166,23 @@ pub struct DraftJudging {
     pub parallel: Option<u32>,
     /// Stop after the first test case that is not accepted.
     pub stop_on_failure: bool,
+    /// Options of test cases that call a function or are assertions.
+    pub calls: DraftCalls,
+}
+
+/// Options of test cases that call a function or are assertions.
+#[derive(Clone, Debug, Default)]
+pub struct DraftCalls {
+    /// Name of the function.
+    pub function: Option<String>,
+    /// Code that runs before the assertions.
+    pub setup: Option<String>,
+    /// Permitted difference between two numbers.
+    pub tolerance: Option<f64>,
+    /// Accept a returned list in any order.
+    pub any_order: bool,
+    /// Let test cases run in the same process.
+    pub share_process: bool,
 }
 
 /// A test case.
@@ -175,6 +194,12 @@ pub struct DraftTest {
     pub stdin: Option<Data>,
     /// Expected output. Without it, any output is accepted.
     pub expected: Option<Data>,
+    /// Arguments of the function, in JSON.
+    pub arguments: Option<String>,
+    /// Expected value of the function, in JSON.
+    pub returns: Option<String>,
+    /// Code of an assertion.
+    pub assertion: Option<String>,
     /// Weight in the score; 1 by default.
     pub weight: Option<u32>,
     /// Hide the output of the test case.

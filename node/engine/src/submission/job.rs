@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorun_ledger::{Commands, Content, JobSpec, Language, Priority};
+use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority};
 
 use super::draft::{Data, Draft};
 use super::error::Invalid;
@@ -70,6 +70,9 @@ impl Rules<'_> {
             self.fit_wall(cases, judged_by, &mut limits, repeats);
         }
         self.check_wall(cases, judged_by, &limits, repeats)?;
+        if let Some(calls) = judged_by.calls() {
+            check_calls(calls, language, commands.is_some())?;
+        }
         let requires = self.requirements(&draft.requires, language, judged_by)?;
         let network = self.network(&draft.network, language, is_problem)?;
         Ok(JobSpec {
@@ -109,6 +112,7 @@ impl Rules<'_> {
             rejudge: None,
             session: None,
             output_order: draft.output_order,
+            buffered: draft.buffered,
             trace: None,
             network,
         })
@@ -180,6 +184,18 @@ fn commands(asked: Option<Commands>, has_problem: bool) -> Result<Option<Box<Com
     }
     command("commands.run", &asked.run)?;
     Ok(Some(Box::new(asked)))
+}
+
+/// Checks that a harness can make the calls of a job.
+fn check_calls(calls: &Calls, language: &Language, has_commands: bool) -> Result<(), Invalid> {
+    if has_commands {
+        return Err(Invalid::new(
+            "commands",
+            "commands cannot be combined with function or assertions",
+        ));
+    }
+    quorun_executor::check_language(language, calls)
+        .map_err(|detail| Invalid::new("language", detail).with_value(language.name.as_str()))
 }
 
 /// Validates the arguments of the compiler, which only a job with a compile step can have.

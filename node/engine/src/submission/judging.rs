@@ -44,7 +44,10 @@ impl Rules<'_> {
                 ("parallel", asked.parallel.is_some()),
                 ("stop_on_failure", asked.stop_on_failure),
             ];
-            if let Some((field, _)) = fields.iter().find(|(_, there)| *there) {
+            let field = fields
+                .into_iter()
+                .find_map(|(field, there)| there.then_some(field));
+            if let Some(field) = field.or(asked.calls.any_field()) {
                 return Err(Invalid::new(
                     field,
                     format!("{field} is about test cases, and there are no tests"),
@@ -68,8 +71,20 @@ impl Rules<'_> {
             cases: tests.len(),
             checker_wall_ms: (share / 2).max(share.saturating_sub(limits.wall_ms)),
         };
+        if asked.calls.share_process && asked.parallel.is_some_and(|parallel| parallel > 1) {
+            return Err(Invalid::new(
+                "parallel",
+                "parallel cannot be combined with share_process",
+            ));
+        }
+        let calls = self.calls(asked.calls, &mut tests)?.map(Box::new);
         let checker = match (asked.checker, asked.interactor) {
-            (None, None) => Checker::default(),
+            (None, None) => calls.map(Checker::Calls).unwrap_or_default(),
+            (checker, _) if calls.is_some() => {
+                let field = checker.map_or("interactor", |_| "checker");
+                let detail = format!("{field} cannot be combined with function or assertions");
+                return Err(Invalid::new(field, detail));
+            }
             (Some(checker), None) => self.checker(*checker, runs)?,
             (None, Some(interactor)) => self.interactor(*interactor, runs)?,
             (Some(_), Some(_)) => {

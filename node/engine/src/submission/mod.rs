@@ -20,7 +20,7 @@
 //! 3. **Validation** (this module). [`Submissions::prepare`] stores content that is too large for
 //!    the log (`spill`), and looks up the problem that the draft names. [`Rules::check`] then does
 //!    all checks without I/O: `job` for the whole, `source_files`, `limits`, `judging`, `checker`,
-//!    `groups`, `problem`, `network` and `callback` for the parts. It fills in every default, so
+//!    `calls`, `groups`, `problem`, `network` and `callback` for the parts. It fills in every default, so
 //!    that the job means the same on any node at any later time. [`Submissions::resolve`] finally
 //!    confirms that the owner has the stored files that the job refers to. A mistake is an
 //!    [`Invalid`], which names the field, its value and its limit.
@@ -58,6 +58,7 @@
 //!   [inherits](crate::caller::Principal::inherits) is shared with its owner first.
 
 mod callback;
+mod calls;
 mod checker;
 mod draft;
 mod error;
@@ -76,7 +77,8 @@ mod source_files;
 mod spill;
 
 pub use draft::{
-    Data, Draft, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest, ProblemDraft,
+    Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
+    ProblemDraft,
 };
 pub use error::{Error, Invalid, InvalidKind};
 pub use interactive::{MAX_TERMINAL_SIZE, terminal_size};

@@ -92,9 +92,14 @@ impl Rules<'_> {
                 wall_ms: asked.wall_ms,
                 memory_kb: asked.memory_kb,
                 output_kb: asked.output_kb,
+                stack_kb: asked.stack_kb,
+                processes: asked.processes,
+                open_files: asked.open_files,
+                file_kb: asked.file_kb,
                 source_kb: draft.source_kb,
                 time_factors,
             },
+            drivers: !added.is_empty(),
             included: added,
             languages: draft
                 .languages
@@ -124,6 +129,7 @@ impl Rules<'_> {
             Some(Data::Stored(_)) => "stdin_sha256",
             Some(Data::Text(_) | Data::Spill(_)) | None => "stdin",
         };
+        let of_calls = draft.judging.calls.any_field();
         for (other, there) in [
             ("tests", draft.judging.tests.is_some()),
             ("checker", draft.judging.checker.is_some()),
@@ -131,6 +137,7 @@ impl Rules<'_> {
             ("groups", draft.judging.groups.is_some()),
             ("passes", draft.judging.passes.is_some()),
             ("parallel", draft.judging.parallel.is_some()),
+            (of_calls.unwrap_or_default(), of_calls.is_some()),
             (stdin_field, draft.stdin.is_some()),
             ("outputs", !draft.outputs.is_empty()),
             ("interactive", draft.interactive),
@@ -184,6 +191,10 @@ impl Rules<'_> {
         limits.wall_ms = limits.wall_ms.or(time(own.wall_ms, most.wall_ms));
         limits.memory_kb = limits.memory_kb.or(own.memory_kb);
         limits.output_kb = limits.output_kb.or(own.output_kb);
+        limits.stack_kb = limits.stack_kb.or(own.stack_kb);
+        limits.processes = limits.processes.or(own.processes);
+        limits.open_files = limits.open_files.or(own.open_files);
+        limits.file_kb = limits.file_kb.or(own.file_kb);
     }
 
     /// Applies the limits of a problem to a submission, unless it has its own.

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_ledger::{FileHash, IdempotencyKey, JobSpec, Problem, RULES_FILES, StoredContent, View};
+use quorun_ledger::{
+    FileHash, IdempotencyKey, JobSpec, Problem, RULES_FILES, RULES_KEEPING, StoredContent, View,
+};
 
 use super::draft::{Data, Draft, ProblemDraft};
 use super::error::{Error, Invalid, InvalidKind};
@@ -218,7 +220,7 @@ impl Submissions {
     }
 
     /// Completes a job that has passed [`Rules::check`] with what only the ledger knows: the sizes
-    /// of its stored files, and whether all nodes can record the order of its output.
+    /// of its stored files, and whether all nodes know its options for the output.
     ///
     /// # Errors
     /// Returns an error if the caller does not have one of the files, unless a job with this key
@@ -230,10 +232,12 @@ impl Submissions {
         key: Option<&'a IdempotencyKey>,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            if spec.output_order {
-                // A result without the order is better than none during an upgrade.
+            if spec.output_order || spec.buffered {
+                // A result without these is better than none during an upgrade.
                 let counters = ledger::read_few(&self.inner.consensus, View::counters).await;
-                spec.output_order = counters.map_err(jobs::Error::from)?.rules >= RULES_FILES;
+                let rules = counters.map_err(jobs::Error::from)?.rules;
+                spec.output_order &= rules >= RULES_FILES;
+                spec.buffered &= rules >= RULES_KEEPING;
             }
             let found = self.find_files(caller, spec.stored_files_mut()).await;
             if let Err(Error::Invalid(invalid)) = &found
@@ -302,6 +306,16 @@ impl Submissions {
             // Clients send an empty title for none.
             draft.title.take_if(|title| title.is_empty());
             let mut manifest = self.rules().problem(draft)?;
+            // An older node could not read the manifest.
+            let is_known = ledger::has_rules(
+                &self.inner.consensus,
+                manifest.judging.needed_rules().max(RULES_FILES),
+            );
+            if !is_known.await.map_err(jobs::Error::from)? {
+                return Err(jobs::Error::OlderNodes.into());
+            }
+            let counters = ledger::read_few(&self.inner.consensus, View::counters).await;
+            manifest.restrict_to(counters.map_err(jobs::Error::from)?.rules);
             self.find_files(caller, manifest.stored_files_mut()).await?;
             let problems = &self.inner.problems;
             Ok(problems

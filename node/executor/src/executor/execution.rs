@@ -1,7 +1,7 @@
 //! Runs a job to its end, if necessary in several sandboxes and with several tries.
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::JobResult;
+use quorun_ledger::job::{JobResult, Outcome, Output, Party, Reason};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -10,6 +10,7 @@ use crate::backend::Backend;
 use crate::health::Unavailable;
 use crate::input::{Input, Interaction};
 use crate::job_run::{self, Helpers, JobRun, NextStep};
+use crate::judging::calls::harness;
 use crate::judging::cases::Cases;
 use crate::judging::judge::Judge;
 use crate::output_log::OutputLog;
@@ -76,6 +77,11 @@ impl Executor {
                 added.map_err(|reason| Unavailable { reason })?;
                 None
             };
+            if let Err(message) = harness::install(&mut task) {
+                let outcome = Outcome::failed(Party::Program.failed(Reason::NotStarted), message);
+                let output = Output::default();
+                return Ok(job_run::with_summary(&task, JobResult { outcome, output }));
+            }
             let task = &*java::arranged(&task);
             let _slot = self.slots.take();
             let result = self.run_with_retries(task, &mut io).await?;
@@ -285,6 +291,7 @@ impl Executor {
                     .interrupted(task, lease, interrupted, output)
                     .await
                 {
+                    Ok(_) if job_run.stop_sharing() => {}
                     Ok(result) => {
                         if let Some(result) = job_run.case_ended(result, None).await {
                             return RunResult::finished(result);

@@ -225,6 +225,7 @@ impl<'a> Cases<'a> {
         };
         if let Some(checked) = checked {
             ended.score = checked.score;
+            ended.returned = checked.returned;
             ended.checker = checked.checker_message;
             ended.team_message = checked.team_message;
             let worth = self.groups.worth(case);

@@ -188,6 +188,7 @@ impl<'a> Judge<'a> {
             data.extend(self.feedback.files());
         }
         RunParams {
+            collect: None,
             stdin: Content::default(),
             limits: self.task.spec.limits,
             args: args.to_vec(),

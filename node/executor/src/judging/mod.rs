@@ -16,12 +16,13 @@
 //!    program with its input and limits.
 //! 3. **Classify.** [`verdict`](crate::verdict) turns the warden's report into an outcome. A program
 //!    that has exceeded a limit or failed has its verdict now, and its output is not checked.
-//! 4. **Check,** in one of three ways:
+//! 4. **Check,** in one of four ways:
 //!    - A [`built_in`] checker compares the output with the expected one, in the node's own process.
 //!    - A checker that is a program runs afterwards in a sandbox of its own. [`judge`] runs it, and
 //!      reads its exit code and files by the protocol of testlib or Kattis.
 //!    - An interactor runs in its own sandbox at the same time, and [`interaction`] relays between
 //!      the two.
+//!    - With [`calls`], a harness reports what a function has returned, and the node compares that.
 //!
 //!    A checker or interactor can ask for further [`passes`], which repeat steps 2 to 4 with an input
 //!    of its making.
@@ -47,13 +48,14 @@
 //!
 //! # Invariants
 //!
-//! - Expected outputs, the checker and its files never enter the program's sandbox.
+//! - Expected outputs and values, the checker and its files never enter the program's sandbox.
 //! - The output of a test case is not streamed, because the case may be hidden.
 //! - Results do not depend on how many cases run at once. [Spare slots](crate::spare) can run later
 //!   cases early, but results are recorded in the order of the cases, and one that would have been
 //!   skipped counts as skipped.
 
 pub(crate) mod built_in;
+pub(crate) mod calls;
 pub(crate) mod cases;
 pub(crate) mod interaction;
 pub(crate) mod judge;

@@ -61,7 +61,16 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             Checker::Interactor(program) => {
                 request.interactor = Some(Box::new(interactor(program)));
             }
-            other => request.checker = Some(checker(other)),
+            // The cases keep the form with `stdin` and `expected`, in which no client rounds a number.
+            Checker::Calls(calls) => {
+                let is_function = calls.function.is_some();
+                request.function.clone_from(&calls.function);
+                request.setup = (!is_function).then(|| calls.setup.clone());
+                request.tolerance = is_function.then(|| calls.tolerance.get());
+                request.any_order = calls.any_order;
+                request.share_process = calls.share_process;
+            }
+            other => request.checker = checker(other),
         }
         let groups = spec.groups.iter().map(|own| group(own, &spec.groups));
         request.groups = (!spec.groups.is_empty()).then(|| BoundedVec(groups.collect()));
@@ -124,6 +133,7 @@ fn test(case: &TestCase, groups: &[TestGroup]) -> TestRequest {
         args: BoundedVec(case.args.clone()),
         files: (!case.files.is_empty()).then(|| files(&case.files)),
         checker_args: case.checker_args.clone().map(BoundedVec),
+        ..TestRequest::default()
     }
 }
 
@@ -156,11 +166,12 @@ fn interactor(program: &CheckerProgram) -> InteractorRequest {
     }
 }
 
-fn checker(checker: &Checker) -> CheckerRequest {
+fn checker(checker: &Checker) -> Option<CheckerRequest> {
     let object = match checker {
-        Checker::Lines => return CheckerRequest::Name("lines".to_owned()),
-        Checker::Exact => return CheckerRequest::Name("exact".to_owned()),
-        Checker::Tokens => return CheckerRequest::Name("tokens".to_owned()),
+        Checker::Calls(_) => return None,
+        Checker::Lines => return Some(CheckerRequest::Name("lines".to_owned())),
+        Checker::Exact => return Some(CheckerRequest::Name("exact".to_owned())),
+        Checker::Tokens => return Some(CheckerRequest::Name("tokens".to_owned())),
         Checker::Floats { absolute, relative } => CheckerObject {
             kind: "floats".to_owned(),
             absolute: Some(absolute.get()),
@@ -194,7 +205,7 @@ fn checker(checker: &Checker) -> CheckerRequest {
             ..CheckerObject::default()
         },
     };
-    CheckerRequest::Object(Box::new(object))
+    Some(CheckerRequest::Object(Box::new(object)))
 }
 
 #[cfg(test)]

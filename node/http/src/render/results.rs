@@ -194,6 +194,7 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
         ..TestResult::default()
     };
     if !secret {
+        shown.returned.clone_from(&result.returned);
         (shown.stdout, shown.stdout_base64) = show.encoding.output(&result.stdout);
         (shown.stderr, shown.stderr_base64) = show.encoding.output(&result.stderr);
         shown.truncated = Some(Truncated {

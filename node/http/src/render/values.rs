@@ -74,6 +74,7 @@ pub fn cause(outcome: &Outcome) -> Option<Cause> {
         Reason::SyntaxError => words::Reason::SyntaxError,
         Reason::WrongAnswer => words::Reason::WrongAnswer,
         Reason::LongAnswer => words::Reason::LongAnswer,
+        Reason::EndedEarly => words::Reason::EndedEarly,
         Reason::NotCompiled => words::Reason::NotCompiled,
         Reason::InvalidResult => words::Reason::InvalidResult,
         Reason::Internal => words::Reason::Internal,

@@ -89,6 +89,8 @@ pub enum Reason {
     WrongAnswer,
     /// The output of the program is longer than the part that is compared.
     LongAnswer,
+    /// The program ended without an error, but before its function or assertion did.
+    EndedEarly,
     /// The checker or interactor could not be compiled.
     NotCompiled,
     /// The checker or interactor gave a result that its protocol does not allow.

@@ -187,6 +187,28 @@ pub enum Checker {
     Words(Words),
     /// Runs a program supplied by the submitter that talks to the tested program while both run.
     Interactor(Box<CheckerProgram>),
+    /// Calls a function of the program or runs assertions, and ignores the output.
+    Calls(Box<Calls>),
+}
+
+/// Options of test cases that call a function or are assertions. The `stdin` of such a case has the
+/// arguments in JSON or the assertion, and `expected` has the function's value in JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Calls {
+    /// Name of the function, such as `Solution.twoSum`. `None` for assertions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub function: Option<String>,
+    /// Code that runs between the program and the assertions.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub setup: String,
+    /// Maximum difference between a returned number and the expected one.
+    pub tolerance: Tolerance,
+    /// Accepts the items of a returned list in any order.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub any_order: bool,
+    /// Lets test cases run in the same process.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub share_process: bool,
 }
 
 /// Options of a comparison word by word.
@@ -232,6 +254,15 @@ impl Checker {
         }
     }
 
+    /// Returns the options of calls, if the test cases are calls.
+    #[must_use]
+    pub fn calls(&self) -> Option<&Calls> {
+        match self {
+            Self::Calls(calls) => Some(calls),
+            _ => None,
+        }
+    }
+
     /// Returns the size of the payload in bytes, without its encoding.
     pub(crate) fn payload_size(&self) -> usize {
         let program = self.program().into_iter();
@@ -243,6 +274,7 @@ impl Checker {
                     .sum();
                 files + program.args.iter().map(String::len).sum::<usize>()
             })
+            .chain(self.calls().map(|calls| calls.setup.len()))
             .sum()
     }
 }
@@ -329,6 +361,9 @@ pub struct TestResult {
     /// True if the case was not run because of its groups. Its outcome has no meaning then.
     #[serde(default, skip_serializing_if = "is_false")]
     pub skipped: bool,
+    /// Beginning of the value that the function has returned, in JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub returned: Option<String>,
 }
 
 impl TestResult {
@@ -349,6 +384,7 @@ impl TestResult {
             team_message: None,
             points: None,
             skipped: false,
+            returned: None,
         }
     }
 

@@ -62,6 +62,7 @@ impl Verdict {
                 Reason::FileSize
                 | Reason::Processes
                 | Reason::Sockets
+                | Reason::EndedEarly
                 | Reason::Signal(_)
                 | Reason::ExitCode
                 | Reason::NotStarted => Self::RuntimeError,

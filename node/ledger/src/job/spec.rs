@@ -126,6 +126,9 @@ pub struct JobSpec {
     /// True if the result needs the [order](crate::Output::order) of the output.
     #[serde(default, skip_serializing_if = "is_false")]
     pub output_order: bool,
+    /// True if nobody watches the program's output, so that it may be buffered.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub buffered: bool,
     /// Hosts that the programs can reach, those of the language included: `pypi.org`,
     /// `*.example.com`, `host:8080`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

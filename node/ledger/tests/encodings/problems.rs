@@ -39,6 +39,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             judging: judged_spec(),
             languages: vec!["c".to_owned()],
             answers: true,
+            drivers: false,
         }),
         "store-problem" => encode(&Command::StoreProblem {
             owner,

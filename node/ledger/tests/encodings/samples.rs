@@ -11,11 +11,11 @@ use quorun_ledger::{
 };
 
 use super::values::{
-    checked_by, compiled_spec, complete_with_files, connected_definition, connected_output,
-    connected_submit, contest_output, contest_spec, demanding_definition, demanding_submit, floats,
-    fresh_spec, full_attempt, full_complete, full_definition, full_result, full_settings,
-    full_spec, full_submit, judged_complete, judged_spec, labelled_up, lived, owned_submit,
-    templated_definition, words,
+    calls_spec, checked_by, compiled_spec, complete_with_files, connected_definition,
+    connected_output, connected_submit, contest_output, contest_spec, demanding_definition,
+    demanding_submit, floats, fresh_spec, full_attempt, full_complete, full_definition,
+    full_result, full_settings, full_spec, full_submit, judged_complete, judged_spec, labelled_up,
+    lived, owned_submit, templated_definition, words,
 };
 use super::{problems, rejudgings, sessions};
 use crate::common::{
@@ -77,6 +77,7 @@ pub fn sample(name: &str) -> Result<Vec<u8>, Box<dyn Error>> {
         "floats-spec" => encode(&checked_by(floats())),
         "words-spec" => encode(&checked_by(words())),
         "contest-spec" => encode(&contest_spec()),
+        "calls-spec" => encode(&calls_spec()),
         "contest-output" => encode(&contest_output()),
         "compiled-spec" => encode(&compiled_spec()),
         "compiled-job" => {

@@ -143,6 +143,22 @@ pub fn judged_spec() -> JobSpec {
     }
 }
 
+/// A submission with the options of calls, and with buffered output.
+pub fn calls_spec() -> JobSpec {
+    let calls = quorun_ledger::Calls {
+        function: Some("f".to_owned()),
+        setup: "s".to_owned(),
+        tolerance: Tolerance::new(0.5).expect("a tolerance"),
+        any_order: true,
+        share_process: true,
+    };
+    JobSpec {
+        checker: Checker::Calls(Box::new(calls)),
+        buffered: true,
+        ..spec("python")
+    }
+}
+
 /// A submission with the fields of contest problems.
 pub fn contest_spec() -> JobSpec {
     let words = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();

@@ -28,6 +28,8 @@ pub(crate) struct CheckResult {
     pub(crate) points: Option<Points>,
     /// Input of another pass, if the checker asks for one. The verdict is that of the last pass.
     pub(crate) next_pass: Option<Bytes>,
+    /// Value that the function has returned.
+    pub(crate) returned: Option<String>,
 }
 
 impl CheckResult {
@@ -43,6 +45,7 @@ impl CheckResult {
             team_message: None,
             points: None,
             next_pass: None,
+            returned: None,
         }
     }
 

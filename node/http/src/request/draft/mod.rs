@@ -16,7 +16,7 @@ use quorun_api::submission::{
     TestsRequest,
 };
 use quorun_engine::submission::{
-    Data, Draft, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest, Invalid,
+    Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest, Invalid,
     ProblemDraft,
 };
 use quorun_ledger::{Callback, CallbackFormat, Commands, Secret};
@@ -45,6 +45,13 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
             passes: request.passes,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
+            calls: DraftCalls {
+                function: request.function,
+                setup: request.setup,
+                tolerance: request.tolerance,
+                any_order: request.any_order,
+                share_process: request.share_process,
+            },
         },
         outputs: request.outputs.0,
         args: request.args.0,
@@ -66,6 +73,7 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         requires: request.requires.0,
         network: request.network.0,
         output_order: false,
+        buffered: false,
     })
 }
 
@@ -85,6 +93,13 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
             passes: request.passes,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
+            calls: DraftCalls {
+                function: request.function,
+                setup: request.setup,
+                tolerance: request.tolerance,
+                any_order: request.any_order,
+                share_process: request.share_process,
+            },
         },
         limits: request.limits,
         time_factors: request.time_factors.0,
@@ -140,6 +155,9 @@ fn test(prefix: &str, test: TestRequest) -> Result<DraftTest, Invalid> {
         name: test.name,
         stdin: stdin.decode(prefix, "stdin", "stdin_sha256")?,
         expected: expected.decode(prefix, "expected", "expected_sha256")?,
+        arguments: test.arguments.map(|json| json.get().to_owned()),
+        returns: test.returns.map(|json| json.get().to_owned()),
+        assertion: test.assertion,
         weight: test.weight,
         hidden: test.hidden,
         cpu_ms: test.limits.cpu_ms,

@@ -18,6 +18,11 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         groups,
         parallel,
         passes,
+        function,
+        tolerance,
+        any_order,
+        setup,
+        share_process,
         requires,
         stop_on_failure,
         ..
@@ -27,6 +32,10 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         wall_ms,
         memory_kb,
         output_kb,
+        stack_kb,
+        processes,
+        open_files,
+        file_kb,
         source_kb,
         time_factors,
     } = &manifest.limits;
@@ -46,12 +55,20 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         groups,
         parallel,
         passes,
+        function,
+        tolerance,
+        any_order,
+        setup,
+        share_process,
         limits: LimitsRequest {
             cpu_ms: *cpu_ms,
             wall_ms: *wall_ms,
             memory_kb: *memory_kb,
             output_kb: *output_kb,
-            ..LimitsRequest::default()
+            stack_kb: *stack_kb,
+            processes: *processes,
+            open_files: *open_files,
+            file_kb: *file_kb,
         },
         time_factors: BoundedMap(factors.collect()),
         source_kb: *source_kb,
@@ -92,7 +109,12 @@ mod tests {
         });
         let talking = json!({ "tests": [{}], "interactor": program, "passes": 2, "parallel": 4 });
         let checked = json!({ "tests": [{}], "checker": { "type": "program", "language": "python", "source": "x" } });
-        for problem in [rich, talking, checked] {
+        let called = json!({
+            "function": "f", "tolerance": 0.5, "any_order": true, "share_process": true,
+            "tests": [{ "arguments": [1], "returns": null }],
+        });
+        let asserted = json!({ "tests": [{ "assertion": "assert f()" }] });
+        for problem in [rich, talking, checked, called, asserted] {
             let stored = |request: &serde_json::Value| {
                 let request: ProblemRequest = serde_json::from_value(request.clone()).unwrap();
                 let title = request.title.clone();

@@ -1,0 +1,167 @@
+//! Harnesses (`sandbox/harness`), and how each becomes the program that a task starts.
+
+use quorun_ledger::Language;
+use quorun_ledger::job::{Calls, JobSpec};
+use quorun_ledger::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
+use quorun_text::values::Value;
+
+use super::file;
+use super::wrappers::{self, Target};
+use crate::java;
+use crate::task::Task;
+
+/// Returns the name of a harness in the job's folder, and its source.
+macro_rules! harness {
+    ($name:literal) => {
+        (
+            concat!("__quorun__/", $name),
+            include_str!(concat!("../../../../../sandbox/harness/", $name)),
+        )
+    };
+}
+
+/// A family of languages that has a harness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Family {
+    Python,
+    Node,
+    Ruby,
+    Java,
+    Cpp,
+    Go,
+    Rust,
+}
+
+impl Family {
+    /// Finds the family by the extension of the source, so that other versions and images have one too.
+    fn of(language: &Language, calls: &Calls) -> Result<Self, String> {
+        let extension = language.source.rsplit('.').next().unwrap_or_default();
+        let is_named = program_word(language).is_some();
+        let is_compiled = calls.function.is_some() && language.compile.is_some();
+        let name = &language.name;
+        match extension {
+            "py" if is_named => Ok(Self::Python),
+            "js" | "ts" if is_named => Ok(Self::Node),
+            "rb" if is_named => Ok(Self::Ruby),
+            "java" if is_compiled && is_named => Ok(Self::Java),
+            "cpp" if is_compiled => Ok(Self::Cpp),
+            "go" if is_compiled => Ok(Self::Go),
+            "rs" if is_compiled => Ok(Self::Rust),
+            _ if calls.function.is_some() => Err(format!(
+                "functions can be tested in Python, JavaScript, TypeScript, Java, C++, Go, Rust and Ruby, not in {name}"
+            )),
+            _ => Err(format!(
+                "assertions can be run in Python, JavaScript, TypeScript and Ruby, not in {name}"
+            )),
+        }
+    }
+}
+
+/// Checks that programs of a language can be tested with these calls.
+///
+/// # Errors
+/// Returns a message that names the languages that can.
+pub fn check_language(language: &Language, calls: &Calls) -> Result<(), String> {
+    Family::of(language, calls).map(drop)
+}
+
+/// Returns the place of the word that names the program in the run command.
+fn program_word(language: &Language) -> Option<usize> {
+    let mut words = language.run.iter();
+    words.position(|word| word == SOURCE_PLACEHOLDER || word.starts_with(STEM_PLACEHOLDER))
+}
+
+/// Lets a task with calls start its harness. Returns the reason if that is not possible.
+pub(crate) fn install(task: &mut Task) -> Result<(), String> {
+    let Some(calls) = task.spec.checker.calls() else {
+        return Ok(());
+    };
+    let family = Family::of(&task.language, calls)?;
+    let place = program_word(&task.language).unwrap_or_default();
+    let function = calls.function.clone();
+    let target = Target::new(function.as_deref().unwrap_or_default());
+    let names = function.as_ref().map(|_| target.paths().join(","));
+    task.spec.args.insert(0, names.unwrap_or_default());
+    let (name, source) = match family {
+        Family::Python if function.is_some() => harness!("call.py"),
+        Family::Python => harness!("check.py"),
+        Family::Node => harness!("call.cjs"),
+        Family::Ruby => harness!("call.rb"),
+        Family::Java => harness!("Call.java"),
+        Family::Cpp => harness!("call.hpp"),
+        Family::Go => harness!("call.go"),
+        Family::Rust => harness!("call.rs"),
+    };
+    let spec = &mut task.spec;
+    let folder = spec
+        .entrypoint
+        .rfind('/')
+        .map_or("", |end| &spec.entrypoint[..=end]);
+    let (folder, path) = (
+        folder.to_owned(),
+        "../".repeat(folder.matches('/').count()) + name,
+    );
+    spec.files.push(file(name, source));
+    match family {
+        // A template forks only for the entrypoint.
+        Family::Python => {
+            let program = std::mem::replace(&mut spec.entrypoint, name.to_owned());
+            spec.args.insert(0, program);
+        }
+        // The entrypoint stays, because its syntax is checked after a failure.
+        Family::Node | Family::Ruby => {
+            task.language.run.insert(place, name.to_owned());
+            task.language.zygote.clear();
+        }
+        Family::Java => {
+            rewrite(spec, wrappers::java)?;
+            name.clone_into(&mut spec.entrypoint);
+            *task = java::arranged(task).into_owned();
+            let names = task
+                .spec
+                .files
+                .iter()
+                .map(|file| format!("./{}", file.name));
+            let sources = Vec::from_iter(names.filter(|name| name.ends_with(".java")));
+            task.spec.compile_args.extend(sources);
+        }
+        Family::Cpp => {
+            let (count, name) = (argument_count(spec), spec.entrypoint.clone());
+            rewrite(spec, |text| {
+                wrappers::cpp(text, &name, &path, &target, count)
+            })?;
+        }
+        Family::Go => {
+            rewrite(spec, |text| wrappers::go(text, &target))?;
+            // Go compiles one folder, and leaves out names that begin with an underscore.
+            spec.files
+                .push(file(&format!("{folder}quorun-call.go"), source));
+        }
+        Family::Rust => rewrite(spec, |text| wrappers::rust(text, &path, &target))?,
+    }
+    Ok(())
+}
+
+/// Replaces the text of the entrypoint.
+fn rewrite(spec: &mut JobSpec, change: impl FnOnce(&str) -> String) -> Result<(), String> {
+    let name = &spec.entrypoint;
+    let source = spec
+        .files
+        .iter_mut()
+        .find(|file| file.name == *name && file.content.stored().is_none());
+    let source = source.ok_or_else(|| format!("{name} is too large for a test of its function"))?;
+    let text = String::from_utf8_lossy(source.content.inline());
+    *source = file(name, change(text.trim_start_matches('\u{feff}')));
+    Ok(())
+}
+
+/// Returns the number of arguments in the first case that is part of the job.
+fn argument_count(spec: &JobSpec) -> usize {
+    /// No function has more parameters, and the generated code grows with them.
+    const MOST: usize = 32;
+    let mut lists = spec.tests.iter().map(|case| case.stdin.inline());
+    match lists.find(|json| !json.is_empty()).map(Value::parse) {
+        Some(Ok(Value::List(arguments))) => arguments.len().min(MOST),
+        _ => 0,
+    }
+}

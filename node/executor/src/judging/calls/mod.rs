@@ -1,0 +1,308 @@
+//! Test cases that call a function of the program, or assert something about it.
+//!
+//! A [`harness`] in the program's language loads the program and makes the calls. It shares the
+//! program's process, so the node trusts nothing that it reports: it gets the arguments but never the
+//! expected values, and the warden enforces the limits.
+//!
+//! # Protocol
+//!
+//! The harness reads its cases from stdin, separated by NUL: lists of arguments in JSON, or the code of
+//! assertions. For each it appends a line, its *record*, to a file that the warden collects:
+//!
+//! | record | function | assertion |
+//! | --- | --- | --- |
+//! | `=…` | the returned value, in JSON | its proof: a random word, from a file that the harness has removed |
+//! | `!…` | why the value is no JSON | why it has failed |
+//! | `?…` | why it cannot be called | |
+//!
+//! An exception ends the process as it would without a harness. A case without a record has failed,
+//! whatever the exit code.
+//!
+//! # Shared processes
+//!
+//! Several cases can share a run, which has the limits of a single one. If the run ends early, the next
+//! one begins with the first case that has no record. So only the first case of a run can be blamed for
+//! its end, and each run decides at least one case. After each case the harness prints a separator, by
+//! which the node divides the output.
+
+pub(crate) mod harness;
+mod wrappers;
+
+use std::hash::{BuildHasher, RandomState};
+
+use bytes::Bytes;
+use quorun_ledger::job::{
+    Calls, Cause, JobResult, Outcome, Output, Party, Reason, TestCase, Verdict,
+};
+use quorun_ledger::{Content, SourceFile};
+use quorun_text::values::Value;
+use quorun_warden::protocol::Collect;
+
+use super::built_in;
+use super::cases::{beginning, is_over};
+use super::judge::CheckResult;
+use crate::program::RunParams;
+use crate::task::{self, Task};
+
+const RECORDS: &str = "__quorun__/records";
+const PROOFS: &str = "__quorun__/proofs";
+const SETUP: &str = "__quorun__/setup";
+const SEPARATOR: &[u8] = b"\0\x1e";
+
+/// Maximum size of the arguments and expected values of the cases that share a run, in bytes.
+const MAX_SHARED: u64 = 1 << 20;
+/// Maximum length of a returned value or a message in a result, in bytes.
+const MAX_QUOTE: usize = 1 << 10;
+
+/// The test cases of one run.
+#[derive(Debug)]
+pub(crate) struct Batch<'a> {
+    task: &'a Task,
+    calls: &'a Calls,
+    cases: &'a [TestCase],
+    /// Key of the proofs.
+    random: RandomState,
+}
+
+impl<'a> Batch<'a> {
+    /// Returns the cases of the run that begins with the case `first`, if the task has calls.
+    pub(crate) fn new(task: &'a Task, first: usize, may_share: bool) -> Option<Self> {
+        let calls = task.spec.checker.calls()?;
+        let rest = task.spec.tests.get(first..)?;
+        let (first, mut size) = (rest.first()?, 0);
+        let shared = rest.iter().take_while(|case| {
+            size += case.stdin.size() + case.expected.as_ref().map_or(0, Content::size);
+            may_share && calls.share_process && size <= MAX_SHARED && can_share(first, case)
+        });
+        Some(Self {
+            task,
+            calls,
+            cases: &rest[..shared.count().max(1)],
+            random: RandomState::new(),
+        })
+    }
+
+    pub(crate) const fn is_shared(&self) -> bool {
+        self.cases.len() > 1
+    }
+
+    fn proof(&self, case: usize) -> String {
+        format!("{:016x}", self.random.hash_one(case))
+    }
+
+    /// Returns the maximum size of all records, in bytes.
+    fn room(&self) -> u64 {
+        let expected = self.cases.iter().flat_map(|case| &case.expected);
+        task::compared_bytes(&self.task.spec.limits, expected.map(Content::size).sum())
+    }
+
+    /// Turns the parameters of the first case's run into those of the batch.
+    pub(crate) fn adapt(&self, params: &mut RunParams) {
+        if self.is_shared() {
+            let inputs = Vec::from_iter(self.cases.iter().map(|case| case.stdin.inline()));
+            params.stdin = Bytes::from(inputs.join(&0)).into();
+        }
+        if self.calls.function.is_none() {
+            let proofs = Vec::from_iter((0..self.cases.len()).map(|case| self.proof(case)));
+            params.data.push(file(PROOFS, proofs.join("\n")));
+            params.data.push(file(SETUP, self.calls.setup.clone()));
+        }
+        params.compared = None;
+        params.collect = Some(Collect {
+            names: vec![RECORDS.to_owned()],
+            bytes: self.room(),
+            whole_bytes: 0,
+        });
+    }
+
+    /// Returns the results of the cases that a run has decided, from the first on. The error says which
+    /// stored file cannot be read.
+    pub(crate) async fn results(
+        &self,
+        mut run: JobResult,
+    ) -> Result<Vec<(JobResult, Option<CheckResult>)>, String> {
+        let file = run.output.files.pop().unwrap_or_default();
+        // A failure belongs to the last case at the latest.
+        let most = match run.outcome.verdict {
+            Verdict::Accepted => self.cases.len(),
+            verdict if is_over(verdict) => return Ok(vec![(run, None)]),
+            _ => self.cases.len() - 1,
+        };
+        let lines = file.content.split_inclusive(|byte| *byte == b'\n');
+        let records = lines.map_while(|line| line.strip_suffix(b"\n")).take(most);
+        let mut results = Vec::new();
+        for (n, record) in records.enumerate() {
+            let checked = self.check(n, file.content.slice_ref(record)).await?;
+            results.push((self.take_share(&mut run), Some(checked)));
+        }
+        if results.is_empty() {
+            let checked = self.without_record(run.outcome.verdict, file.truncated);
+            results.push((run, checked));
+        }
+        if let Some(fault) = self.invalid_arguments().await? {
+            results[0].1 = Some(fault);
+        }
+        Ok(results)
+    }
+
+    /// Takes the next case's part of a run: its own output, and the figures of the whole process.
+    fn take_share(&self, run: &mut JobResult) -> JobResult {
+        if !self.is_shared() {
+            return run.clone();
+        }
+        let (stdout, stdout_truncated) = take_output(&mut run.output.stdout);
+        let (stderr, stderr_truncated) = take_output(&mut run.output.stderr);
+        JobResult {
+            outcome: Outcome {
+                exit_code: Some(0),
+                signal: None,
+                ..run.outcome.clone()
+            },
+            output: Output {
+                stdout,
+                stderr,
+                stdout_truncated,
+                stderr_truncated,
+                ..Output::default()
+            },
+        }
+    }
+
+    /// Explains why the first case has no record, unless the run's own verdict does.
+    fn without_record(&self, verdict: Verdict, is_cut: bool) -> Option<CheckResult> {
+        if is_cut {
+            let message = format!(
+                "returned more than the {} KiB that are compared",
+                self.room() / 1024
+            );
+            return Some(CheckResult::failed(
+                Party::Program.failed(Reason::LongAnswer),
+                message,
+            ));
+        }
+        let message = match self.calls.function {
+            Some(_) => "the program ended before the function returned",
+            None => "the program ended before the end of the assertion",
+        };
+        let cause = Party::Program.failed(Reason::EndedEarly);
+        (verdict == Verdict::Accepted).then(|| CheckResult::failed(cause, message))
+    }
+
+    /// Checks arguments in a stored file, which the submission has only named.
+    async fn invalid_arguments(&self) -> Result<Option<CheckResult>, String> {
+        let (
+            Some(_),
+            [
+                TestCase {
+                    stdin: stored @ Content::Stored(_),
+                    ..
+                },
+            ],
+        ) = (&self.calls.function, self.cases)
+        else {
+            return Ok(None);
+        };
+        let json = self.task.files.read(stored).await?;
+        let error = built_in::compute(json.len(), move || check_arguments(&json).err());
+        Ok(error
+            .await
+            .flatten()
+            .map(|error| broken_test(format!("the list of arguments {error}"))))
+    }
+
+    async fn check(&self, n: usize, mut record: Bytes) -> Result<CheckResult, String> {
+        let kind = record.split_to(record.len().min(1));
+        let failed = |reason, message: &str| CheckResult {
+            checker_message: Some(quote(&record)),
+            ..CheckResult::failed(Party::Program.failed(reason), message)
+        };
+        Ok(match (&kind[..], self.calls.function.is_some()) {
+            (b"=", true) => self.compare(&self.cases[n], record).await?,
+            (b"!", true) => failed(Reason::WrongAnswer, "the returned value is no JSON"),
+            (b"?", true) => failed(Reason::NotStarted, "the function cannot be called"),
+            (b"=", false) if record == self.proof(n) => CheckResult::judged(true),
+            (b"!", false) => failed(Reason::WrongAnswer, "the assertion has failed"),
+            _ => failed(Reason::WrongAnswer, "the program has forged its result"),
+        })
+    }
+
+    async fn compare(&self, case: &TestCase, json: Bytes) -> Result<CheckResult, String> {
+        let expected = self
+            .task
+            .files
+            .read(&case.expected.clone().unwrap_or_default())
+            .await?;
+        let returned = Some(quote(&json));
+        let (tolerance, any_order) = (self.calls.tolerance.get(), self.calls.any_order);
+        let checked = built_in::compute(json.len() + expected.len(), move || {
+            match (Value::parse(&expected), Value::parse(&json)) {
+                (Err(error), _) => broken_test(format!("the expected value {error}")),
+                // The program chooses the error's position, which could give away a hidden case.
+                (_, Err(error)) => CheckResult {
+                    checker_message: Some(format!("it {error}")),
+                    ..CheckResult::failed(
+                        Cause::WRONG_ANSWER,
+                        "the returned value cannot be compared",
+                    )
+                },
+                (Ok(expected), Ok(found)) => {
+                    CheckResult::judged(expected.accepts(found, tolerance, any_order))
+                }
+            }
+        });
+        let checked = checked
+            .await
+            .ok_or("the returned value could not be compared")?;
+        Ok(CheckResult {
+            returned,
+            ..checked
+        })
+    }
+}
+
+/// Validates the arguments of a function.
+///
+/// # Errors
+/// Returns the rest of a sentence that begins with their name.
+pub fn check_arguments(json: &[u8]) -> Result<(), String> {
+    match Value::parse(json)? {
+        Value::List(_) => Ok(()),
+        _ => Err("should be a list with one item for each parameter".to_owned()),
+    }
+}
+
+/// Returns whether a case can run in the process of another. A visible case must not see a hidden one.
+fn can_share(first: &TestCase, case: &TestCase) -> bool {
+    (first.hidden, first.cpu_ms, first.wall_ms) == (case.hidden, case.cpu_ms, case.wall_ms)
+        && first.args == case.args
+        && first.files == case.files
+        && case.stdin.stored().is_none()
+}
+
+fn file(name: &str, content: impl Into<Bytes>) -> SourceFile {
+    SourceFile {
+        name: name.to_owned(),
+        content: Content::Inline(content.into()),
+    }
+}
+
+fn broken_test(message: String) -> CheckResult {
+    CheckResult::failed(Party::Checker.failed(Reason::InvalidResult), message)
+}
+
+/// Takes the output up to the next separator. Also returns whether its end is missing.
+fn take_output(rest: &mut Bytes) -> (Bytes, bool) {
+    match rest
+        .windows(SEPARATOR.len())
+        .position(|bytes| bytes == SEPARATOR)
+    {
+        Some(end) => (rest.split_to(end + SEPARATOR.len()).slice(..end), false),
+        None => (std::mem::take(rest), true),
+    }
+}
+
+fn quote(text: &Bytes) -> String {
+    let end = if text.len() > MAX_QUOTE { "…" } else { "" };
+    // A replacement character would take three bytes for one.
+    String::from_utf8_lossy(&beginning(text, MAX_QUOTE)).replace('\u{fffd}', "?") + end
+}

@@ -1,0 +1,229 @@
+package __quorun__;
+
+import java.io.*;
+import java.lang.reflect.*;
+import java.math.*;
+import java.util.*;
+
+/** Calls a method of a Java program for each test case. `judging::calls` in the executor describes the protocol. */
+public class Call {
+    /** A value that does not fit its type. */
+    static class Mismatch extends Exception {
+        Mismatch(String message) {
+            super(message);
+        }
+    }
+
+    /** JSON that the node has validated, and the position of the parser. */
+    static String text;
+    static int at;
+
+    /** Skips separators, and returns the next character. */
+    static char peek() {
+        while (" \t\r\n,:".indexOf(text.charAt(at)) >= 0) at++;
+        return text.charAt(at);
+    }
+
+    static Object parse() {
+        char first = peek();
+        int begin = at++;
+        if (first == '[') {
+            List<Object> items = new ArrayList<>();
+            while (peek() != ']') items.add(parse());
+            at++;
+            return items;
+        }
+        if (first == '{') {
+            Map<Object, Object> entries = new LinkedHashMap<>();
+            while (peek() != '}') entries.put(parse(), parse());
+            at++;
+            return entries;
+        }
+        if (first == '"') {
+            StringBuilder string = new StringBuilder();
+            for (char c; (c = text.charAt(at++)) != '"'; string.append(c)) {
+                if (c != '\\') continue;
+                int known = "bfnrt".indexOf(c = text.charAt(at++));
+                if (known >= 0) c = "\b\f\n\r\t".charAt(known);
+                else if (c == 'u') c = (char) Integer.parseInt(text.substring(at, at += 4), 16);
+            }
+            return string.toString();
+        }
+        while (" \t\r\n,]}".indexOf(text.charAt(at)) < 0) at++;
+        if (first == 'n') return null;
+        if (first == 't' || first == 'f') return first == 't';
+        return new BigDecimal(text.substring(begin, at));
+    }
+
+    static Class<?> classOf(Type type) {
+        if (type instanceof ParameterizedType generic) return classOf(generic.getRawType());
+        if (type instanceof GenericArrayType array) return classOf(array.getGenericComponentType()).arrayType();
+        if (type instanceof WildcardType wildcard) return classOf(wildcard.getUpperBounds()[0]);
+        return type instanceof Class<?> plain ? plain : Object.class;
+    }
+
+    static Type parameter(Type type, int n) {
+        return type instanceof ParameterizedType generic ? generic.getActualTypeArguments()[n] : Object.class;
+    }
+
+    static Object number(BigDecimal number, Class<?> wanted) {
+        if (wanted == int.class || wanted == Integer.class) return number.intValueExact();
+        if (wanted == long.class || wanted == Long.class) return number.longValueExact();
+        if (wanted == short.class || wanted == Short.class) return number.shortValueExact();
+        if (wanted == byte.class || wanted == Byte.class) return number.byteValueExact();
+        if (wanted == double.class || wanted == Double.class) return number.doubleValue();
+        if (wanted == float.class || wanted == Float.class) return number.floatValue();
+        if (wanted == BigInteger.class) return number.toBigIntegerExact();
+        if (wanted == BigDecimal.class) return number;
+        if (!wanted.isAssignableFrom(Number.class)) throw new ArithmeticException();
+        int bits = number.unscaledValue().bitLength();
+        return number(number, number.scale() != 0 ? double.class : bits < 32 ? int.class : bits < 64 ? long.class : BigInteger.class);
+    }
+
+    static Object convert(Object value, Type type) throws Mismatch {
+        Class<?> wanted = classOf(type);
+        if (wanted == Optional.class) return Optional.ofNullable(convert(value, parameter(type, 0)));
+        try {
+            if (value instanceof BigDecimal number) return number(number, wanted);
+            if (value instanceof List<?> items && wanted.isArray()) {
+                Type inner = type instanceof GenericArrayType array ? array.getGenericComponentType() : wanted.componentType();
+                Object array = Array.newInstance(wanted.componentType(), items.size());
+                for (int n = 0; n < items.size(); n++) Array.set(array, n, convert(items.get(n), inner));
+                return array;
+            }
+            if (value instanceof List<?> items) {
+                Collection<Object> made = new ArrayList<>();
+                if (!wanted.isInstance(made)) made = wanted.isAssignableFrom(LinkedList.class) ? new LinkedList<>() : new LinkedHashSet<>();
+                for (Object item : items) made.add(convert(item, parameter(type, 0)));
+                if (wanted.isInstance(made)) return made;
+            }
+            if (value instanceof Map<?, ?> entries && (wanted.isInstance(value) || wanted.isAssignableFrom(TreeMap.class))) {
+                Map<Object, Object> made = wanted.isInstance(value) ? new LinkedHashMap<>() : new TreeMap<>();
+                Class<?> keys = classOf(parameter(type, 0));
+                for (Map.Entry<?, ?> entry : entries.entrySet()) {
+                    Object key = Number.class.isAssignableFrom(keys) ? new BigDecimal((String) entry.getKey()) : entry.getKey();
+                    made.put(convert(key, keys), convert(entry.getValue(), parameter(type, 1)));
+                }
+                return made;
+            }
+            if (value instanceof String string && string.length() == 1 && (wanted == char.class || wanted == Character.class)) return string.charAt(0);
+            if (value == null ? !wanted.isPrimitive() : wanted.isInstance(value) || value instanceof Boolean && wanted == boolean.class) return value;
+        } catch (ArithmeticException | NumberFormatException outOfRange) {
+            // It is reported like any other mismatch.
+        }
+        throw new Mismatch("an argument does not fit the type " + type.getTypeName());
+    }
+
+    static void encode(Object value, StringBuilder out, int depth) throws Mismatch {
+        if (depth++ > 1000) throw new Mismatch("it contains itself, or is nested too deeply");
+        if ((value instanceof Double || value instanceof Float) && !Double.isFinite(((Number) value).doubleValue())) {
+            throw new Mismatch(value.toString());
+        } else if (value == null || value instanceof Boolean || value instanceof Number) {
+            out.append(value);
+        } else if (value instanceof CharSequence || value instanceof Character) {
+            out.append('"');
+            for (char c : value.toString().toCharArray()) {
+                if (c < ' ' || c == '"' || c == '\\') out.append("\\u").append(Integer.toHexString(0x10000 | c), 1, 5);
+                else out.append(c);
+            }
+            out.append('"');
+        } else if (value instanceof Optional<?> optional) {
+            encode(optional.orElse(null), out, depth);
+        } else if (value instanceof Collection<?> items) {
+            encode(items.toArray(), out, depth);
+        } else if (value.getClass().isArray()) {
+            out.append('[');
+            for (int n = 0; n < Array.getLength(value); n++) encode(Array.get(value, n), out.append(n > 0 ? "," : ""), depth);
+            out.append(']');
+        } else if (value instanceof Map<?, ?> entries) {
+            int begin = out.append('{').length();
+            for (Map.Entry<?, ?> entry : entries.entrySet()) {
+                encode(String.valueOf(entry.getKey()), out.append(out.length() > begin ? "," : ""), depth);
+                encode(entry.getValue(), out.append(':'), depth);
+            }
+            out.append('}');
+        } else {
+            throw new Mismatch("an object of the class " + value.getClass().getName());
+        }
+    }
+
+    /** Adds the top-level classes below a folder, with Solution first. */
+    static void findClasses(File folder, String prefix, List<Class<?>> found) throws ClassNotFoundException {
+        for (File file : new TreeSet<>(Arrays.asList(folder.listFiles()))) {
+            String name = prefix.concat(file.getName());
+            if (file.isDirectory() && !name.equals("__quorun__")) findClasses(file, name.concat("."), found);
+            if (name.endsWith(".class") && !name.contains("$")) {
+                found.add(file.getName().equals("Solution.class") ? 0 : found.size(), Class.forName(name.substring(0, name.length() - 6), false, Call.class.getClassLoader()));
+            }
+        }
+    }
+
+    /** Returns the methods with these names. Of those with one name, the public ones come first. */
+    static List<Method> findMethods(String[] names) throws ClassNotFoundException {
+        List<Class<?>> classes = new ArrayList<>();
+        findClasses(new File("."), "", classes);
+        List<Method> found = new ArrayList<>();
+        for (String name : names) {
+            int begin = found.size();
+            for (Class<?> owner : classes) {
+                for (Method method : owner.getDeclaredMethods()) {
+                    if (name.equals(method.getName()) || name.equals(String.join(".", owner.getSimpleName(), method.getName()))) {
+                        found.add(Modifier.isPublic(method.getModifiers()) ? begin++ : found.size(), method);
+                    }
+                }
+            }
+        }
+        return found;
+    }
+
+    /** Calls the first method that takes the arguments, and returns the record. */
+    static String call(List<Method> methods, List<?> given) throws ReflectiveOperationException {
+        String mismatch = null;
+        for (Method method : methods) {
+            Type[] types = method.getGenericParameterTypes();
+            Object[] arguments = new Object[types.length];
+            Object owner = null;
+            try {
+                if (types.length != given.size()) throw new Mismatch("it takes " + types.length + " arguments, and the test has " + given.size());
+                for (int n = 0; n < types.length; n++) arguments[n] = convert(given.get(n), types[n]);
+                if (!Modifier.isStatic(method.getModifiers())) {
+                    Constructor<?> constructor = method.getDeclaringClass().getDeclaredConstructor();
+                    constructor.setAccessible(true);
+                    owner = constructor.newInstance();
+                }
+            } catch (Mismatch | NoSuchMethodException error) {
+                if (mismatch == null) mismatch = error instanceof Mismatch ? error.getMessage() : "its class has no constructor without arguments";
+                continue;
+            }
+            method.setAccessible(true);
+            StringBuilder record = new StringBuilder("=");
+            try {
+                encode(method.invoke(owner, arguments), record, 0);
+                return record.toString();
+            } catch (Mismatch error) {
+                return "!" + error.getMessage();
+            }
+        }
+        return "?" + mismatch;
+    }
+
+    public static void main(String[] args) throws Throwable {
+        String[] cases = new String(System.in.readAllBytes(), "UTF-8").split("\0"), names = args[0].split(",");
+        List<Method> methods = findMethods(names);
+        try (OutputStream records = new FileOutputStream("__quorun__/records")) {
+            for (String arguments : cases) {
+                text = arguments;
+                at = 0;
+                String record = methods.isEmpty() ? "?the program has no function " + names[0] : call(methods, (List<?>) parse());
+                records.write(record.concat("\n").getBytes("UTF-8"));
+                for (PrintStream stream : new PrintStream[] {System.out, System.err}) {
+                    stream.print(cases.length > 1 ? "\0\036" : "");
+                    stream.flush();
+                }
+            }
+        } catch (InvocationTargetException error) {
+            throw error.getCause();
+        }
+        Runtime.getRuntime().halt(0);
+    }
+}

@@ -1,0 +1,133 @@
+"use strict";
+// Calls a function of a JavaScript program, or runs assertions about it. `judging::calls` in the executor describes the protocol.
+const { closeSync, openSync, readFileSync, unlinkSync, writeFileSync } = require("fs");
+const { createRequire } = require("module");
+const { resolve } = require("path");
+const { Script } = require("vm");
+
+// The program may replace these, or use their names.
+const { Array, JSON, Map, Number, Object, Promise, Set, String, console, process, setImmediate } = globalThis;
+Object.defineProperty(globalThis, "eval", { configurable: false, writable: false });
+const runScript = Function.prototype.call.bind(Script.prototype.runInThisContext);
+const run = (code, filename) => runScript(new Script(code, { filename }));
+
+class NotJson extends Error {}
+
+function encode(value, depth = 0) {
+  const inner = (item) => encode(item, depth + 1);
+  if (depth > 1000) throw new NotJson("it contains itself, or is nested too deeply");
+  if (value === undefined || value === null) return "null";
+  if (typeof value === "string") return JSON.stringify(value);
+  if (Number.isInteger(value) && !Number.isSafeInteger(value)) return String(BigInt(value));
+  if (typeof value === "boolean" || typeof value === "bigint" || Number.isFinite(value)) return String(value);
+  if (typeof value !== "object") throw new NotJson(typeof value === "number" ? String(value) : `a ${typeof value}`);
+  if (Array.isArray(value) || ArrayBuffer.isView(value) || value instanceof Set) return `[${Array.from(value, inner)}]`;
+  if (!(value instanceof Map) && ![null, Object.prototype].includes(Object.getPrototypeOf(value))) {
+    throw new NotJson(`an object of the class ${value.constructor?.name}`);
+  }
+  const entries = value instanceof Map ? [...value] : Object.entries(value);
+  return `{${entries.map(([key, item]) => `${JSON.stringify(String(key))}:${inner(item)}`)}}`;
+}
+
+/** Runs the program, and makes its exports global. Returns a function that evaluates code in its scope. */
+async function load(path) {
+  const source = readFileSync(path, "utf8");
+  let script;
+  try {
+    script = new Script(source, { filename: path });
+  } catch (error) {
+    if (!/^\s*(import|export)\b/m.test(source)) throw error;
+    writeFileSync(`${path}.mjs`, `${source}\n;export const __evaluate = (code) => eval(code);`);
+    const exported = await import(`${path}.mjs`);
+    Object.assign(globalThis, exported);
+    return exported.__evaluate;
+  }
+  const own = { exports: {} };
+  Object.assign(globalThis, { module: own, exports: own.exports });
+  runScript(script);
+  Object.assign(globalThis, typeof own.exports === "function" ? { [own.exports.name]: own.exports } : own.exports);
+  return run;
+}
+
+/** Calls the first function that the program has at one of these places, and returns the record. */
+async function call(evaluate, places, values) {
+  for (const { name, method, builtIn } of places) {
+    const found = evaluate(`typeof ${name} === "undefined" ? null : ${name}`);
+    const owner = method && found?.prototype && !found[method] ? new found() : found;
+    const target = method ? owner?.[method] : found;
+    if (typeof target !== "function" || found === builtIn) continue;
+    const value = await target.apply(method && owner, values);
+    try {
+      return "=" + encode(value);
+    } catch (error) {
+      if (!(error instanceof NotJson)) throw error;
+      return "!" + error.message;
+    }
+  }
+  return `?the program has no function ${places[0].path}`;
+}
+
+/** Runs an assertion and all that it starts, such as timers, and returns the record. */
+async function check(evaluate, assertion, proof) {
+  try {
+    new Script(assertion);
+  } catch {
+    // It may use await.
+    assertion = `(async () => {${assertion}\n})()`;
+  }
+  try {
+    if ((await evaluate(assertion)) === false) return "!its value is false";
+    await new Promise((idle) => setImmediate(() => process.once("beforeExit", idle)));
+    return process.exitCode ? "!a test or a callback has failed" : "=" + proof;
+  } catch (error) {
+    if (error?.name !== "AssertionError") throw error;
+    return "!" + error.message;
+  } finally {
+    process.exitCode = 0;
+  }
+}
+
+/** Runs the setup in a scope of its own, and returns a function that evaluates code there. */
+function prepare(evaluate, setup, assert) {
+  // Handlers of the program would hide failures.
+  process.removeAllListeners("uncaughtException").removeAllListeners("unhandledRejection");
+  console.assert = (holds, message) => assert(holds, message ?? "console.assert has failed");
+  return evaluate(`(assert, console) => {{${setup}\n;return (__code) => eval(__code);}}`)(assert, console);
+}
+
+function take(name) {
+  const text = readFileSync(`__quorun__/${name}`, "utf8");
+  unlinkSync(`__quorun__/${name}`);
+  return text;
+}
+
+async function main() {
+  const [, program, names] = process.argv.splice(1, 3, resolve(process.argv[2]));
+  const cases = readFileSync(0, "utf8").split("\0");
+  closeSync(0);
+  openSync("/dev/null", "r");
+  const records = openSync("__quorun__/records", "w");
+  const [proofs, setup] = names ? [] : [take("proofs").split("\n"), take("setup")];
+  const assert = names ? null : Object.freeze(require("assert"));
+  if (assert) Object.freeze(assert.strict);
+  const path = resolve(program);
+  Object.assign(globalThis, { require: createRequire(path), __filename: path, __dirname: resolve(path, "..") });
+  const places = names.split(",").map((path) => {
+    const [name, method] = path.split(".");
+    return { path, name, method, builtIn: globalThis[name] };
+  });
+  let evaluate = await load(path);
+  if (assert) evaluate = prepare(evaluate, setup, assert);
+  for (let n = 0; n < cases.length; n++) {
+    const record = await (names ? call(evaluate, places, JSON.parse(cases[n])) : check(evaluate, cases[n], proofs[n]));
+    writeFileSync(records, record.replaceAll("\n", " ") + "\n");
+    if (cases.length > 1) for (const stream of [process.stdout, process.stderr]) stream.write("\0\x1e");
+  }
+  // A write to a full pipe may still be waiting.
+  for (const stream of [process.stdout, process.stderr]) {
+    if (stream.writableLength) await new Promise((written) => stream.write("", written));
+  }
+  process.exit(0);
+}
+
+main();

@@ -1,0 +1,89 @@
+# Calls a function of a Ruby program, or runs assertions about it. `judging::calls` in the executor describes the protocol.
+require "json"
+require "set"
+
+module QuorunHarness
+  class NotJson < StandardError; end
+  class Failed < Exception; end
+
+  # Methods that assertions can use.
+  module Assertions
+    def assert(holds, message = "assert has failed") = holds || raise(Failed, message)
+    def assert_equal(expected, actual) = assert(expected == actual, "got #{actual.inspect}")
+  end
+
+  MAIN = TOPLEVEL_BINDING.receiver
+
+  def self.plain(value, depth = 0)
+    raise NotJson, "it contains itself, or is nested too deeply" if depth > 1000
+
+    case value
+    when nil, true, false, Integer, Float, String, Symbol then value
+    when Array, Set then value.map { plain(_1, depth + 1) }
+    when Hash then value.transform_values { plain(_1, depth + 1) }
+    else raise NotJson, "an object of the class #{value.class}"
+    end
+  end
+
+  def self.find(path)
+    *owners, name = path.split(".")
+    if owners.empty?
+      found = MAIN.method(name) if MAIN.respond_to?(name, true)
+      return found&.owner == Kernel ? nil : found
+    end
+    return unless owners[0].match?(/\A[A-Z]/) && Object.const_defined?(owners[0])
+
+    owner = Object.const_get(owners[0])
+    return owner.method(name) if owner.singleton_methods.include?(name.to_sym)
+
+    owner.new.method(name) if owner.is_a?(Class) && owner.method_defined?(name)
+  end
+
+  def self.call(names, arguments)
+    function = names.lazy.filter_map { find(_1) }.first
+    return "?the program has no function #{names[0]}" unless function
+
+    kinds = function.parameters.map(&:first)
+    least = kinds.count(:req)
+    most = least + kinds.count(:opt) unless kinds.include?(:rest)
+    return "?it takes #{least} arguments, and the test has #{arguments.size}" unless (least..most).cover?(arguments.size)
+
+    value = function.call(*arguments)
+    begin
+      "=" + JSON.generate(plain(value), max_nesting: false)
+    rescue NotJson, JSON::GeneratorError => error
+      "!#{error.message}"
+    end
+  end
+
+  def self.check(assertion, proof)
+    false.equal?(TOPLEVEL_BINDING.eval(assertion, "assertion")) ? "!its value is false" : "=#{proof}"
+  rescue Failed => error
+    "!#{error.message}"
+  end
+
+  def self.take(name) = File.read("__quorun__/#{name}").tap { File.delete("__quorun__/#{name}") }
+
+  def self.main
+    path, names = ARGV.shift, ARGV.shift.split(",")
+    cases = STDIN.read.split("\0")
+    STDIN.reopen(File::NULL)
+    records = File.open("__quorun__/records", "wb")
+    proofs, setup = take("proofs").split, take("setup") if names.empty?
+    load File.expand_path(path)
+    if proofs
+      MAIN.extend(Assertions)
+      TOPLEVEL_BINDING.eval(setup, "setup")
+    end
+    cases.each_with_index do |text, n|
+      record = proofs ? check(text, proofs[n]) : call(names, JSON.parse(text, max_nesting: false))
+      records.write(record.b.tr("\n", " "), "\n")
+      records.flush
+      [STDOUT, STDERR].reject(&:closed?).each { _1.write("\0\x1e") } if cases.size > 1
+    end
+    STDOUT.flush unless STDOUT.closed?
+    exit!(0)
+  end
+end
+
+QuorunHarness.main
