@@ -11,6 +11,7 @@ mod access;
 mod backup;
 mod bad_input;
 mod bench;
+mod calls;
 mod chaos;
 mod collector;
 mod dev;

@@ -7,7 +7,8 @@ use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 use quorun_cli::session::SessionCommand;
 use quorun_cli::{
-    NOT_RUN, cluster, completions, files, health, jobs, mcp, out, problem, rejudge, run, session,
+    NOT_RUN, cluster, completions, eval, files, health, jobs, mcp, out, problem, rejudge, run,
+    session,
 };
 use quorun_client::error::is_usage;
 
@@ -57,6 +58,8 @@ enum Command {
     /// Judge finished jobs again, and compare the verdicts before they count
     #[command(subcommand)]
     Rejudge(rejudge::RejudgeCommand),
+    /// Score a model's samples against the problems of a benchmark, and print pass@k
+    Eval(eval::EvalArgs),
     /// Show and change the nodes and settings of a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -117,6 +120,7 @@ pub fn main() -> ExitCode {
             Command::Mcp(args) => mcp::mcp(args).await,
             Command::Session(command) => session::session(command).await,
             Command::Problem(command) => problem::problem(command).await,
+            Command::Eval(args) => eval::eval(args).await,
             Command::Rejudge(command) => rejudge::rejudge(command).await,
             Command::Cluster(command) => cluster::cluster(command).await,
             Command::Restore(args) => restore::restore(args).await,

@@ -2,15 +2,13 @@
 
 use std::io::IsTerminal as _;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use futures::{StreamExt, stream};
-use http::{HeaderName, Method, StatusCode, header};
+use http::Method;
 use quorun_api::job::Job;
-use quorun_api::words::JobState;
 use quorun_client::error::{self as errors, ErrorResponse};
-use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse, read};
+use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -20,14 +18,11 @@ use super::super::{NOT_RUN, out, printable};
 use super::job::{LANGUAGES, Languages};
 use super::unfinished_jobs::UnfinishedJobs;
 use super::{RunArgs, RunExit, cases, job};
+use crate::retry::{ask, finished};
 use crate::uploads::Uploads;
 
 /// Number of files that are judged concurrently. The limit keeps the queue short for other users.
 const AT_ONCE: usize = 16;
-/// Maximum time for which one request is retried while nodes reject it.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
-/// Pause before a rejected request is retried, unless the node sends `Retry-After`.
-const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum length of a failure in the table, in characters.
 const FAILURE: usize = 100;
 /// Terminal sequence that clears the current line.
@@ -202,65 +197,12 @@ pub async fn submit_and_wait(
 ) -> anyhow::Result<(Value, Job)> {
     let key = uuid::Uuid::now_v7().to_string();
     let key = [(IDEMPOTENCY_KEY, key.as_str())];
-    let mut body = ask(client, Method::POST, "/v1/jobs", Some(request), &key).await?;
-    let mut job: Job = parse(&body)?;
-    let id = job.id.to_string();
+    let body = ask(client, Method::POST, "/v1/jobs", Some(request), &key).await?;
+    let id = parse::<Job>(&body)?.id.to_string();
     unfinished.ids().push(id.clone());
-    while job.state != JobState::Finished {
-        let path = format!("/v1/jobs/{id}?wait=60");
-        let asked = Instant::now();
-        body = ask(client, Method::GET, &path, None, &[]).await?;
-        job = parse(&body)?;
-        if job.state != JobState::Finished && asked.elapsed() < PAUSE {
-            // The node returned early because it is shutting down.
-            client.next_node();
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
+    let (body, job) = finished(client, body).await?;
     unfinished.ids().retain(|other| *other != id);
     Ok((body, job))
-}
-
-/// Sends a request, and retries it while nodes reject it temporarily (429 or 5xx) or do not answer.
-async fn ask(
-    client: &Client,
-    method: Method,
-    path: &str,
-    body: Option<&Value>,
-    headers: &[(HeaderName, &str)],
-) -> anyhow::Result<Value> {
-    let begin = Instant::now();
-    loop {
-        let sent = client.send_with(method.clone(), path, body, headers).await;
-        let (pause, error) = match sent {
-            Ok(answer) => {
-                let after = answer.headers().get(header::RETRY_AFTER);
-                let after = after.and_then(|value| value.to_str().ok()?.parse().ok());
-                let (status, body) = read(answer).await?;
-                if status.is_success() {
-                    return Ok(body);
-                }
-                let refused = ErrorResponse::new(status, body).into();
-                if status != StatusCode::TOO_MANY_REQUESTS && !status.is_server_error() {
-                    return Err(refused);
-                }
-                (after.map_or(PAUSE, Duration::from_secs), refused)
-            }
-            Err(error) => (PAUSE, error),
-        };
-        // A node that does not answer may be restarting. If none answers for longer, the cluster is
-        // down.
-        let timeout = if error.is::<ErrorResponse>() {
-            RETRY_TIMEOUT
-        } else {
-            RETRY_TIMEOUT / 20
-        };
-        if begin.elapsed() > timeout {
-            return Err(error);
-        }
-        // Random jitter spreads the retries of concurrent requests.
-        tokio::time::sleep(pause.mul_f32(1.0 + fastrand::f32() / 4.0)).await;
-    }
 }
 
 fn report(judged: &[JudgedFile], judging: &Value) -> String {

@@ -1,0 +1,74 @@
+//! Files of JSON objects: one on each line, or all in one list. They may be compressed with gzip.
+
+use std::fmt;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Cursor, Read as _};
+use std::path::Path;
+
+use anyhow::Context as _;
+use flate2::bufread::MultiGzDecoder;
+use serde_json::Value;
+
+/// An object of a file.
+pub struct Record {
+    /// Number of its line, or its place in the list, from 1.
+    pub line: usize,
+    /// The object, or the reason why it cannot be read.
+    pub value: Result<Value, String>,
+}
+
+/// Reads a file record by record, because files of problems can take gigabytes.
+pub fn read(path: &Path) -> anyhow::Result<Box<dyn Iterator<Item = anyhow::Result<Record>>>> {
+    let context = format!("read {}", path.display());
+    let mut reader = open(path).context(context.clone())?;
+    if reader.fill_buf()?.trim_ascii_start().starts_with(b"[") {
+        let values: Vec<Value> = serde_json::from_reader(reader).context(context)?;
+        return Ok(Box::new((1..).zip(values).map(|(line, value)| {
+            Ok(Record {
+                line,
+                value: Ok(value),
+            })
+        })));
+    }
+    Ok(Box::new((1..).zip(reader.split(b'\n')).filter_map(
+        move |(line, text)| match text {
+            Ok(text) if text.trim_ascii().is_empty() => None,
+            Ok(text) => {
+                let value = serde_json::from_slice(&text).map_err(|error| {
+                    format!("not JSON: {error}").replace(" at line 1 column ", " at column ")
+                });
+                Some(Ok(Record { line, value }))
+            }
+            Err(error) => Some(Err(error).context(context.clone())),
+        },
+    )))
+}
+
+/// Returns a reader of the file's text in UTF-8.
+fn open(path: &Path) -> anyhow::Result<Box<dyn BufRead>> {
+    let mut reader: Box<dyn BufRead> = Box::new(BufReader::new(File::open(path)?));
+    if reader.fill_buf()?.starts_with(b"\x1f\x8b") {
+        reader = Box::new(BufReader::new(MultiGzDecoder::new(reader)));
+    }
+    // A byte-order mark, or UTF-16.
+    if matches!(reader.fill_buf()?, [0 | 0x80.., ..] | [_, 0, ..]) {
+        let mut bytes = Vec::new();
+        reader.read_to_end(&mut bytes)?;
+        reader = Box::new(Cursor::new(quorun_text::decode(&bytes, None)?.into_owned()));
+    }
+    Ok(reader)
+}
+
+/// Returns the id of the problem that a record belongs to. MBPP's `11` is `Mbpp/11` in EvalPlus.
+pub fn task(record: &Value) -> Result<String, String> {
+    match record.get("task_id").or_else(|| record.get("question_id")) {
+        Some(Value::String(id)) => Ok(id.strip_prefix("Mbpp/").unwrap_or(id).to_owned()),
+        Some(Value::Number(id)) => Ok(id.to_string()),
+        _ => Err("task_id (or question_id) is missing".to_owned()),
+    }
+}
+
+/// Returns a message about a line of a file.
+pub fn at(path: &Path, line: usize, message: impl fmt::Display) -> String {
+    crate::printable::line(&format!("{}:{line}: {message}", path.display()))
+}

@@ -1,0 +1,90 @@
+//! Requests of long commands, which outlast overload and the loss of a node.
+
+use std::time::{Duration, Instant};
+
+use http::{HeaderName, Method, StatusCode, header};
+use quorun_api::job::Job;
+use quorun_api::words::JobState;
+use quorun_client::error::{ErrorResponse, NoAnswer};
+use quorun_client::{Client, parse, read};
+use serde_json::Value;
+
+/// Maximum time for which one request is retried while nodes reject it.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
+/// Pause before a rejected request is retried, unless the node sends `Retry-After`.
+const PAUSE: Duration = Duration::from_secs(1);
+/// Time after which a silent node is passed over. It is longer than any request waits for its job.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Waits for the job of an answer. Returns it once it has finished, also as it was received.
+pub async fn finished(client: &Client, mut body: Value) -> anyhow::Result<(Value, Job)> {
+    let mut job: Job = parse(&body)?;
+    let id = job.id;
+    while job.state != JobState::Finished {
+        let path = format!("/v1/jobs/{id}?wait=60");
+        let asked = Instant::now();
+        body = ask(client, Method::GET, &path, None, &[]).await?;
+        job = parse(&body)?;
+        if job.state != JobState::Finished && asked.elapsed() < PAUSE {
+            // The node returned early because it is shutting down.
+            client.next_node();
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok((body, job))
+}
+
+/// Sends a request, and retries it while nodes reject it temporarily (429 or 5xx) or do not answer.
+pub async fn ask(
+    client: &Client,
+    method: Method,
+    path: &str,
+    body: Option<&Value>,
+    headers: &[(HeaderName, &str)],
+) -> anyhow::Result<Value> {
+    let mut first_failure = None;
+    loop {
+        let exchange = async {
+            let answer = client
+                .send_with(method.clone(), path, body, headers)
+                .await?;
+            let after = answer.headers().get(header::RETRY_AFTER);
+            let after = after.and_then(|value| value.to_str().ok()?.parse().ok());
+            anyhow::Ok((after, read(answer).await?))
+        };
+        let asked = client.base();
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, exchange)
+            .await
+            .unwrap_or_else(|_| {
+                if client.base() == asked {
+                    client.next_node();
+                }
+                Err(NoAnswer(format!("no answer from {asked} within {ANSWER_TIMEOUT:?}")).into())
+            });
+        let (pause, error) = match answer {
+            Ok((after, (status, body))) => {
+                if status.is_success() {
+                    return Ok(body);
+                }
+                let refused = ErrorResponse::new(status, body).into();
+                if status != StatusCode::TOO_MANY_REQUESTS && !status.is_server_error() {
+                    return Err(refused);
+                }
+                (after.map_or(PAUSE, Duration::from_secs), refused)
+            }
+            Err(error) => (PAUSE, error),
+        };
+        // A node that does not answer may be restarting. If none answers for longer, the cluster is
+        // down.
+        let timeout = if error.is::<ErrorResponse>() {
+            RETRY_TIMEOUT
+        } else {
+            RETRY_TIMEOUT / 20
+        };
+        if first_failure.get_or_insert_with(Instant::now).elapsed() > timeout {
+            return Err(error);
+        }
+        // Random jitter spreads the retries of concurrent requests.
+        tokio::time::sleep(pause.mul_f32(1.0 + fastrand::f32() / 4.0)).await;
+    }
+}

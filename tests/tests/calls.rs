@@ -1,0 +1,237 @@
+//! Test cases that call a function or are assertions.
+
+mod eval;
+
+use quorun_tests::{Client, SharedCluster};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+fn limits() -> Value {
+    json!({ "cpu_ms": 20_000, "wall_ms": 60_000 })
+}
+
+fn column(job: &Value, field: &str) -> Value {
+    let tests = job["tests"].as_array().expect("tests").iter();
+    tests.map(|test| test[field].clone()).collect()
+}
+
+/// Runs the jobs of a file in `calls/`. Each has `results`: for each case, words of its verdict, message
+/// or output.
+async fn check(client: &Client, language: &str, jobs: &str) {
+    let jobs: Value = toml::from_str(jobs).expect("jobs");
+    for (name, job) in jobs[language].as_object().expect("jobs") {
+        let mut request =
+            json!({ "language": language, "limits": limits(), "share_process": true });
+        for fields in [&jobs["all"][name], job] {
+            request
+                .as_object_mut()
+                .unwrap()
+                .extend(fields.as_object().cloned().unwrap_or_default());
+        }
+        let expected = request
+            .as_object_mut()
+            .unwrap()
+            .remove("results")
+            .expect("results");
+        let done = client.run(&request).await;
+        let (expected, tests) = (
+            expected.as_array().unwrap(),
+            done["tests"].as_array().unwrap(),
+        );
+        assert_eq!(expected.len(), tests.len(), "{name}: {done}");
+        for (words, test) in expected.iter().zip(tests) {
+            let verdict = Some(&test["verdict"])
+                .filter(|own| own.is_string())
+                .unwrap_or(&done["verdict"]);
+            let parts = [verdict, &test["message"], &test["stdout"], &test["stderr"]];
+            let found = parts
+                .map(|part| part.as_str().unwrap_or_default())
+                .join("|");
+            assert!(
+                words
+                    .as_str()
+                    .unwrap()
+                    .split('…')
+                    .all(|word| found.contains(word)),
+                "{name}: {words} in {done}"
+            );
+        }
+    }
+}
+
+macro_rules! each_language {
+    ($($name:ident),+) => {
+        mod functions {
+            use super::{SharedCluster, check};
+            $(
+                #[test]
+                async fn $name() {
+                    let cluster = SharedCluster::with_containers().await;
+                    check(cluster.any(), stringify!($name), include_str!("calls/functions.toml")).await;
+                }
+            )+
+        }
+    };
+}
+
+each_language!(python, javascript, typescript, ruby, java, cpp, go, rust);
+
+#[test]
+async fn cheats_earn_nothing() {
+    let cluster = SharedCluster::with_containers().await;
+    let cheats: Value = toml::from_str(include_str!("calls/cheats.toml")).expect("programs");
+    for (language, own) in cheats.as_object().unwrap() {
+        let call =
+            json!({ "function": "secret", "tests": [{ "arguments": [], "returns": "key-4711" }] });
+        let assertion = json!({ "tests": [{ "assertion": own["assertion"] }] });
+        for (name, source) in own["programs"].as_object().unwrap() {
+            for mut job in [call.clone(), assertion.clone()] {
+                (job["language"], job["source"], job["limits"]) =
+                    (language.as_str().into(), source.clone(), limits());
+                let done = cluster.any().run(&job).await;
+                let verdicts = if name == "honest" {
+                    "accepted"
+                } else {
+                    "wrong_answer runtime_error"
+                };
+                assert!(
+                    verdicts.contains(done["verdict"].as_str().unwrap()),
+                    "{name}: {done}"
+                );
+                assert_eq!(done["score"], f64::from(name == "honest"), "{name}: {done}");
+                // Otherwise it has failed before it could cheat.
+                assert_eq!(done["tests"][0]["stderr"], "", "{name}: {done}");
+            }
+        }
+    }
+}
+
+#[test]
+async fn shared_process_blames_only_the_failing_case() {
+    let cluster = SharedCluster::with_containers().await;
+    let source = "calls = []\ndef f(n):\n  calls.append(n)\n  while n == 'loop': pass\n  \
+                  while n == 'fill': calls.append(b'x' * 10_000_000)\n  return len(calls)";
+    let cases = [
+        ("", 1),
+        ("", 2),
+        ("loop", 0),
+        ("", 1),
+        ("fill", 0),
+        ("", 1),
+        ("hidden", 1),
+        ("", 1),
+    ];
+    let tests = cases
+        .map(|(n, count)| json!({ "arguments": [n], "returns": count, "hidden": n == "hidden" }));
+    let limits = json!({ "cpu_ms": 1500, "wall_ms": 60_000, "memory_kb": 65_536 });
+    let mut job = json!({ "language": "python", "source": source, "function": "f", "tests": tests, "share_process": true, "limits": limits });
+    let done = cluster.any().run(&job).await;
+    assert_eq!(
+        column(&done, "returned"),
+        json!(["1", "2", null, "1", null, "1", null, "1"]),
+        "{done}"
+    );
+    assert_eq!(
+        [&done["tests"][2]["verdict"], &done["tests"][4]["verdict"]],
+        ["time_limit", "memory_limit"]
+    );
+    assert_eq!(done["score"], 0.75);
+    (job["share_process"], job["tests"]) = (false.into(), json!(tests[..2]));
+    assert_eq!(
+        column(&cluster.any().run(&job).await, "returned"),
+        json!(["1", "1"])
+    );
+}
+
+#[test]
+async fn problem_keeps_digits_and_stored_values() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let store = async |text: &'static str| {
+        client.post("/v1/files", text).await.expect(201)["sha256"].clone()
+    };
+    let (arguments, value) = (store("[2]").await, store("100").await);
+    let problem = format!(
+        r#"{{"function": "power", "share_process": true, "tests": [{{"arguments": [25], "returns": 10000000000000000000000000}},
+        {{"arguments": [25], "returns": 10000000000000000000000001}}, {{"stdin_sha256": {arguments}, "expected_sha256": {value}}},
+        {{"stdin_sha256": {value}, "returns": null}}]}}"#
+    );
+    client
+        .send(
+            client
+                .request(Method::PUT, "/v1/problems/power")
+                .body(problem),
+        )
+        .await
+        .expect(201);
+    let job = json!({ "problem": "power", "language": "python", "source": "def power(n): return 10**n", "limits": limits() });
+    let done = client.run(&job).await;
+    assert_eq!(
+        column(&done, "verdict"),
+        json!(["accepted", "wrong_answer", "accepted", "internal_error"]),
+        "{done}"
+    );
+    assert_eq!(done["cause"]["party"], "checker");
+}
+
+#[test]
+async fn mistakes_name_their_field() {
+    let cluster = SharedCluster::join().await;
+    let (call, assertion) = (
+        json!([{ "arguments": [], "returns": null }]),
+        json!([{ "assertion": "f()" }]),
+    );
+    for (field, mut job) in [
+        ("function", json!({ "function": "f" })),
+        ("function", json!({ "function": "f(); g", "tests": call })),
+        ("function", json!({ "function": "f", "tests": assertion })),
+        ("tests[0].arguments", json!({ "tests": call })),
+        (
+            "tests[0].arguments",
+            json!({ "function": "f", "tests": [{ "arguments": 1, "returns": 1 }] }),
+        ),
+        (
+            "tests[0].returns",
+            json!({ "function": "f", "tests": [{ "arguments": [] }] }),
+        ),
+        (
+            "tests[1].assertion",
+            json!({ "tests": [assertion[0], { "stdin": "1" }] }),
+        ),
+        (
+            "tests[0].assertion",
+            json!({ "tests": [{ "assertion": " " }] }),
+        ),
+        (
+            "any_order",
+            json!({ "any_order": true, "tests": assertion }),
+        ),
+        (
+            "tolerance",
+            json!({ "function": "f", "tolerance": -1, "tests": call }),
+        ),
+        (
+            "checker",
+            json!({ "function": "f", "checker": "exact", "tests": call }),
+        ),
+        (
+            "commands",
+            json!({ "commands": { "run": ["true"] }, "tests": assertion }),
+        ),
+        ("language", json!({ "function": "f", "tests": call })),
+    ] {
+        job["language"] = if field == "language" {
+            "bash"
+        } else {
+            "python"
+        }
+        .into();
+        job["source"] = "f".into();
+        let answer = cluster.any().post_json("/v1/jobs", &job).await;
+        assert_eq!(
+            answer.problem(422, "invalid-request")["field"],
+            field,
+            "{job}"
+        );
+    }
+}

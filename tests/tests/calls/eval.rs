@@ -1,0 +1,160 @@
+//! `quorun eval`.
+
+use std::path::Path;
+
+use quorun_tests::{Cluster, Executor, Plan, eventually, program};
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+/// The case `[2]`, `[3]` with the value `[2, 3]`, packed as LiveCodeBench does.
+const PACKED: &str = "eJxrYJmqzwABPdrR1UqZeQWlJUpWCkrRRrExedHGsUo6Ckr5pSVwUR0FoFht7BQ9AKgoD2s=";
+
+fn eval(cluster: &Cluster, folder: &Path) -> Command {
+    let mut command = Command::from(program::command());
+    command.args([
+        "eval",
+        "samples",
+        "--problems",
+        "problems",
+        "--json",
+        "--limit",
+        "cpu_ms=20000",
+    ]);
+    command
+        .args(["--url", cluster.any().url()])
+        .current_dir(folder)
+        .kill_on_drop(true);
+    command
+}
+
+fn write(path: &Path, lines: &[Value]) {
+    std::fs::write(
+        path,
+        String::from_iter(lines.iter().map(|line| format!("{line}\r\n"))),
+    )
+    .unwrap();
+}
+
+fn results(folder: &Path) -> Vec<Value> {
+    let text = std::fs::read_to_string(folder.join("samples.results.jsonl")).unwrap_or_default();
+    text.lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect()
+}
+
+#[test]
+async fn every_form_is_scored_beside_broken_lines() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let unit_test = "import unittest\nclass TestCases(unittest.TestCase):\n  def test(self): self.assertEqual(f(), 1)";
+    write(
+        &folder.path().join("problems"),
+        &[
+            json!({ "task_id": "h", "prompt": "def f():\n", "entry_point": "f", "test": "def check(f): assert f() == 1" }),
+            json!({ "task_id": 7, "prompt": "Prose.", "test_imports": ["import math"], "test_list": ["assert f() < math.pi", "assert f()"] }),
+            json!({ "task_id": "b", "complete_prompt": "def f():\n", "test": unit_test }),
+            json!({ "question_id": "io", "public_test_cases": r#"[{"input": "9", "output": "3"}]"#, "metadata": "{}" }),
+            json!({ "question_id": "fn", "public_test_cases": "[]", "private_test_cases": PACKED, "metadata": r#"{"func_name": "join"}"# }),
+            json!({ "task_id": "unused" }),
+            json!({ "task_id": "no tests" }),
+        ],
+    );
+    let samples = folder.path().join("samples");
+    write(
+        &samples,
+        &[
+            json!({ "task_id": "h", "completion": ["  return 1", "  exit()"] }),
+            json!({ "task_id": "Mbpp/7", "completion": ["def f(): return 1", ""] }),
+            json!({ "task_id": "b", "completion": ["  return 1", "  raise unittest.SkipTest"] }),
+            json!({ "question_id": "io", "code_list": ["print(isqrt(int(input())))", "print(9)"] }),
+            json!({ "question_id": "fn", "code_list": ["class Solution:\n  def join(self, a, b): return a + b", "def join(a, b): return b + a"] }),
+            json!({ "task_id": "unknown", "solution": "" }),
+            json!({ "task_id": "no tests", "solution": "" }),
+        ],
+    );
+    let text = std::fs::read_to_string(&samples).unwrap();
+    std::fs::write(&samples, format!("\u{feff}{{\"task_id\n\n{text}")).unwrap();
+    let output = eval(&cluster, folder.path())
+        .args(["-k", "1,2,3"])
+        .output()
+        .await
+        .unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    for message in [
+        "samples:1: not scored: not JSON",
+        "samples:8: not scored: problems has no",
+        "samples:9: not scored: problems:7: ",
+    ] {
+        assert!(stderr.contains(message), "{stderr}");
+    }
+    let results = results(folder.path());
+    assert!(
+        results
+            .iter()
+            .map(|result| &result["passed"])
+            .eq([true, false].repeat(5)),
+        "{results:?}"
+    );
+    let expected = json!({
+        "samples": 10, "passed": 5, "problems": 5, "not_scored": 3, "problems_without_samples": 1,
+        "pass@1": 0.5, "pass@2": 1.0, "pass@3": null,
+    });
+    assert_eq!(
+        serde_json::from_slice::<Value>(&output.stdout).unwrap(),
+        expected
+    );
+    assert_eq!(output.status.code(), Some(1));
+}
+
+#[test]
+async fn interrupted_evaluation_runs_nothing_twice() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1).slots(2)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let gate = folder.path().join("gate");
+    let waiting =
+        format!("import os, time\nwhile not os.path.exists({gate:?}): time.sleep(0.02)\nx = 1");
+    write(
+        &folder.path().join("problems"),
+        &[json!({ "task_id": 1, "test_list": ["assert x == 1"] })],
+    );
+    write(
+        &folder.path().join("samples"),
+        &[json!({ "task_id": 1, "solution": ["x = 1", waiting, "x = 1"] })],
+    );
+    let jobs = async || {
+        cluster.any().get("/v1/jobs").await.expect(200)["jobs"]
+            .as_array()
+            .unwrap()
+            .len()
+    };
+    let mut first = eval(&cluster, folder.path())
+        .args(["--concurrency", "1"])
+        .spawn()
+        .unwrap();
+    eventually("the second sample is submitted", async || {
+        (jobs().await == 2)
+            .then_some(())
+            .ok_or("not yet".to_owned())
+    })
+    .await;
+    first.kill().await.unwrap();
+    std::fs::write(&gate, "").unwrap();
+    for _ in 0..2 {
+        let output = eval(&cluster, folder.path()).output().await.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert!(
+            results(folder.path())
+                .iter()
+                .map(|result| &result["passed"])
+                .eq([true; 3])
+        );
+        assert_eq!(jobs().await, 3);
+    }
+    // The wrong file of problems costs no result.
+    write(&folder.path().join("problems"), &[]);
+    let output = eval(&cluster, folder.path()).output().await.unwrap();
+    assert_eq!(
+        (output.status.code(), results(folder.path()).len()),
+        (Some(1), 3)
+    );
+}
