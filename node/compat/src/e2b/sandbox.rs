@@ -25,7 +25,7 @@ use quorun_http::v1::sessions::SessionClient;
 /// Templates that every cluster has. All of them are the image of Python.
 pub const TEMPLATES: [&str; 2] = ["code-interpreter-v1", "base"];
 /// Version of E2B's own service, on which its clients depend.
-const VERSION: &str = "0.6.4";
+const VERSION: &str = "0.5.7";
 /// Memory of a sandbox that asks for none, in KiB.
 const MEMORY_KB: u64 = 1 << 20;
 /// Maximum number of copies in a request.
