@@ -174,6 +174,8 @@ RUN set -eu; \
     DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
         esbuild libassertj-core-java libdata-compare-perl libtest-deep-perl pylint python3-networkx python3-yaml; \
     header=$(echo /usr/include/*/c++/*/bits/stdc++.h); \
+    # Jobe takes any output of Pylint for a complaint
+    printf '[REPORTS]\nscore=no\n' > /etc/pylintrc; \
     g++ -std=c++17 -x c++-header -o "$header.gch/c++17.gch" "$header"; \
     apt-get clean; \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
