@@ -135,8 +135,8 @@ check_scripts() {
         (cd "$tools" && npm ci --silent)
         : > "$tools/complete"
     fi
-    mapfile -t shell < <(find .ci deploy.sh deploy sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
-    mapfile -t python < <(find deploy node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
+    mapfile -t shell < <(find .ci deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
+    mapfile -t python < <(find deploy node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
     "$tools/bin/shfmt" -d -i 4 -bn -ci -sr "${shell[@]}" deploy/lib/*.sh
     "$tools/bin/shellcheck" -x --check-sourced "${shell[@]}"
     "$tools/bin/ruff" format --check "${python[@]}"

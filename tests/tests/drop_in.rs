@@ -47,10 +47,16 @@ async fn sandboxfusion_answers_as_in_reference() {
 }
 
 #[test]
-async fn sandboxfusion_has_languages_of_standard_image() {
+async fn languages_of_standard_image_run_as_in_references() {
     let cluster = SharedCluster::with_containers().await;
     let table = include_str!("drop_in/images/standard.txt");
     table::check(cluster.any(), table, &[]).await;
+}
+
+#[test]
+async fn piston_judges_contests() {
+    let cluster = SharedCluster::with_containers().await;
+    table::check(cluster.any(), include_str!("drop_in/contests.txt"), &[]).await;
 }
 
 #[test]
@@ -130,7 +136,7 @@ async fn piston_talks_to_programs() {
             4999,
         ),
         (
-            vec![&init("c", "int main() { return 3; }")],
+            vec![&init("c", "int typeof = 3; int main() { return typeof; }")],
             json!([runtime("c"), stage("compile"), built, stage("run"), code]),
             4999,
         ),

@@ -13,8 +13,9 @@ pub struct Ended<'a> {
     pub stderr: &'a [u8],
     /// Order of both streams, as in [`Output::order`].
     pub order: &'a [u32],
-    /// True if stderr alone is longer than what is kept.
-    pub only_stderr_truncated: bool,
+    /// True if the stream is longer than what is kept.
+    pub stdout_truncated: bool,
+    pub stderr_truncated: bool,
     /// Compile step, if there was one.
     pub compile: Option<&'a Compile>,
 }
@@ -40,7 +41,8 @@ impl<'a> Ended<'a> {
                 stdout: shown.map_or(&output.stdout[..], |shown| &shown.stdout),
                 stderr: shown.map_or(&output.stderr[..], |shown| &shown.stderr),
                 order: &output.order,
-                only_stderr_truncated: false,
+                stdout_truncated: output.stdout_truncated,
+                stderr_truncated: shown.map_or(output.stderr_truncated, |shown| shown.truncated),
                 compile: None,
             };
         }
@@ -52,7 +54,8 @@ impl<'a> Ended<'a> {
                 stdout: &test.stdout,
                 stderr: &test.stderr,
                 order: &[],
-                only_stderr_truncated: test.stderr_truncated && !test.stdout_truncated,
+                stdout_truncated: test.stdout_truncated,
+                stderr_truncated: test.stderr_truncated,
                 compile,
             },
             None => Self {
@@ -61,7 +64,8 @@ impl<'a> Ended<'a> {
                 stdout: &output.stdout,
                 stderr: &output.stderr,
                 order: &output.order,
-                only_stderr_truncated: output.stderr_truncated && !output.stdout_truncated,
+                stdout_truncated: output.stdout_truncated,
+                stderr_truncated: output.stderr_truncated,
                 compile,
             },
         }
@@ -90,6 +94,43 @@ impl<'a> Ended<'a> {
             cause.party == Party::Compiler
                 && matches!(cause.reason, Reason::CpuTime | Reason::WallTime)
         })
+    }
+
+    /// Returns a sentence about the limit that ended the program or its compiler, if one did.
+    pub fn limit(&self) -> Option<String> {
+        let name = match self.outcome.cause()?.reason {
+            Reason::CpuTime | Reason::WallTime => "time",
+            Reason::Memory => "memory",
+            Reason::Output | Reason::LongAnswer => "output",
+            Reason::FileSize => "file size",
+            Reason::Processes => "process",
+            Reason::Sockets => "socket",
+            _ => return None,
+        };
+        let detail = self.outcome.message.as_deref().unwrap_or_default();
+        Some(format!("{name} limit exceeded: {detail}"))
+    }
+
+    /// Returns a message that consists of `first` and a sentence for each output that was cut.
+    pub fn with_cuts(&self, first: impl IntoIterator<Item = String>) -> Option<String> {
+        let mut parts: Vec<String> = first.into_iter().collect();
+        for (name, is_cut, kept) in [
+            ("stdout", self.stdout_truncated, self.stdout.len()),
+            ("stderr", self.stderr_truncated, self.stderr.len()),
+        ] {
+            parts.extend(is_cut.then(|| format!("{name} was truncated after {kept} bytes")));
+        }
+        if self.compile.is_some_and(|compile| compile.truncated) {
+            parts.push("the output of the compiler was truncated".to_owned());
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+
+    /// Returns the message of another system, which names only time limits, followed by any other
+    /// limit and by what was cut.
+    pub fn explain(&self, message: Option<String>) -> Option<String> {
+        let limit = self.limit().filter(|_| self.verdict != Verdict::TimeLimit);
+        self.with_cuts(message.into_iter().chain(limit))
     }
 
     /// Returns stdout and stderr in the order in which they were printed.

@@ -21,7 +21,7 @@ use serde_json::{Map, Value, json};
 
 use crate::base64_text;
 use crate::ended::Ended;
-use crate::languages::{LANGUAGES, version};
+use crate::languages::{LANGUAGES, or_blank, version};
 use crate::{Answer, Api, Refusal};
 use quorun_http::access::Caller;
 use quorun_http::app::App;
@@ -37,6 +37,8 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 const MAX_CPU_S: f64 = 120.0;
 /// Maximum size of a file that a program writes, in MB.
 const DISK_MB: f64 = 20.0;
+/// Maximum number of processes and threads of a program.
+const PROCESSES: u64 = 30;
 /// Languages whose programs are checked before they run.
 const CHECKED: [&str; 2] = ["php", "python"];
 /// Minimum length of the id of a file.
@@ -202,7 +204,7 @@ async fn run(
         let hash = found.ok_or_else(|| Refusal::own(StatusCode::NOT_FOUND, missing.into()))?;
         draft.files.push(DraftFile::new(name, Data::Stored(hash)));
     }
-    let checked = CHECKED.contains(&draft.language.as_str());
+    let language = draft.language.clone();
     let mut accepted = submissions
         .submit(&caller, admission.place, draft, None)
         .await?;
@@ -213,7 +215,12 @@ async fn run(
         let text = format!("job {} goes on at another node", accepted.job);
         return Err(ApiError::new(ErrorType::NodeEnding, text).retry().into());
     };
-    Ok(Json(result(&details, checked)).into_response())
+    let mut answer = result(&details, &language);
+    // Jobe has no such field, but CodeRunner takes any text in stderr for a failure.
+    if let Some(message) = Ended::of(&details).and_then(|ended| ended.with_cuts(ended.limit())) {
+        answer["message"] = message.into();
+    }
+    Ok(Json(answer).into_response())
 }
 
 /// Parameters of a run. Values of another type than expected count as absent.
@@ -226,6 +233,22 @@ impl Parameters<'_> {
             Value::String(text) => text.trim().parse().ok(),
             _ => None,
         }
+    }
+
+    /// Returns the limit on the address space in KiB, or `None` if there is none.
+    fn memory_kb(&self, language: &str) -> Option<u64> {
+        let usual = match language {
+            "python" => 1000.0,
+            "octave" => 500.0,
+            _ => 400.0,
+        };
+        // Java manages its memory itself.
+        let asked = self
+            .number("memorylimit")
+            .filter(|mb| *mb > 0.0 || *mb == 0.0 && language != "java");
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
+        let kb = (asked.unwrap_or(usual) * 1024.0) as u64;
+        (kb > 0).then_some(kb)
     }
 
     /// Returns a list of arguments. Jobe joins them to a line for a shell, so one element may have
@@ -278,11 +301,20 @@ fn draft<'a>(
         let value = parameters.number(name).filter(|value| *value > 0.0);
         value.map(|value| number(value * unit))
     };
-    // The limit of Jobe is on addresses, of which a program needs far more than memory. 0 is none.
-    let memory_kb = match parameters.number("memorylimit") {
-        Some(0.0) if name != "java" => Some(most.memory_kb),
-        _ => limit("memorylimit", 1024.0).map(|kb| kb.max(language.limits.memory_kb)),
+    // The limit of Jobe is on addresses, of which a program needs far more than memory.
+    let memory_kb = parameters
+        .memory_kb(&language.name)
+        .unwrap_or(u64::MAX)
+        .max(language.limits.memory_kb);
+    // The runtimes of other languages start threads by the number of the host's cores.
+    let least_processes = match name.as_str() {
+        "c" | "cpp" => 1,
+        "java" => 256,
+        _ => language.limits.processes.into(),
     };
+    let processes = limit("numprocs", 1.0)
+        .unwrap_or(PROCESSES)
+        .max(least_processes);
     let file_mb = parameters.number("disklimit").unwrap_or(DISK_MB);
     let file_kb = (file_mb >= 0.0).then(|| number(file_mb * 1024.0).max(1));
     let output_kb = limit("streamsize", 1024.0).unwrap_or(2048);
@@ -298,7 +330,7 @@ fn draft<'a>(
     };
     Ok(Draft {
         language: language.name.clone(),
-        files: vec![DraftFile::spill(file, source.to_owned())],
+        files: vec![DraftFile::spill(file, or_blank(source.to_owned(), &name))],
         stdin: Some(Data::spill(text("input").unwrap_or_default().to_owned())),
         args,
         compile_args,
@@ -306,16 +338,13 @@ fn draft<'a>(
         limits: LimitsRequest {
             cpu_ms: Some(number(cpu * 1000.0).clamp(LEAST.cpu_ms, most.cpu_ms)),
             wall_ms: Some(number(cpu * 2000.0).clamp(LEAST.wall_ms, most.wall_ms)),
-            memory_kb: memory_kb.map(|kb| kb.clamp(LEAST.memory_kb, most.memory_kb)),
-            processes: limit("numprocs", 1.0).map(|count| {
-                count
-                    .max(language.limits.processes.into())
-                    .min(most.processes.into())
-            }),
+            memory_kb: Some(memory_kb.min(most.memory_kb)),
+            processes: Some(processes.min(most.processes.into())),
             output_kb: Some(output_kb.clamp(LEAST.output_kb, most.output_kb)),
             file_kb: file_kb.map(|kb| kb.min(most.file_kb.unwrap_or(kb))),
             ..LimitsRequest::default()
         },
+        buffered: true,
         labels: vec![Api::Jobe.name().to_owned()],
         ..Draft::default()
     })
@@ -357,11 +386,19 @@ fn commands(language: &Language, parameters: &Parameters<'_>) -> Option<Commands
             };
             let args = compile_args.unwrap_or_else(|| own(usual));
             let output = own(&["-o", "{source}.exe", "{source}"]);
-            let math = own(&["-x", "none", "-lm"]);
-            let math = if is_c { math } else { Vec::new() };
+            // Beyond this limit `malloc` fails, which a program can handle.
+            let memory_kb = parameters.memory_kb(&language.name);
+            let limit = memory_kb.map(|kb| {
+                own(&[
+                    "sh",
+                    "-c",
+                    r#"ulimit -v "$0" && exec "$@""#,
+                    &kb.to_string(),
+                ])
+            });
             Some(Commands {
-                compile: Some([own(&[compiler]), args, output, math, link_args].concat()),
-                run: own(&["./{source}.exe"]),
+                compile: Some([own(&[compiler]), args, output, link_args].concat()),
+                run: [limit.unwrap_or_default(), own(&["./{source}.exe"])].concat(),
             })
         }
         "java" => java_commands(language, interpreter_args, parameters),
@@ -370,7 +407,10 @@ fn commands(language: &Language, parameters: &Parameters<'_>) -> Option<Commands
             "node",
             interpreter_args.unwrap_or_else(|| own(&["--use_strict"])),
         )),
-        "php" => interpreter_args.map(|args| run("php", args)),
+        "php" => Some(run(
+            "php",
+            interpreter_args.unwrap_or_else(|| own(&["--no-php-ini"])),
+        )),
         "octave" => interpreter_args.map(|args| run("octave", args)),
         _ => None,
     }
@@ -406,14 +446,16 @@ fn java_commands(
     })
 }
 
-/// Returns the result of a run. Anything on stderr makes it fail, whatever the exit code is. `checked`
-/// says that a program with a syntax error does not run.
-fn result(details: &Details, checked: bool) -> Value {
+/// Returns the result of a run. Anything on stderr makes it fail, whatever the exit code is.
+fn result(details: &Details, language: &str) -> Value {
     let Some(ended) = Ended::of(details) else {
         return outcome(INTERNAL_ERROR, "", "", "");
     };
     let message = ended.outcome.message.as_deref().unwrap_or_default();
-    let (stdout, stderr) = (output_text(ended.stdout), output_text(ended.stderr));
+    let (stdout, mut stderr) = (output_text(ended.stdout), output_text(ended.stderr));
+    if language == "java" {
+        stderr = stderr.replace("\n\t", "\n        ");
+    }
     let compiler = ended.compile.map_or(&b""[..], |compile| &compile.stderr);
     if ended.verdict == Verdict::CompileError || !compiler.is_empty() {
         let printed = output_text(&ended.compiler_output());
@@ -424,8 +466,8 @@ fn result(details: &Details, checked: bool) -> Value {
         };
         return outcome(COMPILE_ERROR, &printed, "", "");
     }
-    if ended.is_unparsed() && checked {
-        return outcome(COMPILE_ERROR, &stderr, "", "");
+    if ended.is_unparsed() && CHECKED.contains(&language) {
+        return outcome(COMPILE_ERROR, &(stdout + &stderr), "", "");
     }
     match ended.verdict {
         Verdict::TimeLimit | Verdict::OutputLimit => outcome(TIME_LIMIT, "", &stdout, ""),

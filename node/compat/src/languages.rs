@@ -3,8 +3,10 @@
 use std::sync::LazyLock;
 
 use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
-use quorun_ledger::Commands;
+use quorun_ledger::{Commands, Language};
 use serde::Deserialize;
+
+use crate::dialects::{self, System};
 
 /// Names of a language in other APIs. SandboxFusion has a table of its own.
 #[derive(Debug, Deserialize)]
@@ -33,10 +35,13 @@ pub struct ForeignNames {
 
 impl ForeignNames {
     /// Returns the commands that replace those of the language in Judge0.
-    pub fn commands(&self) -> Option<Commands> {
+    pub fn commands(&self, id: u64, language: &Language) -> Option<Commands> {
+        let Some(run) = self.run.clone() else {
+            return dialects::commands(System::Judge0(id), language);
+        };
         Some(Commands {
             compile: self.compile.clone(),
-            run: self.run.clone()?,
+            run,
         })
     }
 
@@ -76,6 +81,16 @@ pub static LANGUAGES: LazyLock<Vec<ForeignNames>> = LazyLock::new(|| {
     // A test reads the same text.
     table.map_or_else(|_| Vec::new(), |table| table.language)
 });
+
+/// Returns the code, or a blank program in place of an empty one, which the engine would reject.
+pub fn or_blank(code: String, language: &str) -> String {
+    match (code.as_str(), language) {
+        // PHP would print the blank line.
+        ("" | "\u{feff}", "php") => "<?php\n".to_owned(),
+        ("" | "\u{feff}", _) => "\n".to_owned(),
+        _ => code,
+    }
+}
 
 /// Returns the first number in the version of a language's tools, with three parts.
 pub fn version(text: &str) -> String {

@@ -5,6 +5,7 @@
 //! and retention, and have the name of the API as a label. The modules that they share are:
 //!
 //! - `languages` has the names of the languages.
+//! - `dialects` has the flags of their compilers.
 //! - `ended` describes how a program ended.
 //! - `base64_text` decodes base64.
 //!
@@ -12,6 +13,7 @@
 
 mod base64_text;
 mod callback_body;
+mod dialects;
 mod e2b;
 mod ended;
 mod home;

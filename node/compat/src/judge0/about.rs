@@ -107,7 +107,7 @@ async fn language(State(registry): State<LanguageRegistry>, Path(id): Path<Strin
     let Some((names, known)) = found else {
         return Err(ApiError::new(ErrorType::UnknownLanguage, "there is no such language").into());
     };
-    let own = names.commands();
+    let own = id.and_then(|id| names.commands(id, &known.language));
     let (compile, run) = match &own {
         Some(own) => (&own.compile, &own.run),
         None => (&known.language.compile, &known.language.run),

@@ -133,16 +133,37 @@ fn seconds(microseconds: u64) -> String {
     }
 }
 
+/// Fails a program that printed more than `max_file_size`, because its streams are files in Judge0.
+fn with_file_limit<'a>(mut ended: Ended<'a>, labels: &[String]) -> Ended<'a> {
+    let setting = SETTINGS
+        .iter()
+        .find(|setting| setting.name == "max_file_size");
+    let limit_kb = setting.map(|setting| {
+        let asked = kept(labels, setting.name).and_then(|value| value.parse().ok());
+        asked.unwrap_or(setting.default)
+    });
+    // A stream can also be cut below this limit, which is not the program's fault.
+    #[expect(clippy::cast_precision_loss)]
+    let is_full = |stream: &[u8]| Some(stream.len().div_ceil(1024) as f64) >= limit_kb;
+    if matches!(ended.verdict, Verdict::Accepted | Verdict::WrongAnswer)
+        && (ended.stdout_truncated && is_full(ended.stdout)
+            || ended.stderr_truncated && is_full(ended.stderr))
+    {
+        ended.verdict = Verdict::OutputLimit;
+    }
+    ended
+}
+
 /// Returns the fields of a submission that do not need its program.
 fn field(name: &str, details: &Details, base64: bool) -> Result<Value, NotText> {
     let job = &details.job;
-    let ended = Ended::of(details);
+    let ended = Ended::of(details).map(|ended| with_file_limit(ended, &job.labels));
     let end = ended.as_ref().map(End::of);
     // A program that was not compiled has no results of a run.
     let compiled = ended
         .as_ref()
         .filter(|ended| ended.verdict != Verdict::CompileError);
-    let status = status(job);
+    let status = end.as_ref().map_or_else(|| status(job), |end| end.status);
     let runs = || {
         let tests = details.output.tests.iter().filter(|test| !test.skipped);
         let tests: Vec<_> = tests.map(|test| &test.outcome).collect();
@@ -185,9 +206,9 @@ fn field(name: &str, details: &Details, base64: bool) -> Result<Value, NotText> 
             }
             None => Value::Null,
         },
-        "message" => match end
-            .and_then(|end| end.message)
-            .filter(|_| compiled.is_some())
+        "message" => match ended
+            .zip(end)
+            .and_then(|(ended, end)| ended.explain(end.message))
         {
             Some(message) => text(message.as_bytes(), base64)?,
             None => Value::Null,

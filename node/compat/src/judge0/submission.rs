@@ -180,7 +180,7 @@ pub fn read(
     };
     let args = list("command_line_arguments");
     let compile_args = list("compiler_options");
-    let commands = found.and_then(|(names, known)| commands(names, known, parameters));
+    let commands = found.and_then(|(names, known)| commands(id?, names, known, parameters));
     let compiles = match (&commands, found) {
         (Some(commands), _) => commands.compile.is_some(),
         (None, Some((_, known))) => known.language.compile.is_some(),
@@ -233,6 +233,7 @@ pub fn read(
             .map(|(name, content)| DraftFile::spill(name, content))
             .collect(),
         lists_files: true,
+        buffered: true,
         stdin,
         judging,
         args,
@@ -265,11 +266,12 @@ fn as_tests(stdin: Data, expected: Option<Data>, runs: usize) -> DraftJudging {
 
 /// Returns the commands that replace those of the language, if any do.
 fn commands(
+    id: u64,
     names: &ForeignNames,
     known: &RegisteredLanguage,
     parameters: &Parameters,
 ) -> Option<Commands> {
-    let own = names.commands();
+    let own = names.commands(id, &known.language);
     if !parameters.flag(REDIRECT) {
         return own;
     }

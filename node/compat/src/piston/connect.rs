@@ -147,7 +147,9 @@ async fn serve(connection: &Connection, socket: &mut WebSocket) -> Result<End, S
         return Ok((NOT_INITIALIZED, "Not yet initialized"));
     };
     let request = Request::of(first);
-    let runtimes = runtimes(&connection.catalogue).await;
+    let mut runtimes = runtimes(&connection.catalogue).await;
+    // Nobody can talk to a solution that is judged.
+    runtimes.retain(|runtime| runtime.contest.is_none());
     let runtime = request.runtime(&runtimes)?;
     let limits = &connection.submissions.ceilings().limits;
     let started =
@@ -200,7 +202,10 @@ async fn compile(
     let known = language.find(&runtime.language);
     let draft = Draft {
         commands: Some(Commands {
-            compile: known.and_then(|known| known.language.compile.clone()),
+            compile: match draft.commands {
+                Some(own) => own.compile,
+                None => known.and_then(|known| known.language.compile.clone()),
+            },
             run: vec!["true".to_owned()],
         }),
         args: Vec::new(),

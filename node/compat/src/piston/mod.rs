@@ -1,6 +1,7 @@
 //! The API of Piston 3.1, under `/api/v2`.
 
 mod connect;
+mod contest;
 mod request;
 
 use std::time::{Duration, Instant};
@@ -13,14 +14,16 @@ use axum::routing::{get, post};
 use http::{HeaderMap, StatusCode};
 use quorun_engine::jobs::Details;
 use quorun_engine::languages::Catalogue;
-use quorun_engine::submission::{Draft, Submissions};
-use quorun_ledger::{Outcome, StepLimits, Verdict};
+use quorun_engine::submission::Submissions;
+use quorun_ledger::{Commands, Outcome, StepLimits, Verdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::dialects::{self, System};
 use crate::ended::{Ended, signal_name};
 use crate::languages::{LANGUAGES, version};
 use crate::{Answer, Refusal};
+use contest::Contest;
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::Json;
@@ -74,6 +77,10 @@ struct Runtime {
     extensions: Vec<String>,
     limits: StepLimits,
     compiled: bool,
+    /// Commands that replace those of the language.
+    commands: Option<Commands>,
+    /// Set if it judges solutions instead of only running them.
+    contest: Option<Contest>,
     /// True if a node can run it now.
     offered: bool,
 }
@@ -117,11 +124,15 @@ async fn runtimes(catalogue: &Catalogue) -> Vec<Runtime> {
                 wall_ms: language.limits.wall_ms,
             },
             compiled: language.compiled,
+            commands: dialects::commands(System::Piston, &known.language),
+            contest: None,
             offered: language.offered,
             name,
         }
     });
-    runtimes.collect()
+    let mut runtimes: Vec<_> = runtimes.collect();
+    runtimes.extend(contest::runtimes(&runtimes));
+    runtimes
 }
 
 fn refuse(status: StatusCode, message: impl Into<Value>) -> Refusal {
@@ -149,10 +160,13 @@ async fn execute(
     drop(bytes);
     let runtimes = runtimes(&catalogue).await;
     let runtime = request.runtime(&runtimes)?;
-    let draft = Draft {
-        output_order: true,
-        ..request.draft(runtime, &submissions.ceilings().limits)?
-    };
+    let most = &submissions.ceilings().limits;
+    let mut draft = request.draft(runtime, most)?;
+    match runtime.contest {
+        Some(contest) => contest.judge(&runtime.name, &mut draft, most)?,
+        None => (draft.output_order, draft.buffered) = (true, true),
+    }
+    let has_checker = draft.judging.checker.is_some();
     let caller = requester.principal();
     let mut accepted = submissions
         .submit(&caller, admission.place, draft, None)
@@ -164,7 +178,11 @@ async fn execute(
         let text = format!("job {} goes on at another node", accepted.job);
         return Err(ApiError::new(ErrorType::NodeEnding, text).retry().into());
     };
-    Ok(Json(result(runtime, &details)).into_response())
+    let mut answer = result(runtime, &details);
+    if let Some(contest) = runtime.contest {
+        contest.score(&mut answer, &details, has_checker)?;
+    }
+    Ok(Json(answer).into_response())
 }
 
 /// Returns the result of an execution. If the program was not compiled, the run is a copy of the
@@ -198,8 +216,9 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             stdout: &compile.stdout,
             stderr: &compile.stderr,
             order: &[],
-            only_stderr_truncated: false,
-            compile: None,
+            stdout_truncated: false,
+            stderr_truncated: false,
+            compile: Some(compile),
         });
         if failed {
             answer["run"] = answer["compile"].clone();
@@ -228,7 +247,7 @@ fn stage(ended: &Ended<'_>) -> Value {
             (Some("TO"), None, killed, Some(message))
         }
         Verdict::OutputLimit => {
-            let (status, stream) = if ended.only_stderr_truncated {
+            let (status, stream) = if ended.stderr_truncated && !ended.stdout_truncated {
                 ("EL", "stderr")
             } else {
                 ("OL", "stdout")
@@ -251,6 +270,12 @@ fn stage(ended: &Ended<'_>) -> Value {
                 (None, None) => (Some("RE"), Some(1), None, reason),
             }
         }
+    };
+    let message = match ended.verdict {
+        // These messages name the limit already.
+        Verdict::OutputLimit => message,
+        Verdict::MemoryLimit if code.is_none() => ended.with_cuts(message),
+        _ => ended.explain(message),
     };
     json!({
         "stdout": text(ended.stdout),

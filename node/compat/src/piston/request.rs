@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Runtime, refuse};
 use crate::base64_text;
+use crate::languages::or_blank;
 use crate::{Api, Refusal};
 
 /// Time limits of a run that names none, in milliseconds.
@@ -60,7 +61,7 @@ impl Request {
 
     /// Validates the request and turns it into a draft.
     pub fn draft(&self, runtime: &Runtime, most: &Limits) -> Result<Draft, Refusal> {
-        let (mut files, data) = self.files()?;
+        let (mut files, data) = self.files(&runtime.language)?;
         if files.is_empty() {
             return Err(bad("files must include at least one utf8 encoded file"));
         }
@@ -95,6 +96,7 @@ impl Request {
         Ok(Draft {
             language: runtime.language.clone(),
             files,
+            commands: runtime.commands.clone(),
             stdin: Some(Data::spill(stdin)),
             args: args
                 .map(|arg| arg.as_str().map_or_else(|| arg.to_string(), str::to_owned))
@@ -131,7 +133,7 @@ impl Request {
     }
 
     /// Returns the text files, of which the first one is the program, and the others.
-    fn files(&self) -> Result<(Vec<DraftFile>, Vec<DraftFile>), Refusal> {
+    fn files(&self, language: &str) -> Result<(Vec<DraftFile>, Vec<DraftFile>), Refusal> {
         let (mut texts, mut data) = (Vec::new(), Vec::new());
         for (n, (file, content)) in self.contents()?.into_iter().enumerate() {
             let name = file.get("name").and_then(Value::as_str).unwrap_or_default();
@@ -147,6 +149,10 @@ impl Request {
                     data.push(DraftFile::spill(name, base64_text::decode(&content)));
                 }
                 Some("hex") => data.push(DraftFile::spill(name, hex(content))),
+                _ if texts.is_empty() => texts.push(DraftFile::spill(
+                    name,
+                    or_blank(content.to_owned(), language),
+                )),
                 _ => texts.push(DraftFile::spill(name, content.to_owned())),
             }
         }
@@ -256,6 +262,8 @@ mod tests {
                 wall_ms: 5000,
             },
             compiled: false,
+            commands: None,
+            contest: None,
             offered: true,
         }
     }

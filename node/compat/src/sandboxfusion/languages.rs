@@ -7,6 +7,8 @@ use quorun_engine::languages::registry::{RegisteredLanguage, Snapshot};
 use quorun_ledger::{Commands, Language};
 use serde::Deserialize;
 
+use crate::dialects::{self, System};
+
 /// Stands for all but the first word of the language's own command.
 const ARGUMENTS: &str = "{arguments}";
 
@@ -35,9 +37,14 @@ impl Runner {
 
     /// Returns the commands that replace those of the language, if any do.
     pub fn commands(&self, language: &Language) -> Option<Commands> {
+        let dialect = dialects::commands(System::SandboxFusion, language);
         if self.compile.is_none() && self.run.is_none() {
-            return None;
+            return dialect;
         }
+        let (compile, run) = match &dialect {
+            Some(own) => (&own.compile, &own.run),
+            None => (&language.compile, &language.run),
+        };
         let command = |own: &Option<Vec<String>>, of_language: &[String]| match own {
             Some(own) => own
                 .iter()
@@ -49,13 +56,10 @@ impl Runner {
                 .collect(),
             None => of_language.to_vec(),
         };
-        let compile = command(
-            &self.compile,
-            language.compile.as_deref().unwrap_or_default(),
-        );
+        let compile = command(&self.compile, compile.as_deref().unwrap_or_default());
         Some(Commands {
             compile: Some(compile).filter(|words| !words.is_empty()),
-            run: command(&self.run, &language.run),
+            run: command(&self.run, run),
         })
     }
 }
@@ -85,7 +89,7 @@ mod tests {
         assert!(commands("python").is_none());
         let java = commands("java").unwrap();
         assert_eq!(java.run[..2], ["java", "-ea"]);
-        assert_eq!(java.run.last().unwrap(), "{stem}");
+        assert_eq!(java.run.last().unwrap(), "Main");
         assert_eq!(java.compile.unwrap().last().unwrap(), "{source}");
         let rust = commands("rust").unwrap();
         assert_eq!(rust.run, ["./main"]);

@@ -5,6 +5,7 @@
 
 mod fields;
 mod languages;
+mod program;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -26,8 +27,8 @@ use quorun_engine::languages::registry::Snapshot;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_executor::kernel::{self, REQUEST, RESULT};
-use quorun_ledger::{Content, IdempotencyKey, Language, Limits, StoredContent, Verdict};
-use serde_json::{Map, Value, json};
+use quorun_ledger::{Content, IdempotencyKey, Limits, StoredContent, Verdict};
+use serde_json::{Value, json};
 
 use crate::ended::Ended;
 use crate::{Answer, Api, Refusal};
@@ -48,6 +49,8 @@ const GRACE: Duration = Duration::from_secs(9);
 const PAUSE: Duration = Duration::from_millis(250);
 /// Memory of a program without a limit, in KiB.
 const MEMORY_KB: u64 = 1 << 20;
+/// Time that a notebook has beyond its `total_timeout`, in seconds.
+const NOTEBOOK_EXTRA_S: f64 = 10.0;
 /// Folder of the program.
 const FOLDER: &str = "/box/";
 
@@ -111,6 +114,8 @@ fn limits(seconds: f64, memory_mb: f64, most: &Limits) -> LimitsRequest {
         cpu_ms: Some(most.cpu_ms),
         wall_ms: Some(wall_ms.clamp(LEAST.wall_ms, most.wall_ms)),
         memory_kb: Some(memory_kb.clamp(LEAST.memory_kb, most.memory_kb)),
+        processes: Some(most.processes.into()),
+        open_files: Some(most.open_files.into()),
         output_kb: Some(1024.clamp(LEAST.output_kb, most.output_kb)),
         ..LimitsRequest::default()
     }
@@ -142,13 +147,19 @@ async fn run_code(
     else {
         return Ok(no_runner(&missing(&name, runner, &current)));
     };
-    let draft = Draft {
+    let ceilings = services.submissions.ceilings();
+    let mut draft = Draft {
         stdin: Some(Data::spill(stdin)),
-        limits: limits(seconds, memory_mb, &services.submissions.ceilings().limits),
+        limits: limits(seconds, memory_mb, &ceilings.limits),
         outputs: outputs(&wanted),
+        buffered: true,
         labels: vec![Api::SandboxFusion.name().to_owned()],
-        ..draft(runner, &known.language, code, files)
+        ..program::draft(&name, runner, &known.language, code, files)
     };
+    // A memory limit is also that of the stack. The other languages manage their stacks themselves.
+    if memory_mb > 0.0 && matches!(name.as_str(), "cpp" | "rust") {
+        draft.limits.stack_kb = Some(ceilings.limits.stack_kb);
+    }
     let deadline = began + client_timeout(seconds.max(0.0) + compile_seconds.max(0.0));
     let details = match run(&services, &requester, draft, deadline).await {
         Err(Refusal::Error(problem)) if problem.is(ErrorType::LanguageUnavailable) => {
@@ -157,7 +168,7 @@ async fn run_code(
         details => details?,
     };
     let mut answer = result(&details, runner.compiled);
-    answer["files"] = fetched(&services.files, &details, &wanted).await?;
+    fetch(&services.files, &details, &wanted, &mut answer).await?;
     Ok(Json(answer).into_response())
 }
 
@@ -179,38 +190,6 @@ fn missing(name: &str, runner: Option<&Runner>, known: &Snapshot) -> String {
         "no runner for {name}: the cluster does not have the language {language}{}",
         image.unwrap_or_default()
     )
-}
-
-/// Returns a draft with the files and commands of a program.
-fn draft(
-    runner: &Runner,
-    language: &Language,
-    mut code: String,
-    mut files: Vec<DraftFile>,
-) -> Draft {
-    let mut source = runner.source.as_ref().unwrap_or(&language.source).clone();
-    let mut compile_args = Vec::new();
-    match language.name.as_str() {
-        "php" if !code.trim_start().starts_with("<?") => code.insert_str(0, "<?php\n"),
-        "cpp" if code.contains("<openssl/") => {
-            compile_args = ["-lssl", "-lcrypto"].map(str::to_owned).to_vec();
-        }
-        _ => {}
-    }
-    // Java files are called like their class. Other programs do not know their name, and may have a
-    // file with it.
-    while language.name != "java" && files.iter().any(|file| file.name == source) {
-        source.insert(0, 'x');
-    }
-    files.retain(|file| file.name != source);
-    files.insert(0, DraftFile::spill(source, code));
-    Draft {
-        language: language.name.clone(),
-        files,
-        compile_args,
-        commands: runner.commands(language),
-        ..Draft::default()
-    }
 }
 
 /// Returns the names of the output files for the files that a client wants.
@@ -320,6 +299,7 @@ fn result(details: &Details, compiled: bool) -> Value {
     let Some(ended) = Ended::of(details) else {
         return answer;
     };
+    answer["message"] = ended.with_cuts(ended.limit()).unwrap_or_default().into();
     let failed = ended.verdict == Verdict::CompileError;
     if failed || compiled {
         let step = if compiled {
@@ -417,17 +397,31 @@ async fn left(
     })
 }
 
-/// Returns those of the wanted files that the program has left, in base64.
-async fn fetched(store: &Files, details: &Details, wanted: &[String]) -> Result<Value, ApiError> {
-    let (mut files, mut room) = (Map::new(), MAX_FETCHED);
+/// Adds those of the wanted files that the program has left to an answer, in base64. Its message names
+/// those that cannot be returned.
+async fn fetch(
+    store: &Files,
+    details: &Details,
+    wanted: &[String],
+    answer: &mut Value,
+) -> Result<(), ApiError> {
+    let mut room = MAX_FETCHED;
     for name in wanted {
-        if let Some(local) = local(name)
-            && let Some(content) = left(store, details, &local, &mut room).await?
-        {
-            files.insert(name.clone(), BASE64.encode(&content).into());
+        let why = if let Some(local) = local(name) {
+            if let Some(content) = left(store, details, &local, &mut room).await? {
+                answer["files"][name] = BASE64.encode(&content).into();
+            }
+            let file = details.output.files.iter().find(|file| file.name == local);
+            file.and_then(|file| file.not_stored.as_deref())
+        } else {
+            Some("it is outside the folder of the program")
+        };
+        if let (Some(why), Value::String(message)) = (why, &mut answer["message"]) {
+            let separator = if message.is_empty() { "" } else { "; " };
+            message.extend([separator, name, " is not returned: ", why]);
         }
     }
-    Ok(files.into())
+    Ok(())
 }
 
 async fn run_jupyter(
@@ -441,7 +435,7 @@ async fn run_jupyter(
     let mut fields = Fields::read(&bytes)?;
     drop(bytes);
     let cells = fields.list("cells", true);
-    let seconds = fields.number("total_timeout", 45.0);
+    let seconds = fields.number("total_timeout", 45.0) + NOTEBOOK_EXTRA_S;
     fields.number("cell_timeout", 0.0);
     let memory_mb = fields.integer("memory_limit_MB", -1.0);
     if fields.has("kernel") {
@@ -473,7 +467,8 @@ async fn run_jupyter(
         began + client_timeout(seconds),
     )
     .await?;
-    let result = result(&details, false);
+    let mut result = result(&details, false);
+    fetch(&services.files, &details, &wanted, &mut result).await?;
     let mut room = MAX_FETCHED;
     let cells = left(&services.files, &details, RESULT, &mut room).await?;
     let cells = cells.and_then(|cells| serde_json::from_slice::<Value>(&cells).ok());
@@ -483,7 +478,7 @@ async fn run_jupyter(
         "driver": result["run_result"],
         "cells": cells.filter(|_| result["status"] == "Success").unwrap_or_else(|| json!([])),
         "executor_pod_name": null,
-        "files": fetched(&services.files, &details, &wanted).await?,
+        "files": result["files"],
     }))
     .into_response())
 }
