@@ -1,6 +1,7 @@
 """Calls a function of a Python program for each test case. `judging::calls` in the executor describes the protocol."""
 
 import builtins
+import functools
 import json
 import os
 import sys
@@ -27,6 +28,23 @@ def assumed(code: CodeType) -> dict[str, Any]:
     for members in (vars(__import__(name)) for name in names):
         found |= {name: members[name] for name in used & members.keys() if name[0] != "_"}
     return found | {name: sys.modules[name] for name in used.intersection(names)}
+
+
+def deep_cache(function: Any, size: int | None, typed: bool, info: Any, native: Any = vars(functools)["_lru_cache_wrapper"]) -> Any:
+    """Replaces the unbounded cache of functools, through which Python 3.13 recurses only 3,331 deep."""
+    if size is not None or typed:
+        return native(function, size, typed, info)
+    known: dict[object, object] = {}
+
+    def cached(*arguments: object, **named: object) -> object:
+        key = (cached, arguments, *named.items()) if named else arguments
+        if (value := known.get(key, known)) is known:
+            value = known[key] = function(*arguments, **named)
+        return value
+
+    # Hits are not counted.
+    vars(cached).update(cache_clear=known.clear, cache_info=lambda: info(0, len(known), None, len(known)))
+    return cached
 
 
 def plain(value: Any) -> Any:
@@ -71,6 +89,7 @@ def main() -> None:
     streams = sys.stdout, sys.stderr
     sys.setrecursionlimit(1_000_000)
     sys.set_int_max_str_digits(0)
+    vars(functools)["_lru_cache_wrapper"] = deep_cache
     with open(path, "rb") as source, open("__quorun__/records", "wb") as records:
         code = compile(source.read(), path, "exec")
         imports = assumed(code)
