@@ -57,6 +57,7 @@ async fn every_form_is_scored_beside_broken_lines() {
             json!({ "question_id": "fn", "public_test_cases": "[]", "private_test_cases": PACKED, "metadata": r#"{"func_name": "join"}"# }),
             json!({ "task_id": "unused" }),
             json!({ "task_id": "no tests" }),
+            json!({ "task_id": "h" }),
         ],
     );
     let samples = folder.path().join("samples");
@@ -70,9 +71,13 @@ async fn every_form_is_scored_beside_broken_lines() {
             json!({ "question_id": "fn", "code_list": ["class Solution:\n  def join(self, a, b): return a + b", "def join(a, b): return b + a"] }),
             json!({ "task_id": "unknown", "solution": "" }),
             json!({ "task_id": "no tests", "solution": "" }),
+            json!({ "task_id": "h", "generation": "  pass", "canonical_solution": "  return 1" }),
         ],
     );
-    let text = std::fs::read_to_string(&samples).unwrap();
+    let text =
+        std::fs::read_to_string(&samples)
+            .unwrap()
+            .replacen('{', r#"{"a\"": -Infinity, "#, 1);
     std::fs::write(&samples, format!("\u{feff}{{\"task_id\n\n{text}")).unwrap();
     let output = eval(&cluster, folder.path())
         .args(["-k", "1,2,3"])
@@ -84,6 +89,8 @@ async fn every_form_is_scored_beside_broken_lines() {
         "samples:1: not scored: not JSON",
         "samples:8: not scored: problems has no",
         "samples:9: not scored: problems:7: ",
+        "samples:10: not scored: solution or",
+        "problems:8: left out",
     ] {
         assert!(stderr.contains(message), "{stderr}");
     }
@@ -96,7 +103,7 @@ async fn every_form_is_scored_beside_broken_lines() {
         "{results:?}"
     );
     let expected = json!({
-        "samples": 10, "passed": 5, "problems": 5, "not_scored": 3, "problems_without_samples": 1,
+        "samples": 10, "passed": 5, "problems": 5, "not_scored": 4, "problems_without_samples": 1,
         "pass@1": 0.5, "pass@2": 1.0, "pass@3": null,
     });
     assert_eq!(

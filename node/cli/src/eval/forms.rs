@@ -26,19 +26,16 @@ pub enum Code {
     Solution(String),
 }
 
-/// Returns the samples in a record. A problem is a sample too, with its reference solution.
-pub fn samples(record: &Value) -> Result<Vec<Code>, String> {
-    let fields = [
-        "solution",
-        "completion",
-        "code_list",
-        "code",
-        "canonical_solution",
-    ];
+/// Returns the samples in a record, or with `reference` the benchmark's own solution.
+pub fn samples(record: &Value, reference: bool) -> Result<Vec<Code>, String> {
+    let fields: &[&str] = match reference {
+        true => &["canonical_solution", "code"],
+        false => &["solution", "completion", "code_list"],
+    };
     let found = fields
-        .into_iter()
-        .find_map(|name| Some((name, record.get(name)?)));
-    let (name, value) = found.ok_or("completion (or solution, or code_list) is missing")?;
+        .iter()
+        .find_map(|name| Some((*name, record.get(name)?)));
+    let (name, value) = found.ok_or_else(|| format!("{} is missing", fields.join(" or ")))?;
     let texts = match value {
         Value::Array(texts) if !texts.is_empty() => texts,
         one => std::slice::from_ref(one),
@@ -46,7 +43,9 @@ pub fn samples(record: &Value) -> Result<Vec<Code>, String> {
     let code = |text: &Value| match (text.as_str(), name) {
         (Some(text), "completion" | "canonical_solution") => Ok(Code::Completion(text.to_owned())),
         (Some(text), _) => Ok(Code::Solution(text.to_owned())),
-        (None, _) => Err(format!("{name} should be a string, or a list of them")),
+        (None, _) => Err(format!(
+            "{name} should be a string, or a list of one or more"
+        )),
     };
     texts.iter().map(code).collect()
 }
@@ -92,14 +91,18 @@ impl Problem {
             (None, _) if is_mbpp => embedded(record, "test_list")?,
             _ => bail!("a problem needs test with entry_point, or test_list, or public_test_cases"),
         };
+        ensure!(!assertions.is_empty(), "test_list is empty");
         // As `stdin`, a large assertion can become a stored file.
         let tests = Vec::from_iter(assertions.iter().map(|code| json!({ "stdin": code })));
-        let prompt = text("complete_prompt")
-            .or(text("prompt"))
-            .filter(|_| !is_mbpp);
+        let prompt = match is_mbpp {
+            true => "",
+            false => text("complete_prompt")
+                .or(text("prompt"))
+                .context("prompt is missing")?,
+        };
         Ok(Self {
             job: json!({ "setup": setup.join("\n"), "tests": tests, "share_process": true }),
-            prompt: prompt.unwrap_or_default().to_owned(),
+            prompt: prompt.to_owned(),
             imports: String::new(),
         })
     }

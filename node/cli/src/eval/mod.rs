@@ -5,7 +5,7 @@ mod records;
 mod results;
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -43,6 +43,9 @@ pub struct EvalArgs {
     /// Problems of HumanEval, MBPP, EvalPlus, BigCodeBench or LiveCodeBench [default: the samples' file]
     #[arg(long, value_name = "FILE")]
     problems: Option<PathBuf>,
+    /// Score the benchmark's own solutions: FILE has the problems
+    #[arg(long, conflicts_with = "problems")]
+    reference: bool,
     /// Result of each sample. Samples that have one there are not run again [default: FILE.results.jsonl]
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
@@ -110,6 +113,11 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
             not_scored: Cell::new(0),
         };
         let mut samples = evaluation.by_problem(samples)?;
+        anyhow::ensure!(
+            !samples.is_empty(),
+            "{} has no samples",
+            args.samples.display()
+        );
         let all = evaluation.score_all(problems, &mut samples).await;
         evaluation.bar.finish_and_clear();
         let (all, without_samples) = all?;
@@ -192,7 +200,12 @@ impl Evaluation<'_> {
         let mut all = BTreeMap::<String, Vec<Sample>>::new();
         for record in records {
             let Record { line, value } = record?;
-            match value.and_then(|value| Ok((records::task(&value)?, forms::samples(&value)?))) {
+            match value.and_then(|value| {
+                Ok((
+                    records::task(&value)?,
+                    forms::samples(&value, self.args.reference)?,
+                ))
+            }) {
                 Ok((id, codes)) => {
                     self.bar.inc_length(codes.len() as u64);
                     let samples = all.entry(id).or_default();
@@ -215,8 +228,13 @@ impl Evaluation<'_> {
         samples: &mut BTreeMap<String, Vec<Sample>>,
     ) -> anyhow::Result<(Vec<Scored>, usize)> {
         let (mut without_samples, is_own_file) = (0, self.args.problems.is_some());
+        let mut seen = BTreeSet::new();
+        let mut identified = |value: Value| match records::task(&value)? {
+            id if seen.insert(id.clone()) => Ok((id, value)),
+            id => Err(format!("left out: an earlier problem has the id {id}")),
+        };
         let wanted = stream::iter(problems).try_filter_map(|Record { line, value }| {
-            let found = match value.and_then(|value| Ok((records::task(&value)?, value))) {
+            let found = match value.and_then(&mut identified) {
                 Ok((id, value)) => {
                     without_samples += usize::from(is_own_file && !samples.contains_key(&id));
                     samples

@@ -34,14 +34,33 @@ pub fn read(path: &Path) -> anyhow::Result<Box<dyn Iterator<Item = anyhow::Resul
         move |(line, text)| match text {
             Ok(text) if text.trim_ascii().is_empty() => None,
             Ok(text) => {
-                let value = serde_json::from_slice(&text).map_err(|error| {
-                    format!("not JSON: {error}").replace(" at line 1 column ", " at column ")
-                });
+                let value = serde_json::from_slice(&text)
+                    .or_else(|error| serde_json::from_slice(&with_nulls(&text)).map_err(|_| error))
+                    .map_err(|error| {
+                        format!("not JSON: {error}").replace(" at line 1 column ", " at column ")
+                    });
                 Some(Ok(Record { line, value }))
             }
             Err(error) => Some(Err(error).context(context.clone())),
         },
     )))
+}
+
+/// Replaces the numbers that Python writes although JSON lacks them, such as a log probability of
+/// `-Infinity`.
+fn with_nulls(mut rest: &[u8]) -> Vec<u8> {
+    let (mut json, mut is_text) = (Vec::new(), false);
+    while let Some(first) = rest.first() {
+        let mut numbers = ["NaN", "Infinity", "-Infinity"].into_iter();
+        let number = numbers.find(|word| !is_text && rest.starts_with(word.as_bytes()));
+        let length = number
+            .map_or(1 + usize::from(*first == b'\\'), str::len)
+            .min(rest.len());
+        json.extend(number.map_or(&rest[..length], |_| b"null"));
+        is_text ^= *first == b'"';
+        rest = &rest[length..];
+    }
+    json
 }
 
 /// Returns a reader of the file's text in UTF-8.
