@@ -14,6 +14,7 @@ ASSUMED = "string re datetime collections heapq bisect copy math random itertool
 """Modules that problems assume, with all their names. Later ones take precedence."""
 SLOW = {"statistics": {"mean", "median", "mode", "stdev", "variance"}, "sortedcontainers": {"SortedDict", "SortedList", "SortedSet"}}
 """Further modules, which are imported only for one of these names."""
+native_cache = vars(functools)["_lru_cache_wrapper"]
 
 
 def names_in(code: CodeType) -> set[str]:
@@ -30,10 +31,10 @@ def assumed(code: CodeType) -> dict[str, Any]:
     return found | {name: sys.modules[name] for name in used.intersection(names)}
 
 
-def deep_cache(function: Any, size: int | None, typed: bool, info: Any, native: Any = vars(functools)["_lru_cache_wrapper"]) -> Any:
+def deep_cache(function: Any, size: int | None, typed: bool, info: Any) -> Any:
     """Replaces the unbounded cache of functools, through which Python 3.13 recurses only 3,331 deep."""
     if size is not None or typed:
-        return native(function, size, typed, info)
+        return native_cache(function, size, typed, info)
     known: dict[object, object] = {}
 
     def cached(*arguments: object, **named: object) -> object:

@@ -85,8 +85,8 @@ def replace_unittest_main() -> None:
     def main(*arguments: Any, **options: Any) -> None:
         result = unittest.TestProgram(*arguments, **{**options, "exit": False}).result
         if not result.wasSuccessful() or not result.testsRun or not all(is_declared(test) for test, _ in result.skipped):
-            errors = [text.strip().splitlines()[-1] for _, text in result.errors + result.failures]
-            raise AssertionError(errors[0] if errors else "not all tests have run")
+            lines = [line for _, text in result.errors + result.failures for line in text.splitlines()]
+            raise AssertionError(next((line for line in lines if not line.startswith((" ", "Traceback"))), "not all tests have run"))
 
     vars(unittest)["main"] = main
 
