@@ -1,67 +1,14 @@
-//! Test data: cases and the groups that they are in.
+//! Reader of the folder `data` in the format of Kattis.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, bail, ensure};
 
-use crate::files::{Files, PackageFile};
+use crate::files::{Files, PackageFile, VALID_NAMES, is_valid};
+use crate::grading::{self, Grader, Grading, Scoring};
+use crate::group::{Aggregation, Group, Test};
 use crate::settings::ProblemSettings;
 use crate::yaml::Keys;
-
-/// A group of test cases: `sample`, `secret`, or a folder in one of them.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Group {
-    /// Path below `data`, such as `secret/large`.
-    pub name: String,
-    /// How the score follows from those of the cases and groups in it.
-    pub aggregation: Aggregation,
-    /// Maximum score, unless it is unbounded.
-    pub max_score: Option<f64>,
-    /// Groups whose cases must all be accepted before this one counts.
-    pub require_pass: Vec<String>,
-    /// The other cases need not run after one that was not accepted.
-    pub stops: bool,
-    /// Cases of the group, in their order.
-    pub tests: Vec<Test>,
-    /// Groups in the group, in their order.
-    pub groups: Vec<Group>,
-}
-
-/// Way to compute the score of a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aggregation {
-    /// The maximum score if all cases are accepted, otherwise 0.
-    PassFail,
-    /// Sum of the scores.
-    Sum,
-    /// Least score.
-    Min,
-    /// Greatest score.
-    Max,
-    /// Mean of the scores.
-    Average,
-}
-
-/// A test case.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Test {
-    /// Path below `data` without extension, such as `secret/large/1`.
-    pub name: String,
-    /// Standard input, or the input of the validator of an interactive problem.
-    pub input: PackageFile,
-    /// Answer for the validator.
-    pub answer: PackageFile,
-    /// Arguments of the submission.
-    pub args: Vec<String>,
-    /// Arguments of the validator.
-    pub validator_args: Vec<String>,
-    /// Files that are added to the folder of the submission, by name.
-    pub files: BTreeMap<String, PackageFile>,
-    /// Users may see the case after they failed it.
-    pub is_public: bool,
-    /// Score of an accepted output, unless the validator sets it: without a bound, it must.
-    pub points: Option<f64>,
-}
 
 /// Settings that groups and cases take over from the folder around them.
 #[derive(Clone)]
@@ -69,17 +16,8 @@ struct Inherited {
     args: Vec<String>,
     validator_args: Vec<String>,
     is_public: bool,
-    legacy: Legacy,
-}
-
-/// Settings of a group in the older form. All of them are inherited.
-#[derive(Clone)]
-struct Legacy {
-    aggregation: Aggregation,
-    accept_score: f64,
-    max_score: Option<f64>,
-    stops: bool,
-    ignores_sample: bool,
+    input_args: BTreeMap<String, Vec<String>>,
+    grading: Grading,
 }
 
 /// A folder of test data.
@@ -96,7 +34,7 @@ struct Folder {
 /// Names of the settings of a group, now and in older packages.
 const GROUP_SETTINGS: [&str; 2] = ["test_group.yaml", "testdata.yaml"];
 /// Extensions of the files of a case that say nothing about judging.
-const DESCRIPTION: [&str; 15] = [
+const DESCRIPTION: [&str; 16] = [
     "ans.download",
     "ans.statement",
     "desc",
@@ -109,6 +47,7 @@ const DESCRIPTION: [&str; 15] = [
     "jpg",
     "md",
     "out",
+    "pdf",
     "png",
     "svg",
     "txt",
@@ -116,11 +55,9 @@ const DESCRIPTION: [&str; 15] = [
 /// Maximum score of a group.
 const MAX_SCORE: f64 = 1e9;
 /// Keys that do not concern submissions.
-const OTHER_PROGRAMS: [&str; 6] = [
+const OTHER_PROGRAMS: [&str; 4] = [
     "description",
     "hint",
-    "input_validator_args",
-    "input_validator_flags",
     "input_visualizer_args",
     "output_visualizer_args",
 ];
@@ -131,7 +68,8 @@ impl Folder {
             if GROUP_SETTINGS.contains(&path) {
                 // The newer name comes first, and wins.
                 self.settings.get_or_insert(file);
-            } else if let Some((name, extension)) = split(path) {
+            } else {
+                let (name, extension) = split(path).unwrap_or((path, ""));
                 let files = self.tests.entry(name.to_owned()).or_default();
                 files.insert(extension.to_owned(), file);
             }
@@ -154,7 +92,7 @@ impl Folder {
 /// Splits a file name into the name of a case and an extension, which may have two parts.
 fn split(file: &str) -> Option<(&str, &str)> {
     let double = [".in.", ".ans."].iter().find_map(|inner| file.find(inner));
-    match double {
+    match double.filter(|_| !file.ends_with(".in") && !file.ends_with(".ans")) {
         Some(place) => Some((&file[..place], &file[place + 1..])),
         None => file.rsplit_once('.'),
     }
@@ -164,62 +102,99 @@ fn split(file: &str) -> Option<(&str, &str)> {
 pub struct Reader<'a> {
     pub files: &'a Files,
     pub settings: &'a ProblemSettings,
+    pub scoring: Scoring,
+    pub has_validator: bool,
+    /// The groups have the settings of the older form. Drafts of the newer one may have them too.
+    pub has_graders: bool,
     pub warnings: &'a mut Vec<String>,
+    pub unused: &'a mut BTreeSet<String>,
 }
 
 impl Reader<'_> {
-    /// Returns the groups `sample`, if there is one, and `secret`.
+    /// Returns the groups `sample` and `secret`, as far as they have cases.
     ///
     /// # Errors
     /// Returns an error that names the file if a case is incomplete or a setting is wrong.
     pub fn read(mut self) -> anyhow::Result<Vec<Group>> {
         let mut data = Folder::default();
+        let (mut older, mut newer) = (false, false);
         for (path, file) in self.files.folder("data") {
+            let top = crate::layout::top(&path);
+            if !["sample", "secret"].contains(&top) && !GROUP_SETTINGS.contains(&top) {
+                self.unused.insert(format!("data/{top}"));
+                continue;
+            }
+            if !self.has_graders && GROUP_SETTINGS.iter().any(|name| path.ends_with(name)) {
+                let keys = self.keys(&file)?;
+                older |= grading::KEYS.iter().any(|name| keys.has(name));
+                newer |= ["max_score", "score_aggregation", "scoring"]
+                    .iter()
+                    .any(|name| keys.has(name));
+            }
             data.add(&path, file);
         }
+        self.has_graders |= older && !newer;
         let mut inherited = Inherited {
             args: Vec::new(),
             validator_args: self.settings.validator_args.clone(),
             is_public: false,
-            legacy: Legacy {
-                aggregation: Aggregation::Sum,
-                accept_score: 1.0,
-                max_score: None,
-                stops: true,
-                ignores_sample: false,
-            },
+            input_args: BTreeMap::new(),
+            grading: self.settings.grading,
         };
         if let Some(file) = &data.settings {
             let keys = self.keys(file)?;
-            let mut top = empty("");
-            self.inherit(keys, &mut inherited, &mut top)?;
+            self.inherit(keys, &mut inherited, Some(&mut Group::new("")))?;
         }
-        let ignores_sample = inherited.legacy.ignores_sample || !self.settings.is_legacy;
         let mut groups = Vec::new();
-        for name in ["sample", "secret"] {
-            let Some(folder) = data.folders.remove(name) else {
-                continue;
-            };
+        for (name, folder) in data.folders {
             let mut inherited = inherited.clone();
             inherited.is_public = name == "sample";
-            let mut group = self.group(name, folder, inherited)?;
-            if name == "sample" && ignores_sample {
-                unscored(&mut group);
-            }
-            groups.push(group);
+            groups.push(self.group(&name, folder, inherited)?);
         }
-        let secret = groups
-            .iter()
-            .any(|group| group.name == "secret" && has_tests(group));
-        ensure!(
-            secret,
-            "no test cases: data/secret has no files that end with .in"
-        );
         let mut names = BTreeSet::new();
         groups
             .iter()
             .try_for_each(|group| check_required(group, &mut names))?;
+        self.prune(&mut groups, &mut BTreeSet::new());
+        let last = groups
+            .last()
+            .context("no test cases: data/secret has no files that end with .in")?;
+        if last.name == "sample" {
+            self.warnings.push(
+                "only the samples are judged: data/secret has no cases, and generators are not run"
+                    .to_owned(),
+            );
+        }
+        if self.has_graders && self.settings.scoring {
+            let mut grader = Grader {
+                scoring: self.scoring,
+                must_score: self.settings.validator_scores,
+                may_score: self.has_validator
+                    && (!self.settings.is_legacy || self.scoring == Scoring::Domjudge),
+                warnings: self.warnings,
+            };
+            grader.grade_all(&mut groups, inherited.grading)?;
+        } else if groups[0].name == "sample" {
+            groups[0].scale(0.0);
+        }
         Ok(groups)
+    }
+
+    /// Removes the groups without cases, and the conditions that name them.
+    fn prune(&mut self, groups: &mut Vec<Group>, removed: &mut BTreeSet<String>) {
+        groups.retain_mut(|group| {
+            group.require_pass.retain(|name| !removed.contains(name));
+            self.prune(&mut group.groups, removed);
+            if !group.tests.is_empty() || !group.groups.is_empty() {
+                return true;
+            }
+            if group.name.contains('/') {
+                self.warnings
+                    .push(format!("data/{} is skipped: it has no cases", group.name));
+            }
+            removed.insert(group.name.clone());
+            false
+        });
     }
 
     fn keys(&self, file: &PackageFile) -> anyhow::Result<Keys> {
@@ -231,6 +206,9 @@ impl Reader<'_> {
     /// Returns a copy of the settings for the group or case `name`.
     fn copy(&self, name: &str, inherited: &Inherited) -> anyhow::Result<Inherited> {
         let args = inherited.args.iter().chain(&inherited.validator_args);
+        let args = args
+            .chain(inherited.input_args.keys())
+            .chain(inherited.input_args.values().flatten());
         self.files
             .budget
             .spend_on_texts(&format!("data/{name}"), args)?;
@@ -243,30 +221,25 @@ impl Reader<'_> {
         folder: Folder,
         mut inherited: Inherited,
     ) -> anyhow::Result<Group> {
-        let mut group = empty(name);
+        let mut group = Group::new(name);
         let is_top = !name.contains('/');
         if !is_top {
             group.aggregation = Aggregation::PassFail;
         } else if name == "secret" {
             group.max_score = Some(100.0);
         }
+        if self.scoring == Scoring::Domjudge {
+            inherited.grading = Grading::default();
+        }
         if let Some(file) = &folder.settings {
             let keys = self.keys(file)?;
-            self.inherit(keys, &mut inherited, &mut group)?;
+            self.inherit(keys, &mut inherited, Some(&mut group))?;
         }
-        if self.settings.is_legacy {
-            let Legacy {
-                aggregation,
-                max_score,
-                stops,
-                ..
-            } = inherited.legacy;
-            (group.aggregation, group.max_score, group.stops) = (aggregation, max_score, stops);
-        }
+        group.grading = inherited.grading;
         self.fill(&mut group, folder, &inherited)?;
         group.tests.sort_by(|one, other| one.name.cmp(&other.name));
-        if self.settings.scoring {
-            self.score(&mut group, &inherited)?;
+        if self.settings.scoring && !self.has_graders {
+            self.score(&mut group)?;
         }
         Ok(group)
     }
@@ -290,12 +263,12 @@ impl Reader<'_> {
         }
         for (name, inner) in folder.folders {
             let path = format!("{prefix}/{name}");
-            if self.settings.is_legacy || inner.settings.is_some() {
+            if self.has_graders || inner.settings.is_some() {
                 let inherited = self.copy(&path, inherited)?;
                 group.groups.push(self.group(&path, inner, inherited)?);
                 continue;
             }
-            let mut part = empty(&path);
+            let mut part = Group::new(&path);
             self.fill(&mut part, inner, inherited)?;
             group.tests.append(&mut part.tests);
             group.groups.append(&mut part.groups);
@@ -310,27 +283,34 @@ impl Reader<'_> {
         own: BTreeMap<String, PackageFile>,
         inherited: &Inherited,
     ) -> anyhow::Result<Option<Test>> {
-        let (input, answer) = (files.remove("in"), files.remove("ans"));
+        let (input, mut answer) = (files.remove("in"), files.remove("ans"));
+        if self.settings.is_legacy && input.is_some() {
+            answer = answer.or_else(|| files.remove("out"));
+        }
+        if let (Some(half), None) | (None, Some(half)) = (&input, &answer)
+            && !is_valid(&name)
+        {
+            self.warnings
+                .push(format!("{} is skipped: {VALID_NAMES}", half.path));
+            return Ok(None);
+        }
+        let settings = input.as_ref().and_then(|_| files.remove("yaml"));
+        // Notes and pictures may lie beside the cases.
+        files.retain(|extension, _| !DESCRIPTION.contains(&extension.as_str()));
+        let skipped =
+            |file: &PackageFile| format!("{} is skipped: it belongs to no test case", file.path);
+        self.warnings.extend(files.values().map(skipped));
         if input.is_none() && answer.is_none() {
-            // Notes and pictures may lie beside the cases.
-            let known = |extension: &String| DESCRIPTION.contains(&extension.as_str());
-            let unknown = files.iter().find(|(extension, _)| !known(extension));
-            let skipped = unknown
-                .map(|(_, file)| format!("{} is skipped: it belongs to no test case", file.path));
-            self.warnings.extend(skipped);
             return Ok(None);
         }
         let input = input
             .with_context(|| format!("data/{name}.ans has no input: data/{name}.in is missing"))?;
-        let answer = match (answer, files.remove("out")) {
-            (Some(answer), _) => answer,
-            (None, Some(output)) if self.settings.is_legacy => output,
-            _ => bail!("data/{name}.in has no answer: data/{name}.ans is missing"),
-        };
+        let answer = answer
+            .with_context(|| format!("data/{name}.in has no answer: data/{name}.ans is missing"))?;
         let mut inherited = self.copy(&name, inherited)?;
-        if let Some(file) = files.remove("yaml") {
+        if let Some(file) = settings {
             let keys = self.keys(&file)?;
-            self.inherit(keys, &mut inherited, &mut empty(""))?;
+            self.inherit(keys, &mut inherited, None)?;
         }
         Ok(Some(Test {
             answer,
@@ -340,6 +320,7 @@ impl Reader<'_> {
             is_public: inherited.is_public,
             name,
             points: None,
+            input_args: inherited.input_args,
             validator_args: inherited.validator_args,
         }))
     }
@@ -349,7 +330,7 @@ impl Reader<'_> {
         &mut self,
         mut keys: Keys,
         inherited: &mut Inherited,
-        group: &mut Group,
+        group: Option<&mut Group>,
     ) -> anyhow::Result<()> {
         if let Some(args) = keys.words("args")? {
             inherited.args = args;
@@ -362,20 +343,39 @@ impl Reader<'_> {
         if let Some(is_public) = keys.boolean("full_feedback")? {
             inherited.is_public = is_public;
         }
+        for name in ["input_validator_args", "input_validator_flags"] {
+            if keys.has(name) {
+                inherited.input_args = input_args(&mut keys, name)?;
+            }
+        }
         keys.skip(&OTHER_PROGRAMS);
-        if self.settings.is_legacy {
-            inherit_legacy(&mut keys, &mut inherited.legacy)?;
-        } else if !group.name.is_empty() {
-            read_scoring(&mut keys, group)?;
+        match group {
+            Some(_) if self.has_graders => {
+                inherited
+                    .grading
+                    .take(&mut keys, self.settings.scoring, self.warnings)?;
+            }
+            Some(group) if !group.name.is_empty() => {
+                let mut draft = keys.keys("scoring")?;
+                read_scoring(&mut draft, "aggregation", "score", group)?;
+                draft.finish(self.warnings);
+                read_scoring(&mut keys, "score_aggregation", "max_score", group)?;
+            }
+            _ => {}
         }
         keys.finish(self.warnings);
         Ok(())
     }
 
-    /// Sets the scores of the cases of a group.
-    fn score(&self, group: &mut Group, inherited: &Inherited) -> anyhow::Result<()> {
+    /// Sets the scores of the cases of a group in the newer form.
+    fn score(&mut self, group: &mut Group) -> anyhow::Result<()> {
+        if !group.tests.is_empty() && !group.groups.is_empty() {
+            self.warnings.push(format!(
+                "data/{} has groups, so each case beside them is worth 1 point",
+                group.name
+            ));
+        }
         let points = match group.aggregation {
-            _ if self.settings.is_legacy => Some(inherited.legacy.accept_score),
             Aggregation::Sum => {
                 let number = u32::try_from(group.tests.len()).unwrap_or(u32::MAX);
                 group
@@ -387,37 +387,36 @@ impl Reader<'_> {
         for test in &mut group.tests {
             test.points = points;
         }
-        let bounded = self.settings.is_legacy || group.max_score.is_some();
+        let bounded = group.max_score.is_some();
         let inner = group.groups.iter().find(|group| group.max_score.is_none());
-        if let Some(inner) = inner.filter(|_| bounded && !self.settings.is_legacy) {
+        if let Some(inner) = inner.filter(|_| bounded) {
             let (inner, name) = (&inner.name, &group.name);
-            bail!("data/{inner}/test_group.yaml: max_score is missing, and data/{name} has one");
+            bail!("data/{inner}: max_score is missing, and data/{name} has one");
         }
-        let counts = group.name.starts_with("secret") && !self.settings.is_legacy;
+        let counts = group.name.starts_with("secret");
         ensure!(
             !counts || group.aggregation != Aggregation::PassFail || group.max_score.is_some(),
-            "data/{}/test_group.yaml: a group that passes or fails needs a max_score",
+            "data/{}: a group that passes or fails needs a max_score",
             group.name
         );
         Ok(())
     }
 }
 
-/// Returns an empty group.
-fn empty(name: &str) -> Group {
-    Group {
-        aggregation: Aggregation::Sum,
-        groups: Vec::new(),
-        max_score: None,
-        name: name.to_owned(),
-        require_pass: Vec::new(),
-        stops: false,
-        tests: Vec::new(),
+/// Takes the arguments of input validators: for all of them, or by their names.
+fn input_args(keys: &mut Keys, key: &str) -> anyhow::Result<BTreeMap<String, Vec<String>>> {
+    if !keys.is_mapping(key) {
+        return Ok([(String::new(), keys.words(key)?.unwrap_or_default())].into());
     }
-}
-
-fn has_tests(group: &Group) -> bool {
-    !group.tests.is_empty() || group.groups.iter().any(has_tests)
+    let mut own = keys.keys(key)?;
+    if let Some(flags) = own.words("flags")? {
+        return Ok([(own.text("name")?.unwrap_or_default(), flags)].into());
+    }
+    let named = own.names().into_iter().map(|name| {
+        let args = own.words(&name)?.unwrap_or_default();
+        Ok((name, args))
+    });
+    named.collect()
 }
 
 /// Checks that groups require only groups before them. `names` has those.
@@ -428,7 +427,7 @@ fn check_required(group: &Group, names: &mut BTreeSet<String>) -> anyhow::Result
         .find(|name| !names.contains(*name));
     if let Some(unknown) = unknown {
         let name = &group.name;
-        bail!("data/{name}/test_group.yaml: require_pass: no group {unknown} is before this one");
+        bail!("data/{name}: require_pass: no group {unknown} is before this one");
     }
     let inner = group.groups.iter();
     inner
@@ -438,28 +437,24 @@ fn check_required(group: &Group, names: &mut BTreeSet<String>) -> anyhow::Result
     Ok(())
 }
 
-/// Removes the scores of a group that is judged and does not count.
-fn unscored(group: &mut Group) {
-    group.max_score = Some(0.0);
-    for test in &mut group.tests {
-        test.points = Some(0.0);
-    }
-    group.groups.iter_mut().for_each(unscored);
-}
-
-/// Takes the settings with which the newer form computes scores.
-fn read_scoring(keys: &mut Keys, group: &mut Group) -> anyhow::Result<()> {
-    if let Some(aggregation) = keys.text("score_aggregation")? {
+/// Takes the settings with which the newer form computes scores. Its drafts have other keys.
+fn read_scoring(
+    keys: &mut Keys,
+    aggregation_key: &str,
+    score_key: &str,
+    group: &mut Group,
+) -> anyhow::Result<()> {
+    if let Some(aggregation) = keys.text(aggregation_key)? {
         group.aggregation = match aggregation.as_str() {
             "pass-fail" => Aggregation::PassFail,
             "sum" => Aggregation::Sum,
             "min" => Aggregation::Min,
             _ => bail!(keys.error(format!(
-                "score_aggregation must be pass-fail, sum or min, not {aggregation}"
+                "{aggregation_key} must be pass-fail, sum or min, not {aggregation}"
             ))),
         };
     }
-    if let Some(score) = keys.text("max_score")? {
+    if let Some(score) = keys.text(score_key)? {
         let number = score
             .parse()
             .ok()
@@ -467,7 +462,7 @@ fn read_scoring(keys: &mut Keys, group: &mut Group) -> anyhow::Result<()> {
         ensure!(
             number.is_some() || score == "unbounded",
             keys.error(format!(
-                "max_score must be a number or unbounded, not {score}"
+                "{score_key} must be a number or unbounded, not {score}"
             ))
         );
         group.max_score = number;
@@ -485,43 +480,5 @@ fn read_scoring(keys: &mut Keys, group: &mut Group) -> anyhow::Result<()> {
         !analysed,
         keys.error("static_validation_score: static validators are not supported")
     );
-    Ok(())
-}
-
-/// Takes the settings of the older form.
-fn inherit_legacy(keys: &mut Keys, legacy: &mut Legacy) -> anyhow::Result<()> {
-    if let Some(reaction) = keys.text("on_reject")? {
-        legacy.stops = match reaction.as_str() {
-            "break" | "first_error" => true,
-            "continue" | "worst_error" | "grade" => false,
-            _ => bail!(keys.error(format!(
-                "on_reject must be break or continue, not {reaction}"
-            ))),
-        };
-    }
-    let grading = keys.text("grading")?;
-    ensure!(
-        grading.is_none_or(|grading| grading == "default"),
-        keys.error("grading custom is not supported: the package has a grader of its own")
-    );
-    for flag in keys.words("grader_flags")?.unwrap_or_default() {
-        match flag.as_str() {
-            "sum" => legacy.aggregation = Aggregation::Sum,
-            "avg" => legacy.aggregation = Aggregation::Average,
-            "min" => legacy.aggregation = Aggregation::Min,
-            "max" => legacy.aggregation = Aggregation::Max,
-            "ignore_sample" => legacy.ignores_sample = true,
-            "worst_error" | "first_error" | "always_accept" | "accept_if_any_accepted" => {}
-            _ => bail!(keys.error(format!("grader_flags: {flag} is unknown"))),
-        }
-    }
-    if let Some(score) = keys.number("accept_score", 0.0)? {
-        legacy.accept_score = score;
-    }
-    let rejected = keys.number("reject_score", 0.0)?.unwrap_or(0.0);
-    ensure!(rejected == 0.0, keys.error("reject_score must be 0"));
-    if let Some((_, most)) = keys.range("range")? {
-        legacy.max_score = Some(most).filter(|most| most.is_finite());
-    }
     Ok(())
 }

@@ -3,7 +3,7 @@
 //! Only names and sizes are read when a package is opened. Nothing is unpacked: content is streamed
 //! to whoever needs it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
@@ -13,8 +13,12 @@ use parking_lot::Mutex;
 use quorun_text::unix;
 use zip::ZipArchive;
 
+use crate::ReadOptions;
 use crate::budget::Budget;
+use crate::domjudge::{MEMORY_LIMIT, TIME_LIMIT};
+use crate::layout::{Layout, is_part, root, top};
 use crate::lines::UnixLines;
+use crate::programs::{INPUT_VALIDATORS, OUTPUT_VALIDATORS};
 
 /// Maximum number of files in a package.
 const MAX_FILES: usize = 100_000;
@@ -28,21 +32,6 @@ const MAX_PATH: usize = 1024;
 const MAX_DEPTH: usize = 64;
 /// Maximum number of links from a name to its file.
 const MAX_LINKS: usize = 16;
-
-/// Folders and files of a package that the reader uses, in lower case.
-const PARTS: [&str; 9] = [
-    "data",
-    "domjudge-problem.ini",
-    "include",
-    "output_validator",
-    "output_validators",
-    "problem.yaml",
-    "problem.yml",
-    "submissions",
-    TIME_LIMIT,
-];
-/// File with the time limit, and the only hidden one that counts.
-pub const TIME_LIMIT: &str = ".timelimit";
 
 /// A file of a package.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +50,11 @@ pub struct Files {
     /// Name of the folder or archive, without its extension.
     pub name: String,
     /// Names that were skipped although they look like parts of the package.
-    pub warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+    /// Names at the top of the package that the reader does not use.
+    pub(crate) unused: BTreeSet<String>,
+    /// Arrangement of the files.
+    pub layout: Layout,
 }
 
 #[derive(Clone)]
@@ -87,16 +80,28 @@ impl Files {
     /// # Errors
     /// Returns an error that names the file if the package cannot be read, exceeds a limit, has a
     /// name or a link that leaves it, or is not a single problem.
-    pub fn open(path: &Path) -> anyhow::Result<Self> {
+    pub fn open(path: &Path, options: &ReadOptions) -> anyhow::Result<Self> {
         let label = path.display();
         let kind = fs::metadata(path).with_context(|| label.to_string())?;
         let (archive, found) = if kind.is_dir() {
-            (None, folder(path)?)
+            let around = options.links_within.as_ref().map(|around| {
+                around
+                    .canonicalize()
+                    .with_context(|| around.display().to_string())
+            });
+            (None, folder(path, around.transpose()?.as_deref())?)
         } else {
             let (archive, found) = members(path).with_context(|| label.to_string())?;
             (Some(Mutex::new(archive)), found)
         };
-        let root = root(&found).with_context(|| label.to_string())?;
+        let paths: Vec<&str> = found.keys().map(String::as_str).collect();
+        let root = root(&paths).with_context(|| label.to_string())?;
+        let layout = if options.plain {
+            Layout::Plain
+        } else {
+            Layout::of(root, &paths).with_context(|| label.to_string())?
+        };
+        let root = root.to_owned();
         let own = path.canonicalize().unwrap_or_else(|_| path.to_owned());
         let own = if kind.is_dir() {
             own.file_name()
@@ -105,13 +110,17 @@ impl Files {
         };
         let own = own.map(|name| name.to_string_lossy().into_owned());
         let top = root.trim_end_matches('/').rsplit('/').next();
-        let top = top.filter(|top| !top.is_empty()).map(str::to_owned);
+        let top = top
+            .filter(|top| !top.is_empty() && layout != Layout::Plain)
+            .map(str::to_owned);
         let mut files = Self {
             archive,
             entries: BTreeMap::new(),
             budget: Budget::default(),
             name: top.or(own).unwrap_or_default(),
             warnings: Vec::new(),
+            unused: BTreeSet::new(),
+            layout,
         };
         files.add(&root, found)?;
         Ok(files)
@@ -119,16 +128,21 @@ impl Files {
 
     /// Adds the files below the package's folder, and resolves links between them.
     fn add(&mut self, root: &str, found: BTreeMap<String, Found>) -> anyhow::Result<()> {
+        let layout = self.layout;
+        let uses = |path: &str| layout != Layout::Kattis || is_part(path);
         let mut links = BTreeMap::new();
         for (path, found) in found {
             let Some(path) = path.strip_prefix(root) else {
                 continue;
             };
-            if !path.split('/').all(is_valid) && path != TIME_LIMIT {
-                if is_part(path) {
-                    let reason = "names have only letters, digits, dots, hyphens and underscores";
-                    self.warnings.push(format!("{path} is skipped: {reason}"));
-                }
+            if !uses(path) {
+                self.unused.insert(top(path).to_owned());
+            }
+            // A stray copy of a source would be compiled with the original.
+            let is_compiled = top(path) == "include" || OUTPUT_VALIDATORS.contains(&top(path));
+            if path.contains(char::is_control) || is_compiled && !is_valid(path) {
+                self.warnings
+                    .push(format!("{} is skipped: {VALID_NAMES}", path.escape_debug()));
                 continue;
             }
             match found {
@@ -140,8 +154,21 @@ impl Files {
                 }
             }
         }
-        self.resolve(&links)?;
-        self.entries.retain(|path, _| is_part(path));
+        let mut needed = Vec::new();
+        for path in links.keys().filter(|path| uses(path)) {
+            // Judging needs no input validators.
+            if INPUT_VALIDATORS.contains(&top(path)) {
+                match follow(path, &links).and_then(|target| self.link(path, &target)) {
+                    Ok(true) => {}
+                    Ok(false) => self.warnings.push(format!("{path} is a link to nothing")),
+                    Err(error) => self.warnings.push(error.to_string()),
+                }
+            } else {
+                needed.push(path.as_str());
+            }
+        }
+        self.resolve(&needed, &links)?;
+        self.entries.retain(|path, _| uses(path));
         let mut total = 0_u64;
         for (path, entry) in &self.entries {
             total = total.saturating_add(entry.size);
@@ -154,13 +181,13 @@ impl Files {
         Ok(())
     }
 
-    /// Adds the targets of all links. A linked folder may have links in it, which are files after a
+    /// Adds the targets of some links. A linked folder may have links in it, which are files after a
     /// further round.
-    fn resolve(&mut self, links: &BTreeMap<String, String>) -> anyhow::Result<()> {
+    fn resolve(&mut self, needed: &[&str], links: &BTreeMap<String, String>) -> anyhow::Result<()> {
         let mut growing = "";
         for _ in 0..=MAX_LINKS {
             let (before, mut missing) = (self.entries.len(), None);
-            for path in links.keys().filter(|path| is_part(path)) {
+            for path in needed {
                 let (target, known) = (follow(path, links)?, self.entries.len());
                 if !self.link(path, &target)? {
                     missing.get_or_insert((path, target));
@@ -221,6 +248,17 @@ impl Files {
         inside.collect()
     }
 
+    /// Returns the file with this path.
+    pub(crate) fn get(&self, path: &str) -> Option<PackageFile> {
+        let (path, size) = (path.to_owned(), self.entries.get(path)?.size);
+        Some(PackageFile { path, size })
+    }
+
+    /// Returns all files.
+    pub(crate) fn all(&self) -> impl Iterator<Item = PackageFile> {
+        self.entries.keys().filter_map(|path| self.get(path))
+    }
+
     /// Returns the path of a file at the top of the package, whose name may be in any letter case.
     pub fn top(&self, name: &str) -> Option<String> {
         let found = self
@@ -273,19 +311,34 @@ impl Files {
 
     /// Returns the content of a file as text with Unix line ends, or the reason why it is none.
     pub(crate) fn text_or_reason(&self, path: &str) -> anyhow::Result<Result<String, String>> {
-        let size = self.entries.get(path).map_or(0, |entry| entry.size);
-        if size > MAX_TEXT {
+        let Some(bytes) = self.bytes(path)? else {
             let most = MAX_TEXT >> 20;
             return Ok(Err(format!(
                 "is larger than {most} MiB, too much for a text"
             )));
+        };
+        let text = quorun_text::decode(&bytes, None).map_err(|error| error.to_string());
+        Ok(text.map(|text| unix(text.into_owned())))
+    }
+
+    /// Returns a source in any encoding for a search of ASCII words, or nothing if it is too long.
+    pub(crate) fn lossy_text(&self, path: &str) -> anyhow::Result<String> {
+        let bytes = self.bytes(path)?.unwrap_or_default();
+        let text =
+            quorun_text::decode(&bytes, None).unwrap_or_else(|_| String::from_utf8_lossy(&bytes));
+        Ok(unix(text.into_owned()))
+    }
+
+    fn bytes(&self, path: &str) -> anyhow::Result<Option<Vec<u8>>> {
+        let size = self.entries.get(path).map_or(0, |entry| entry.size);
+        if size > MAX_TEXT {
+            return Ok(None);
         }
         self.budget.spend(path, usize::try_from(size)?)?;
         let mut bytes = Vec::new();
         self.raw(path, &mut bytes)
             .with_context(|| path.to_owned())?;
-        let text = quorun_text::decode(&bytes, None).map_err(|error| error.to_string());
-        Ok(text.map(|text| unix(text.into_owned())))
+        Ok(Some(bytes))
     }
 }
 
@@ -307,16 +360,14 @@ fn too_many() -> String {
     format!("the package has more than {MAX_FILES} files")
 }
 
-/// Returns whether the reader uses this file.
-fn is_part(path: &str) -> bool {
-    let top = path.split('/').next().unwrap_or_default();
-    PARTS.iter().any(|part| top.eq_ignore_ascii_case(part))
-}
+/// Rule of the format about names.
+pub const VALID_NAMES: &str = "names have only letters, digits, dots, hyphens and underscores";
 
-/// Returns whether the format permits this name of a file or folder.
-fn is_valid(name: &str) -> bool {
+/// Returns whether the format permits this path.
+pub fn is_valid(path: &str) -> bool {
     let valid = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
-    !name.starts_with(['.', '-']) && name.bytes().all(valid)
+    path.split('/')
+        .all(|name| !name.starts_with(['.', '-']) && name.bytes().all(valid))
 }
 
 /// Returns whether a file was left by an editor, an interpreter or an operating system.
@@ -324,40 +375,13 @@ fn is_litter(name: &str) -> bool {
     const NAMES: [&str; 4] = ["__macosx", "__pycache__", "desktop.ini", "thumbs.db"];
     const ENDS: [&str; 7] = ["~", "#", ".bak", ".orig", ".pyc", ".swp", ".tmp"];
     let name = name.to_lowercase();
-    (name.starts_with('.') && name != TIME_LIMIT)
+    (name.starts_with('.') && name != TIME_LIMIT && name != MEMORY_LIMIT)
         || NAMES.contains(&name.as_str())
         || ENDS.iter().any(|end| name.ends_with(end))
 }
 
-/// Returns the folder of the package, with `/` at its end, or nothing if it is the top. People
-/// archive the folder itself, its content, or a folder around it.
-fn root(found: &BTreeMap<String, Found>) -> anyhow::Result<String> {
-    for names in [
-        &["problem.yaml", "problem.yml"][..],
-        &["domjudge-problem.ini"],
-    ] {
-        let folders = found.keys().filter_map(|path| {
-            let name = path.rsplit('/').next()?;
-            let named = names.iter().any(|own| name.eq_ignore_ascii_case(own));
-            named.then(|| &path[..path.len() - name.len()])
-        });
-        let folders: Vec<&str> = folders.collect();
-        let depth = |folder: &str| folder.matches('/').count();
-        let Some(least) = folders.iter().map(|folder| depth(folder)).min() else {
-            continue;
-        };
-        let mut highest = folders.into_iter().filter(|folder| depth(folder) == least);
-        let first = highest.next().unwrap_or_default();
-        if let Some(second) = highest.next() {
-            bail!("several problems, such as {first} and {second}; name one of them");
-        }
-        return Ok(first.to_owned());
-    }
-    bail!("no problem.yaml, so this is not a problem package")
-}
-
-/// Lists the files and links below a folder.
-fn folder(path: &Path) -> anyhow::Result<BTreeMap<String, Found>> {
+/// Lists the files and links below a folder. A link to a file below `around` counts as that file.
+fn folder(path: &Path, around: Option<&Path>) -> anyhow::Result<BTreeMap<String, Found>> {
     let mut found = BTreeMap::new();
     let mut folders = vec![(path.to_owned(), String::new())];
     while let Some((folder, prefix)) = folders.pop() {
@@ -370,7 +394,13 @@ fn folder(path: &Path) -> anyhow::Result<BTreeMap<String, Found>> {
             }
             let (path, relative) = (entry.path(), format!("{prefix}{name}"));
             check_path(&relative)?;
-            let kind = entry.metadata().with_context(|| relative.clone())?;
+            let target = around.and_then(|around| {
+                path.canonicalize()
+                    .ok()
+                    .filter(|target| target.starts_with(around) && target.is_file())
+            });
+            let path = target.unwrap_or(path);
+            let kind = path.symlink_metadata().with_context(|| relative.clone())?;
             let one = if kind.is_dir() {
                 folders.push((path, format!("{relative}/")));
                 continue;
@@ -457,8 +487,9 @@ fn follow(path: &str, links: &BTreeMap<String, String>) -> anyhow::Result<String
             return Ok(end);
         };
         let folder = end.rsplit_once('/').map_or("", |(folder, _)| folder);
-        end = join(folder, target)
-            .with_context(|| format!("{path} is a link to {target}, outside the package"))?;
+        end = join(folder, target).with_context(|| {
+            format!("{path} is a link to {target}, outside the package; see --links-within")
+        })?;
     }
     bail!("{path} is a link that leads in a circle")
 }

@@ -18,7 +18,7 @@ impl Glob {
                 expanded.push(own);
                 continue;
             };
-            for word in own[start + 1..end].split(',') {
+            for word in own[start + 1..end].split(',').map(str::trim) {
                 count += 1;
                 ensure!(
                     count <= MAX_PATTERNS,

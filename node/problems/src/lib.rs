@@ -1,38 +1,60 @@
-//! Reader of problem packages in the formats of Kattis and DOMjudge: `2025-09`, `legacy` and
-//! `legacy-icpc`.
+//! Reader of problem packages: those of Kattis and DOMjudge (`2025-09`, `legacy` and `legacy-icpc`),
+//! those of Polygon, and plain folders of inputs and answers.
 //!
 //! - [`Files`]: the files of a package, in a folder or a ZIP archive
 //! - [`ProblemSettings`], [`Timing`]: `problem.yaml`, and the time limit
 //! - [`Group`], [`Test`]: test data
 //! - [`PackageProgram`], [`Solution`]: validators, and reference solutions with the verdicts they stand for
 //!
-//! Packages come from many hands. What the reader does not use is ignored; a key or file that it
+//! Packages come from many hands. What the reader does not use is listed; a key or file that it
 //! does not know is a warning; what would make the judge wrong is an error that names the file.
 
 mod budget;
 mod data;
+mod domjudge;
 mod files;
 mod glob;
+mod grading;
+mod group;
+mod layout;
 mod lines;
+mod plain;
+mod polygon;
 mod programs;
 #[cfg(test)]
 mod properties;
+mod rule;
 mod settings;
 mod solutions;
 mod timing;
+mod xml;
 mod yaml;
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 
-pub use data::{Aggregation, Group, Test};
 pub use files::{Files, PackageFile};
+pub use grading::Scoring;
+pub use group::{Aggregation, Group, Test};
+pub use layout::Layout;
 pub use programs::PackageProgram;
+pub use rule::{Outcome, Rule, TestOutcome};
 pub use settings::{Limits, ProblemSettings};
-pub use solutions::{Outcome, Rule, Solution, TestOutcome};
+pub use solutions::Solution;
 pub use timing::Timing;
+
+/// Choices that a package leaves to its reader.
+#[derive(Clone, Debug, Default)]
+pub struct ReadOptions {
+    /// Read inputs and answers without settings, whatever the format.
+    pub plain: bool,
+    /// Folder outside the package to whose files links may lead.
+    pub links_within: Option<PathBuf>,
+    /// Reading of the scores. By default it is DOMjudge's if a solution states a score in its way.
+    pub scoring: Option<Scoring>,
+}
 
 /// A problem package.
 pub struct Package {
@@ -40,10 +62,16 @@ pub struct Package {
     pub files: Files,
     /// Settings of the problem.
     pub settings: ProblemSettings,
-    /// The groups `sample`, if there is one, and `secret`.
+    /// Outermost groups, such as `sample` and `secret`. Each has cases.
     pub groups: Vec<Group>,
     /// Validators, which must all accept an output. Without one, words are compared.
     pub validators: Vec<PackageProgram>,
+    /// Interactor of Polygon. The validator checks what it writes.
+    pub interactor: Option<PackageProgram>,
+    /// Programs that must accept each input.
+    pub input_validators: Vec<PackageProgram>,
+    /// Files and folders that have no part in judging, such as the statement.
+    pub unused: BTreeSet<String>,
     /// Files that are added to submissions, by language. `default` has those for the others.
     pub included: BTreeMap<String, BTreeMap<String, PackageFile>>,
     /// Reference solutions.
@@ -59,54 +87,170 @@ impl Package {
     /// Returns an error that names the file if the package is not valid, or asks for something that
     /// is not supported.
     pub fn read(path: &Path) -> anyhow::Result<Self> {
-        let mut files = Files::open(path)?;
-        let mut warnings = std::mem::take(&mut files.warnings);
-        let settings = ProblemSettings::read(&files, &mut warnings)?;
-        let reader = data::Reader {
-            files: &files,
-            settings: &settings,
-            warnings: &mut warnings,
-        };
-        let groups = reader.read()?;
-        let mut validators = programs::validators(&files, settings.is_legacy, &mut warnings)?;
-        if settings.custom_validator == Some(false) && !validators.is_empty() {
+        Self::read_with(path, &ReadOptions::default())
+    }
+
+    /// Reads a package with these choices.
+    ///
+    /// # Errors
+    /// Returns the errors of [`read`](Self::read).
+    pub fn read_with(path: &Path, options: &ReadOptions) -> anyhow::Result<Self> {
+        let files = Files::open(path, options)?;
+        let layout = files.layout;
+        if layout == Layout::Polygon {
+            return polygon::read(files);
+        }
+        let mut own = Self::new(files, ProblemSettings::new(true));
+        if layout == Layout::Plain {
+            domjudge::complete(&mut own.settings, &own.files, &mut own.warnings)?;
+        } else {
+            own.settings = ProblemSettings::read(&own.files, &mut own.warnings)?;
+        }
+        own.read_programs()?;
+        if layout == Layout::Kattis {
+            let reader = data::Reader {
+                scoring: options.scoring.map_or_else(|| own.guess_scoring(), Ok)?,
+                files: &own.files,
+                settings: &own.settings,
+                has_validator: !own.validators.is_empty(),
+                has_graders: own.settings.is_legacy,
+                warnings: &mut own.warnings,
+                unused: &mut own.unused,
+            };
+            own.groups = reader.read()?;
+        } else {
+            own.groups = plain::groups(&own.files, &own.settings, &mut own.warnings)?;
+            own.unused = own.beside_cases();
+        }
+        own.bound_partial_solutions();
+        Ok(own)
+    }
+
+    fn new(mut files: Files, settings: ProblemSettings) -> Self {
+        Self {
+            warnings: std::mem::take(&mut files.warnings),
+            unused: std::mem::take(&mut files.unused),
+            files,
+            settings,
+            groups: Vec::new(),
+            validators: Vec::new(),
+            interactor: None,
+            input_validators: Vec::new(),
+            included: BTreeMap::new(),
+            solutions: Vec::new(),
+        }
+    }
+
+    fn read_programs(&mut self) -> anyhow::Result<()> {
+        let (files, settings, warnings) = (&self.files, &self.settings, &mut self.warnings);
+        self.validators = programs::validators(files, settings.is_legacy, warnings)?;
+        if settings.custom_validator == Some(false) && !self.validators.is_empty() {
             warnings.push(
                 "the validators are not used: problem.yaml has validation: default".to_owned(),
             );
-            validators.clear();
+            self.validators.clear();
         }
-        let missing = settings.custom_validator == Some(true)
+        let needed = settings.custom_validator == Some(true)
             || settings.interactive
             || settings.passes.is_some();
         ensure!(
-            !missing || !validators.is_empty(),
+            !needed || !self.validators.is_empty(),
             "the problem needs a validator of its own: output_validator has none"
         );
-        let mut solutions = solutions::solutions(&files, &settings, &mut warnings)?;
-        let most = groups.iter().find(|group| group.name == "secret");
-        if let Some(most) = most.and_then(|secret| secret.max_score) {
-            let partial = |solution: &&mut Solution| {
-                solution
-                    .program
-                    .path
-                    .starts_with("submissions/partially_accepted/")
-            };
-            for solution in solutions.iter_mut().filter(partial) {
-                let first = solution.rules.first_mut();
-                first
-                    .into_iter()
-                    .for_each(|rule| rule.score = Some((0.0, most - 0.001)));
+        for folder in programs::INPUT_VALIDATORS {
+            self.input_validators
+                .extend(programs::programs(files, folder, warnings)?);
+        }
+        self.solutions = solutions::solutions(files, settings, warnings)?;
+        self.included = programs::included(files, warnings);
+        Ok(())
+    }
+
+    /// Returns the reading of the scores that the package was probably written for.
+    fn guess_scoring(&mut self) -> anyhow::Result<Scoring> {
+        if !self.settings.scoring || !self.settings.is_legacy {
+            return Ok(Scoring::Kattis);
+        }
+        for Solution { program, .. } in &self.solutions {
+            let text = self
+                .files
+                .lossy_text(&program.files[&program.entrypoint].path)?;
+            if solutions::annotated_score(&text).is_some() {
+                self.warnings.push(format!(
+                    "scores are DOMjudge's, because {} has @EXPECTED_SCORE@; see --scoring",
+                    program.path
+                ));
+                return Ok(Scoring::Domjudge);
             }
         }
-        Ok(Self {
-            included: programs::included(&files),
-            files,
-            groups,
-            settings,
-            solutions,
-            validators,
-            warnings,
-        })
+        if self.files.top(domjudge::INI).is_some() {
+            self.warnings
+                .push("scores are those of Kattis, not DOMjudge's; see --scoring".to_owned());
+        }
+        Ok(Scoring::Kattis)
+    }
+
+    /// Returns the files of a plain or flat package that are not used.
+    fn beside_cases(&self) -> BTreeSet<String> {
+        let paths = self.files.all().map(|file| file.path);
+        let mut unused: BTreeSet<String> = paths
+            .filter(|path| !layout::is_part(path) || layout::top(path) == "data")
+            .collect();
+        let cases = self
+            .tests()
+            .flat_map(|test| [&test.input.path, &test.answer.path]);
+        for path in cases.chain(self.solutions.iter().map(|solution| &solution.program.path)) {
+            unused.remove(path);
+        }
+        unused
+    }
+
+    /// Expects less than all points of the solutions that are partially accepted.
+    fn bound_partial_solutions(&mut self) {
+        let most: Option<f64> = self.groups.iter().map(Group::most).sum();
+        for Solution { program, rules } in &mut self.solutions {
+            if program.path.starts_with("submissions/partially_accepted/")
+                && let Some(rule) = rules.first_mut()
+            {
+                if self.settings.scoring {
+                    rule.score = rule.score.or(most.map(|most| (0.0, most - 0.001)));
+                } else if rule.permitted == rule::ALL {
+                    rule.required
+                        .retain(|outcome| *outcome != Outcome::Accepted);
+                }
+            }
+        }
+    }
+
+    /// Gives the programs in the language `code` another one, which submissions may then use too.
+    pub fn replace_language(&mut self, code: &str, language: &str) {
+        let solutions = self
+            .solutions
+            .iter_mut()
+            .map(|solution| &mut solution.program);
+        let programs = solutions
+            .chain(&mut self.validators)
+            .chain(&mut self.interactor)
+            .chain(&mut self.input_validators);
+        let mut own = programs
+            .filter(|program| program.language.as_deref() == Some(code))
+            .peekable();
+        if own.peek().is_none() {
+            self.warnings
+                .push(format!("no program of the package is in {code}"));
+        }
+        own.for_each(|program| program.language = Some(language.to_owned()));
+        if let Some(files) = self.included.get(code).cloned() {
+            self.included.entry(language.to_owned()).or_insert(files);
+        }
+        if self.settings.languages.iter().any(|own| own == code) {
+            self.settings.languages.push(language.to_owned());
+        }
+    }
+
+    /// Returns all cases in their order.
+    pub fn tests(&self) -> impl Iterator<Item = &Test> {
+        self.groups.iter().flat_map(Group::all_tests)
     }
 
     /// Returns the source of a program or an included file, with the constants of the problem.
@@ -115,7 +259,11 @@ impl Package {
     /// # Errors
     /// Returns an error that names the file if it cannot be read, or exceeds a limit.
     pub fn source(&self, file: &PackageFile) -> anyhow::Result<Option<String>> {
-        let text = self.files.text_or_reason(&file.path)?.ok();
+        let mut text = self.files.text_or_reason(&file.path)?.ok();
+        if file.path.ends_with("/testlib.h") {
+            // Older versions count on a header that GCC 14 does not include by itself.
+            text = text.map(|text| format!("#include <stdint.h>\n#line 1\n{text}"));
+        }
         let expand = |text| self.settings.expand(&self.files, &file.path, text);
         text.map(expand).transpose()
     }

@@ -21,17 +21,19 @@ pub struct PackageProgram {
 }
 
 /// Languages of the format that can be told by the extension.
-const LANGUAGES: [(&str, &str); 52] = [
+const LANGUAGES: [(&str, &str); 57] = [
     ("a68", "algol68"),
     ("adb", "ada"),
     ("apl", "apl"),
     ("c", "c"),
+    ("c++", "cpp"),
     ("cc", "cpp"),
     ("cl", "lisp"),
     ("cob", "cobol"),
     ("cpp", "cpp"),
     ("cr", "crystal"),
     ("cs", "csharp"),
+    ("ctd", "checktestdata"),
     ("cxx", "cpp"),
     ("d", "d"),
     ("dart", "dart"),
@@ -51,6 +53,7 @@ const LANGUAGES: [(&str, &str); 52] = [
     ("lisp", "lisp"),
     ("lua", "lua"),
     ("m", "objectivec"),
+    ("mjs", "javascript"),
     ("ml", "ocaml"),
     ("mod", "modula2"),
     ("nim", "nim"),
@@ -62,6 +65,7 @@ const LANGUAGES: [(&str, &str); 52] = [
     ("py", "python3"),
     ("py2", "python2"),
     ("py3", "python3"),
+    ("r", "r"),
     ("rb", "ruby"),
     ("rkt", "racket"),
     ("rs", "rust"),
@@ -73,12 +77,24 @@ const LANGUAGES: [(&str, &str); 52] = [
     ("st", "smalltalk"),
     ("swift", "swift"),
     ("ts", "typescript"),
+    ("viva", "viva"),
     ("zig", "zig"),
 ];
 
-/// Scripts with which a validator can build and run itself. They usually call the compiler, so they
-/// are needed only if there are no sources.
+/// Folders of the programs that check inputs.
+pub const INPUT_VALIDATORS: [&str; 2] = ["input_validators", "input_format_validators"];
+/// Folders of the programs that check outputs.
+pub const OUTPUT_VALIDATORS: [&str; 2] = ["output_validator", "output_validators"];
+/// Scripts with which a validator can build and run itself. `build` alone usually calls the compiler,
+/// so it is needed only if there are no sources.
 const SCRIPTS: [&str; 2] = ["build", "run"];
+
+/// Returns whether a file is a header of C or C++.
+pub fn is_header(name: &str) -> bool {
+    [".h", ".hh", ".hpp", ".hxx", ".inc"]
+        .iter()
+        .any(|end| name.ends_with(end))
+}
 
 /// Returns the language of a source by its extension. `.C` is C++, unlike `.c`.
 fn language(name: &str) -> Option<&'static str> {
@@ -108,11 +124,17 @@ fn interpreter(first: &str) -> Option<&'static str> {
 }
 
 impl PackageProgram {
+    /// Returns whether the program is started by its scripts `build` and `run`.
+    #[must_use]
+    pub fn has_scripts(&self) -> bool {
+        SCRIPTS.contains(&self.entrypoint.as_str())
+    }
+
     /// Returns a program with these files, or nothing if none of them is a source.
     ///
     /// # Errors
     /// Returns an error that names the program if its files are in several languages.
-    fn new(
+    pub(crate) fn new(
         files: &Files,
         path: String,
         own: BTreeMap<String, PackageFile>,
@@ -125,8 +147,15 @@ impl PackageProgram {
         if sources.iter().any(|(_, language)| *language == "cpp") {
             sources.retain(|(_, language)| *language != "c");
         }
-        if sources.is_empty() && own.contains_key("run") {
-            sources.push(("run", "bash"));
+        if let Some(run) = own.get("run") {
+            // Beside sources, it may be a compiled program that was left there.
+            if sources.is_empty()
+                || !is_solution(&path) && files.lossy_text(&run.path)?.starts_with("#!")
+            {
+                sources = vec![("run", "bash")];
+            }
+        } else if sources.is_empty() && own.contains_key("build") {
+            sources.push(("build", "bash"));
         }
         let Some((_, language)) = sources.first().copied() else {
             return Ok(None);
@@ -140,7 +169,7 @@ impl PackageProgram {
         let entrypoint = entrypoint(&path, sources.iter().map(|(name, _)| *name)).to_owned();
         let named = match language {
             "bash" | "python3" | "prolog" => {
-                let text = files.text(&own[&entrypoint].path)?;
+                let text = files.lossy_text(&own[&entrypoint].path)?;
                 interpreter(text.lines().next().unwrap_or_default())
             }
             _ => None,
@@ -152,6 +181,10 @@ impl PackageProgram {
             path,
         }))
     }
+}
+
+fn is_solution(path: &str) -> bool {
+    path.starts_with("submissions/")
 }
 
 /// Returns the source that a program begins with: the one with the usual name, or the first.
@@ -195,8 +228,8 @@ pub fn answers(files: &Files, folder: &str) -> Vec<PackageProgram> {
     answers.into_values().collect()
 }
 
-/// Returns the programs of a folder: its sources, and its folders. Files in no language, such as
-/// headers, belong to each of them. Other programs are named in `warnings`.
+/// Returns the programs of a folder: its sources, and its folders. Headers belong to each source, and
+/// so do other files beside a validator. What is skipped is named in `warnings`.
 pub fn programs(
     files: &Files,
     folder: &str,
@@ -211,9 +244,18 @@ pub fn programs(
                 let own = folders.entry(top.to_owned()).or_default();
                 own.insert(rest.to_owned(), file);
             }
-            None if language(&path).is_some() => single.push((path, file)),
+            None if language(&path).is_some() || is_solution(folder) && !is_header(&path) => {
+                single.push((path, file));
+            }
             None => drop(shared.insert(path, file)),
         }
+    }
+    if single.is_empty() {
+        warnings.extend(
+            shared
+                .values()
+                .map(|file| format!("{} is skipped: it belongs to no program", file.path)),
+        );
     }
     let single = single.into_iter().map(|(name, file)| {
         let copied = shared.iter().flat_map(|(name, file)| [name, &file.path]);
@@ -226,9 +268,11 @@ pub fn programs(
     let mut programs = Vec::new();
     for (name, own) in single.into_iter().chain(folders) {
         let path = format!("{folder}/{name}");
-        match PackageProgram::new(files, path.clone(), own)? {
-            Some(program) => programs.push(program),
-            None => warnings.push(format!("{path} is skipped: no file has a known language")),
+        match PackageProgram::new(files, path.clone(), own) {
+            Ok(Some(program)) => programs.push(program),
+            Ok(None) => warnings.push(format!("{path} is skipped: no file has a known language")),
+            Err(error) if OUTPUT_VALIDATORS.contains(&folder) => return Err(error),
+            Err(error) => warnings.push(format!("a program is skipped: {error:#}")),
         }
     }
     Ok(programs)
@@ -242,7 +286,7 @@ pub fn validators(
     warnings: &mut Vec<String>,
 ) -> anyhow::Result<Vec<PackageProgram>> {
     let mut found = Vec::new();
-    for folder in ["output_validator", "output_validators"] {
+    for folder in OUTPUT_VALIDATORS {
         let inside = files.folder(folder);
         let top = inside.iter().filter(|(path, _)| !path.contains('/'));
         let top: Vec<&str> = top.map(|(path, _)| path.as_str()).collect();
@@ -261,12 +305,26 @@ pub fn validators(
 
 /// Returns the files that are added to submissions, by language; `default` has those of the other
 /// languages.
-pub fn included(files: &Files) -> BTreeMap<String, BTreeMap<String, PackageFile>> {
+pub fn included(
+    files: &Files,
+    warnings: &mut Vec<String>,
+) -> BTreeMap<String, BTreeMap<String, PackageFile>> {
     let mut included: BTreeMap<String, BTreeMap<String, PackageFile>> = BTreeMap::new();
     for (path, file) in files.folder("include") {
         if let Some((language, name)) = path.split_once('/') {
+            if name.to_lowercase().contains("/main.") {
+                warnings.push(format!(
+                    "{} is not started as a driver: it is not in include/{language} itself",
+                    file.path
+                ));
+            }
             let own = included.entry(language.to_lowercase()).or_default();
             own.insert(name.to_owned(), file);
+        } else {
+            warnings.push(format!(
+                "{} is skipped: it is in no folder of a language",
+                file.path
+            ));
         }
     }
     included

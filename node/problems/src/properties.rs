@@ -7,10 +7,10 @@ use quorun_fuzz::Inputs;
 use zip::write::SimpleFileOptions;
 use zip::{CompressionMethod, ZipWriter};
 
-use crate::{Group, Outcome, Package, TestOutcome};
+use crate::{Group, Layout, Outcome, Package, TestOutcome};
 
 /// Packages as texts. A line `@PATH` begins a file, and `@PATH>TARGET` is a link.
-const EXAMPLES: [&str; 4] = [
+const EXAMPLES: [&str; 6] = [
     "@problem.yaml\nproblem_format_version: 2025-09\nname: {de: A}\ntype: scoring\nconstants: {n: 7, m: {value: 1, x: 2}}\n\
      limits: {time_limit: 1, memory: 64}\n@data/secret/a/test_group.yaml\nmax_score: {{n}}\nscore_aggregation: min\n\
      require_pass: sample\nargs: [a]\n@data/secret/a/1.in\n1\n@data/secret/a/1.ans>1.in\n@data/sample>secret/b\n\
@@ -25,6 +25,11 @@ const EXAMPLES: [&str; 4] = [
      @submissions/mixed/h.h\n@submissions/mixed/a.c\n// @EXPECTED_RESULTS@: CORRECT, TIMELIMIT",
     "@problem.yml\nproblem_format_version: draft\ntype: [submit-answer]\n@data/secret/1.in\n@data/secret/1.ans\n\
      @submissions/wrong_answer/a/1.out\n4",
+    "@domjudge-problem.ini\nspecial_compare=float\n@1.in\n@1.out\n@sample/input1\n@sample/output1\n@a.py\n#@EXPECTED_RESULTS@: CORRECT",
+    "@problem.xml\n<problem><judging><testset><time-limit>1</time-limit><memory-limit>1</memory-limit><test-count>1</test-count>\
+     <input-path-pattern>%02d</input-path-pattern><answer-path-pattern>%d&#46;a</answer-path-pattern><tests><test group='a' points='2'/>\
+     </tests><groups><group name='a' points-policy='complete-group'/></groups></testset></judging><assets><checker>\
+     <source path='c.cpp'/></checker></assets></problem>\n@01\n@1.a\n@c.cpp",
 ];
 
 /// Returns the archive of a package that is written like the [`EXAMPLES`].
@@ -54,7 +59,8 @@ fn import(archive: &[u8]) -> anyhow::Result<Package> {
         groups.extend(&group.groups);
         for test in &group.tests {
             for file in test.files.values().chain([&test.input, &test.answer]) {
-                assert!(file.path.starts_with("data/") && !file.path.contains("/../"));
+                assert!(file.path.starts_with("data/") || package.files.layout != Layout::Kattis);
+                assert!(!file.path.contains("/../"));
                 assert!(package.files.copy(file, &mut io::sink())? <= file.size);
             }
             assert!(test.points.is_none_or(|points| points >= 0.0));
@@ -66,7 +72,7 @@ fn import(archive: &[u8]) -> anyhow::Result<Package> {
             });
         }
     }
-    assert!(outcomes.iter().any(|test| test.name.starts_with("secret/")));
+    assert!(!outcomes.is_empty());
     let scores = BTreeMap::from([(String::new(), 1.0), ("secret/a".to_owned(), 1.0)]);
     for rule in package
         .solutions
@@ -126,7 +132,7 @@ fn package_survives_any_input() {
 
 #[test]
 fn package_zip_survives_any_input() {
-    let methods = [CompressionMethod::Deflated, CompressionMethod::Stored].repeat(2);
+    let methods = [CompressionMethod::Deflated, CompressionMethod::Stored].repeat(3);
     let examples = EXAMPLES.iter().zip(methods);
     let inputs = Inputs {
         examples: examples

@@ -1,10 +1,12 @@
-//! Settings of a problem: `problem.yaml`, and the files with which DOMjudge adds a time limit.
+//! Settings of a problem: `problem.yaml`.
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 
-use crate::files::{Files, MAX_TEXT, TIME_LIMIT};
+use crate::domjudge;
+use crate::files::{Files, MAX_TEXT};
+use crate::grading::Grading;
 use crate::timing::Timing;
 use crate::yaml::Keys;
 
@@ -19,6 +21,10 @@ pub struct ProblemSettings {
     pub uuid: Option<String>,
     /// Submissions get a score.
     pub scoring: bool,
+    /// The validator gives the score of every accepted case.
+    pub(crate) validator_scores: bool,
+    /// Settings of all groups, which the oldest packages have in this file.
+    pub(crate) grading: Grading,
     /// The validator talks to the submission.
     pub interactive: bool,
     /// Maximum number of passes of a problem with several.
@@ -48,16 +54,10 @@ pub struct Limits {
     pub output_mb: Option<u64>,
     /// Size of a submission.
     pub code_kb: Option<u64>,
-    /// Time of the compiler.
-    pub compilation_s: Option<f64>,
-    /// Memory of the compiler.
-    pub compilation_mb: Option<u64>,
     /// Time of a validator.
     pub validation_s: Option<f64>,
     /// Memory of a validator.
     pub validation_mb: Option<u64>,
-    /// Output of a validator.
-    pub validation_output_mb: Option<u64>,
 }
 
 /// Keys of `problem.yaml` that say nothing about judging.
@@ -82,6 +82,27 @@ const DESCRIPTION: [&str; 17] = [
 ];
 
 impl ProblemSettings {
+    /// Returns the defaults of a format.
+    pub(crate) fn new(is_legacy: bool) -> Self {
+        Self {
+            is_legacy,
+            title: None,
+            uuid: None,
+            scoring: false,
+            validator_scores: false,
+            grading: Grading::default(),
+            interactive: false,
+            passes: None,
+            submit_answer: false,
+            custom_validator: None,
+            validator_args: Vec::new(),
+            languages: Vec::new(),
+            limits: Limits::default(),
+            timing: Timing::new(is_legacy),
+            constants: BTreeMap::new(),
+        }
+    }
+
     /// Reads the settings of a package.
     ///
     /// # Errors
@@ -103,67 +124,62 @@ impl ProblemSettings {
             ))),
         };
         let mut settings = Self {
-            is_legacy,
             title: title(&mut keys)?,
             uuid: keys.text("uuid")?,
-            scoring: false,
-            interactive: false,
-            passes: None,
-            submit_answer: false,
-            custom_validator: None,
             validator_args: keys.flags("validator_flags")?.unwrap_or_default(),
             languages: keys.words("languages")?.unwrap_or_default(),
-            limits: Limits::default(),
-            timing: Timing::new(is_legacy),
             constants: constants(&mut keys)?,
+            ..Self::new(is_legacy)
         };
         settings.languages.retain(|language| language != "all");
         let mut limits = keys.keys("limits")?;
         let passes = limits.number("validation_passes", 1.0)?;
         settings.read_type(&mut keys, passes)?;
-        let mut grading = keys.keys("grading")?;
+        let mut grading = keys.keys(if keys.has("grading") {
+            "grading"
+        } else {
+            "scoring"
+        })?;
         let objective = grading.text("objective")?;
         ensure!(
             objective.is_none_or(|objective| objective == "max"),
             grading.error("objective min is not supported: higher scores are better")
         );
+        settings
+            .grading
+            .take(&mut grading, settings.scoring, warnings)?;
         grading.skip(&DESCRIPTION);
         grading.finish(warnings);
-        settings.limits = Limits::take(&mut limits)?;
-        settings.timing.take(&mut limits)?;
+        settings.limits = Limits::take(&mut limits, warnings)?;
+        settings.timing.take(&mut limits, warnings)?;
         limits.finish(warnings);
         keys.skip(&DESCRIPTION);
         keys.finish(warnings);
-        if settings.timing.limit_s.is_none() {
-            settings.timing.limit_s = domjudge_limit(files)?;
-        }
+        domjudge::complete(&mut settings, files, warnings)?;
         Ok(settings)
     }
 
     fn read_type(&mut self, keys: &mut Keys, passes: Option<f64>) -> anyhow::Result<()> {
-        let types = keys.words("type")?.unwrap_or_default();
-        let validation = keys.words("validation")?.unwrap_or_default();
         let mut has_passes = false;
-        for (key, word) in types
-            .iter()
-            .map(|word| ("type", word))
-            .chain(validation.iter().map(|word| ("validation", word)))
-        {
-            match (
-                key,
-                word.trim_end_matches(',')
-                    .to_lowercase()
-                    .replace('_', "-")
-                    .as_str(),
-            ) {
-                ("type", "pass-fail") => {}
-                ("type", "scoring") | ("validation", "score") => self.scoring = true,
-                ("type", "submit-answer") => self.submit_answer = true,
-                (_, "interactive") => self.interactive = true,
-                (_, "multi-pass" | "multipass") => has_passes = true,
-                ("validation", "default") => self.custom_validator = Some(false),
-                ("validation", "custom") => self.custom_validator = Some(true),
-                _ => bail!(keys.error(format!("{key} {word} is unknown"))),
+        for key in ["type", "validation"] {
+            for word in keys.words(key)?.unwrap_or_default() {
+                match (
+                    key,
+                    word.trim_end_matches(',')
+                        .to_lowercase()
+                        .replace('_', "-")
+                        .as_str(),
+                ) {
+                    ("type", "pass-fail") => {}
+                    ("type", "scoring") => self.scoring = true,
+                    ("validation", "score") => (self.scoring, self.validator_scores) = (true, true),
+                    ("type", "submit-answer") => self.submit_answer = true,
+                    (_, "interactive") => self.interactive = true,
+                    (_, "multi-pass" | "multipass") => has_passes = true,
+                    ("validation", "default") => self.custom_validator = Some(false),
+                    ("validation", "custom") => self.custom_validator = Some(true),
+                    _ => bail!(keys.error(format!("{key} {word} is unknown"))),
+                }
             }
         }
         let program = self.interactive || has_passes;
@@ -254,7 +270,18 @@ fn constants(keys: &mut Keys) -> anyhow::Result<BTreeMap<String, String>> {
 }
 
 impl Limits {
-    fn take(keys: &mut Keys) -> anyhow::Result<Self> {
+    fn take(keys: &mut Keys, warnings: &mut Vec<String>) -> anyhow::Result<Self> {
+        for name in [
+            "compilation_time",
+            "compilation_memory",
+            "validation_output",
+        ] {
+            if keys.number(name, 0.0)?.is_some() {
+                let unused =
+                    keys.error(format!("{name} is not used: the language's limit applies"));
+                warnings.push(unused.to_string());
+            }
+        }
         let mut size = |name| -> anyhow::Result<Option<u64>> {
             let number = keys.number(name, 1.0)?;
             #[expect(
@@ -268,39 +295,8 @@ impl Limits {
             memory_mb: size("memory")?,
             output_mb: size("output")?,
             code_kb: size("code")?,
-            compilation_mb: size("compilation_memory")?,
             validation_mb: size("validation_memory")?,
-            validation_output_mb: size("validation_output")?,
-            compilation_s: keys.number("compilation_time", 0.001)?,
             validation_s: keys.number("validation_time", 0.001)?,
         })
-    }
-}
-
-/// Reads the time limit that DOMjudge keeps in files of its own.
-fn domjudge_limit(files: &Files) -> anyhow::Result<Option<f64>> {
-    let limit = |path: &str, text: &str| {
-        let text = text.trim().trim_matches(['\'', '"']).trim();
-        let number = text
-            .parse::<f64>()
-            .ok()
-            .filter(|limit| limit.is_finite() && *limit > 0.0);
-        let error =
-            || format!("{path}: the time limit must be a number of seconds, not \"{text}\"");
-        number.with_context(error).map(Some)
-    };
-    if let Some(path) = files.top("domjudge-problem.ini") {
-        for line in files.text(&path)?.lines() {
-            let (key, value) = line.split_once('=').unwrap_or_default();
-            if key.trim().eq_ignore_ascii_case("timelimit") {
-                // A comment may follow the value.
-                let value = value.split([';', '#']).next().unwrap_or_default();
-                return limit(&path, value);
-            }
-        }
-    }
-    match files.top(TIME_LIMIT) {
-        Some(path) => limit(&path, &files.text(&path)?),
-        None => Ok(None),
     }
 }

@@ -6,42 +6,17 @@ use anyhow::{anyhow, bail, ensure};
 
 use crate::files::Files;
 use crate::glob::Glob;
+use crate::layout::Layout;
 use crate::programs::{PackageProgram, answers, programs};
+use crate::rule::Outcome::{self, Accepted, CompileError, RuntimeError, TimeLimit, WrongAnswer};
+use crate::rule::{ALL, Rule};
 use crate::settings::ProblemSettings;
 use crate::yaml::Keys;
 
 /// File with the rules of solutions.
 const METADATA: &str = "submissions/submissions.yaml";
-
-/// Result of a test case, as the format tells them apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// The output is right.
-    Accepted,
-    /// The output is wrong.
-    WrongAnswer,
-    /// The program was too slow.
-    TimeLimit,
-    /// The program failed.
-    RuntimeError,
-}
-
-use Outcome::{Accepted, RuntimeError, TimeLimit, WrongAnswer};
-
-const ALL: [Outcome; 4] = [Accepted, WrongAnswer, TimeLimit, RuntimeError];
-
-impl Outcome {
-    /// Returns the abbreviation of the format.
-    #[must_use]
-    pub const fn code(self) -> &'static str {
-        match self {
-            Accepted => "AC",
-            WrongAnswer => "WA",
-            TimeLimit => "TLE",
-            RuntimeError => "RTE",
-        }
-    }
-}
+/// Mark before the score, or before the verdicts, in a comment for DOMjudge.
+const EXPECTED_SCORE: &str = "@EXPECTED_SCORE@:";
 
 /// A reference solution.
 #[derive(Clone, Debug, PartialEq)]
@@ -50,120 +25,6 @@ pub struct Solution {
     pub program: PackageProgram,
     /// Rules that the results of its test cases must meet.
     pub rules: Vec<Rule>,
-}
-
-/// Rule about the results of a solution.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Rule {
-    /// Pattern of the cases and groups that the rule is about; all of them if it is empty.
-    pub tests: String,
-    /// Each case has one of these results.
-    pub permitted: Vec<Outcome>,
-    /// At least one case has one of these results.
-    pub required: Vec<Outcome>,
-    /// Least and greatest score.
-    pub score: Option<(f64, f64)>,
-    /// Text in the message of the validator about at least one case.
-    pub message: Option<String>,
-    /// Whether the times of its cases count for the time limit.
-    pub bounds_time: bool,
-}
-
-/// Result of a solution in a test case.
-#[derive(Clone, Copy, Debug)]
-pub struct TestOutcome<'a> {
-    /// Name of the case, such as `secret/1`.
-    pub name: &'a str,
-    /// Result of the case.
-    pub outcome: Outcome,
-    /// Message of the validator.
-    pub message: &'a str,
-}
-
-impl Rule {
-    fn new(permitted: &[Outcome], required: &[Outcome]) -> Self {
-        Self {
-            tests: String::new(),
-            permitted: permitted.to_vec(),
-            required: required.to_vec(),
-            score: None,
-            message: None,
-            bounds_time: true,
-        }
-    }
-
-    /// Returns whether the rule is about a case.
-    #[must_use]
-    pub fn applies(&self, test: &str) -> bool {
-        self.tests.is_empty() || Glob::new(&self.tests).is_ok_and(|glob| glob.covers(test))
-    }
-
-    /// Returns whether the times of its cases are lower bounds of the time limit.
-    #[must_use]
-    pub fn excludes_slow(&self) -> bool {
-        self.bounds_time && !self.permitted.contains(&TimeLimit)
-    }
-
-    /// Describes what the rule asks for.
-    #[must_use]
-    pub fn describe(&self) -> String {
-        // A result other than AC that the rule requires says more than what it permits.
-        let failures = self.required.len() < ALL.len() && !self.required.contains(&Accepted);
-        let outcomes = if failures {
-            &self.required
-        } else {
-            &self.permitted
-        };
-        let mut parts = Vec::new();
-        if outcomes.len() < ALL.len() {
-            let codes: Vec<&str> = outcomes.iter().map(|outcome| outcome.code()).collect();
-            parts.push(codes.join(" or "));
-        }
-        match self.score {
-            Some((least, most)) if least == most => parts.push(format!("score {least}")),
-            Some((least, most)) => parts.push(format!("score {least} to {most}")),
-            None => {}
-        }
-        parts.extend(self.message.iter().map(|text| format!("\"{text}\"")));
-        let mut text = parts.join(", ");
-        if !self.tests.is_empty() {
-            text += &format!(" in {}", self.tests);
-        }
-        text
-    }
-
-    /// Returns what breaks the rule. `scores` has those of the groups, and of the submission under
-    /// the empty name.
-    #[must_use]
-    pub fn broken(
-        &self,
-        tests: &[TestOutcome<'_>],
-        scores: &BTreeMap<String, f64>,
-    ) -> Option<String> {
-        let own = || tests.iter().filter(|test| self.applies(test.name));
-        if let Some(test) = own().find(|test| !self.permitted.contains(&test.outcome)) {
-            return Some(format!("{} in {}", test.outcome.code(), test.name));
-        }
-        if own().next().is_some() && !own().any(|test| self.required.contains(&test.outcome)) {
-            let codes: Vec<&str> = self.required.iter().map(|outcome| outcome.code()).collect();
-            return Some(format!("no case ends with {}", codes.join(" or ")));
-        }
-        if let Some(message) = &self.message
-            && !own().any(|test| test.message.contains(message))
-        {
-            return Some(format!("no message has \"{message}\""));
-        }
-        let (least, most) = self.score?;
-        let wrong = scores.iter().find(|(group, score)| {
-            let named = if self.tests.is_empty() {
-                group.is_empty()
-            } else {
-                Glob::new(&self.tests).is_ok_and(|glob| glob.matches(group))
-            };
-            named && !(least - 1e-6..=most + 1e-6).contains(*score)
-        });
-        wrong.map(|(_, score)| format!("score {score}"))
-    }
 }
 
 impl Solution {
@@ -183,7 +44,9 @@ fn folder_rule(folder: &str, is_legacy: bool) -> Option<Rule> {
         // The score tells that the solution is not complete.
         "partially_accepted" => Rule::new(&ALL, &ALL),
         "rejected" => Rule::new(&ALL, &[RuntimeError, TimeLimit, WrongAnswer]),
-        "wrong_answer" => Rule::new(&[Accepted, WrongAnswer], &[WrongAnswer]),
+        "compiler_error" | "compile_error" => Rule::new(&ALL, &[CompileError]),
+        "output_limit" => Rule::new(&ALL, &[RuntimeError]),
+        "wrong_answer" | "no_output" => Rule::new(&[Accepted, WrongAnswer], &[WrongAnswer]),
         "time_limit_exceeded" if is_legacy => {
             Rule::new(&[Accepted, TimeLimit, WrongAnswer], &[TimeLimit])
         }
@@ -196,14 +59,16 @@ fn folder_rule(folder: &str, is_legacy: bool) -> Option<Rule> {
         ),
         _ => return None,
     };
-    // In the older form, only accepted solutions count.
-    rule.bounds_time = folder == "accepted" || !is_legacy;
+    // In the older form, only accepted and slow solutions count.
+    rule.bounds_time = folder == "accepted" || rule.requires_slow() || !is_legacy;
     Some(rule)
 }
 
 /// Returns the rule that a solution for DOMjudge states in a comment.
 fn annotated(text: &str) -> Option<Rule> {
-    let (_, stated) = text.split_once("@EXPECTED_RESULTS@:")?;
+    let (_, stated) = text
+        .split_once("@EXPECTED_RESULTS@:")
+        .or_else(|| text.split_once(EXPECTED_SCORE))?;
     let words = stated
         .lines()
         .next()?
@@ -212,6 +77,7 @@ fn annotated(text: &str) -> Option<Rule> {
     let outcomes = words.map_while(
         |word| match word.to_uppercase().replace('_', "-").as_str() {
             "ACCEPTED" | "CORRECT" => Some(Accepted),
+            "COMPILER-ERROR" => Some(CompileError),
             "NO-OUTPUT" | "WRONG-ANSWER" => Some(WrongAnswer),
             "TIMELIMIT" | "TIME-LIMIT-EXCEEDED" => Some(TimeLimit),
             "MEMORY-LIMIT" | "OUTPUT-LIMIT" | "RUN-ERROR" | "RUN-TIME-ERROR" | "RUNTIME-ERROR" => {
@@ -223,12 +89,21 @@ fn annotated(text: &str) -> Option<Rule> {
     let outcomes: Vec<Outcome> = outcomes.collect();
     let mut rule = match outcomes.as_slice() {
         [] => return None,
-        [Accepted] => Rule::new(&[Accepted], &ALL),
-        _ if outcomes.contains(&Accepted) => Rule::new(&ALL, &ALL),
+        _ if outcomes.contains(&Accepted) => Rule::new(&outcomes, &ALL),
         _ => Rule::new(&ALL, &outcomes),
     };
     rule.bounds_time = outcomes.len() == 1;
     Some(rule)
+}
+
+/// Returns the rule about the score that a solution for DOMjudge states in a comment.
+pub fn annotated_score(text: &str) -> Option<Rule> {
+    let (_, stated) = text.split_once(EXPECTED_SCORE)?;
+    let score: f64 = stated.split_whitespace().next()?.parse().ok()?;
+    Some(Rule {
+        score: Some((score, score)),
+        ..Rule::new(&ALL, &ALL)
+    })
 }
 
 fn outcomes(keys: &mut Keys, name: &str) -> anyhow::Result<Option<Vec<Outcome>>> {
@@ -275,6 +150,7 @@ impl Metadata {
                 rules.push(Rule { tests, ..rule });
             }
             if let Some(name) = inner.names().first() {
+                inner.skip(&[name]);
                 bail!(inner.error(format!("{name} is unknown")));
             }
         }
@@ -351,7 +227,20 @@ pub fn solutions(
         .filter_map(|(path, _)| Some(path.split_once('/')?.0));
     let mut folders: Vec<&str> = folders.collect();
     folders.dedup();
-    let mut solutions = Vec::new();
+    let loose = inside
+        .iter()
+        .filter(|(name, file)| !name.contains('/') && file.path != METADATA);
+    warnings.extend(
+        loose.map(|(_, file)| format!("{} is skipped: it is in no folder of a verdict", file.path)),
+    );
+    let details = files
+        .top("submissions.json")
+        .map(|path| files.text(&path))
+        .transpose()?;
+    let mut details = files
+        .budget
+        .parse("submissions.json", &details.unwrap_or_default())?;
+    let mut solutions = beside_cases(files)?;
     for folder in folders {
         let path = format!("submissions/{folder}");
         let programs = if settings.submit_answer {
@@ -376,6 +265,12 @@ pub fn solutions(
             }
             let language = own.iter().find_map(|own| own.language.clone());
             program.language = language.or(program.language);
+            let stated = details
+                .keys(&format!("{}/", program.path))?
+                .text("entry_point")?;
+            if let Some(name) = stated.filter(|name| program.files.contains_key(name)) {
+                program.entrypoint = name;
+            }
             if let Some(entrypoint) = own.iter().find_map(|own| own.entrypoint.as_ref()) {
                 program.entrypoint = file_of(&program, entrypoint)?;
             }
@@ -384,12 +279,14 @@ pub fn solutions(
                 .iter()
                 .any(|own| own.pattern == folder && !own.rules.is_empty());
             let source = &program.files[&program.entrypoint].path;
-            let base = match annotated(&files.text(source)?) {
+            let text = files.lossy_text(source)?;
+            let base = match annotated(&text) {
                 None if replaced => None,
                 None => folder_rule(folder, is_legacy),
                 stated => stated,
             };
             rules.splice(0..0, base);
+            rules.extend(annotated_score(&text));
             if rules.is_empty() {
                 let path = &program.path;
                 warnings.push(format!(
@@ -398,6 +295,27 @@ pub fn solutions(
                 continue;
             }
             solutions.push(Solution { program, rules });
+        }
+    }
+    Ok(solutions)
+}
+
+/// Returns the sources beside the cases that state their verdicts.
+fn beside_cases(files: &Files) -> anyhow::Result<Vec<Solution>> {
+    let mut solutions = Vec::new();
+    for file in files
+        .all()
+        .filter(|file| files.layout != Layout::Kattis && !file.path.contains('/'))
+    {
+        let path = file.path.clone();
+        let own = BTreeMap::from([(path.clone(), file)]);
+        if let Some(program) = PackageProgram::new(files, path, own)?
+            && let Some(rule) = annotated(&files.lossy_text(&program.path)?)
+        {
+            solutions.push(Solution {
+                program,
+                rules: vec![rule],
+            });
         }
     }
     Ok(solutions)
@@ -419,6 +337,7 @@ fn file_of(program: &PackageProgram, entrypoint: &str) -> anyhow::Result<String>
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::TestOutcome;
 
     fn results<'a>(outcomes: &[(&'a str, Outcome)]) -> Vec<TestOutcome<'a>> {
         let test = |(name, outcome): &(&'a str, Outcome)| TestOutcome {

@@ -9,6 +9,8 @@ pub struct Timing {
     pub limit_s: Option<f64>,
     /// Least ratio of the limit to the time of the slowest solution that must be fast enough.
     pub accepted_factor: f64,
+    /// Least ratio of the time of a solution that must be too slow to the limit.
+    pub slow_factor: f64,
     /// The limit is a multiple of this time.
     pub resolution_s: f64,
 }
@@ -19,18 +21,25 @@ impl Timing {
         Self {
             limit_s: None,
             accepted_factor: if is_legacy { 5.0 } else { 2.0 },
+            slow_factor: if is_legacy { 2.0 } else { 1.5 },
             resolution_s: 1.0,
         }
     }
 
     /// Takes the settings of either format.
-    pub(crate) fn take(&mut self, limits: &mut Keys) -> anyhow::Result<()> {
+    pub(crate) fn take(
+        &mut self,
+        limits: &mut Keys,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<()> {
         let mut factors = limits.keys("time_multipliers")?;
         let new = factors.number("ac_to_time_limit", 1.0)?;
         let old = limits.number("time_multiplier", 1.0)?;
         self.accepted_factor = new.or(old).unwrap_or(self.accepted_factor);
-        // Solutions that must be too slow show that when they are judged.
-        limits.skip(&["time_safety_margin"]);
+        let new = factors.number("time_limit_to_tle", 1.0)?;
+        let old = limits.number("time_safety_margin", 0.0)?;
+        self.slow_factor = new.or(old).unwrap_or(self.slow_factor);
+        factors.finish(warnings);
         let resolution = limits.number("time_resolution", 0.001)?;
         self.resolution_s = resolution.unwrap_or(self.resolution_s);
         self.limit_s = limits.number("time_limit", 0.001)?;

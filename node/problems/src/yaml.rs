@@ -184,6 +184,8 @@ pub struct Keys {
     prefix: String,
     /// Members by their [`plain`] names.
     members: BTreeMap<String, Member>,
+    /// Line of the value that was taken last.
+    taken_line: usize,
 }
 
 #[derive(Debug)]
@@ -218,6 +220,7 @@ impl Keys {
             file: file.to_owned(),
             prefix,
             members: BTreeMap::new(),
+            taken_line: node.line,
         };
         for (place, (key, node)) in members.into_iter().enumerate() {
             let Value::Scalar(name) = key.value else {
@@ -260,6 +263,7 @@ impl Keys {
     /// Removes a key, whatever its letter case, and returns its value unless that is empty.
     fn take(&mut self, name: &str) -> Option<Node> {
         let node = self.members.remove(&plain(name))?.node;
+        self.taken_line = node.line;
         Some(node).filter(|node| !matches!(node.value, Value::Null))
     }
 
@@ -382,6 +386,11 @@ impl Keys {
         Self::of(&self.file, prefix, node)
     }
 
+    /// Returns whether a key is there, and has not been taken.
+    pub fn has(&self, name: &str) -> bool {
+        self.members.contains_key(&plain(name))
+    }
+
     /// Returns whether the value of a key is a mapping.
     pub fn is_mapping(&self, name: &str) -> bool {
         let own = self.members.get(&plain(name));
@@ -396,7 +405,7 @@ impl Keys {
     /// Removes keys that say nothing about judging.
     pub fn skip(&mut self, names: &[&str]) {
         for name in names {
-            self.members.remove(&plain(name));
+            self.take(name);
         }
     }
 
@@ -409,9 +418,14 @@ impl Keys {
         warnings.extend(unknown);
     }
 
-    /// Returns an error about a value of this mapping.
+    /// Returns an error about the value that was taken last.
     pub fn error(&self, message: impl Display) -> anyhow::Error {
-        anyhow!("{}: {}{message}", self.file, self.prefix)
+        anyhow!(
+            "{}, line {}: {}{message}",
+            self.file,
+            self.taken_line,
+            self.prefix
+        )
     }
 }
 

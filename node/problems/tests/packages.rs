@@ -7,7 +7,7 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use quorun_problems::{Aggregation, Group, Package, Test};
+use quorun_problems::{Aggregation, Group, Package, ReadOptions, Scoring, Test};
 use tempfile::TempDir;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
@@ -23,13 +23,8 @@ fn read(name: &str) -> Package {
     package
 }
 
-fn tests(group: &Group) -> Vec<&Test> {
-    let inner = group.groups.iter().flat_map(tests);
-    group.tests.iter().chain(inner).collect()
-}
-
 fn all_tests(package: &Package) -> Vec<&Test> {
-    package.groups.iter().flat_map(tests).collect()
+    package.tests().collect()
 }
 
 /// Describes each solution by its path, language, entry point and rules.
@@ -267,6 +262,24 @@ impl Draft {
         self
     }
 
+    /// Returns a package of empty files.
+    fn of(names: &str) -> Self {
+        Self(
+            names
+                .split(' ')
+                .map(|name| (name.to_owned(), Vec::new()))
+                .collect(),
+        )
+    }
+
+    /// Adds a group with its settings and two cases.
+    fn group(mut self, name: &str, settings: &str) -> Self {
+        for file in ["1.in", "1.ans", "2.in", "2.ans"] {
+            self.put(&format!("data/{name}/{file}"), "");
+        }
+        self.with(&format!("data/{name}/testdata.yaml"), settings)
+    }
+
     fn without(mut self, name: &str) -> Self {
         self.0.remove(name).unwrap();
         self
@@ -392,6 +405,10 @@ fn unknown_parts_are_warnings() {
         .with("data/secret/1 copy.in", "1")
         .with("submissions/accepted/notes.txt", "")
         .with("submissions/maybe/b.py", "print(1)")
+        .with("submissions/accepted/b/a.py", "")
+        .with("submissions/accepted/b/a.cpp", "")
+        .with("data/extra/1.in", "")
+        .with("data/secret/empty/testdata.yaml", "")
         .with("generators/naïve.py", "")
         .with("data/secret/2.interaction", "")
         .read();
@@ -399,11 +416,19 @@ fn unknown_parts_are_warnings() {
     assert_eq!(
         package.warnings,
         [
-            format!("data/secret/1 copy.in is skipped: {names}"),
             "problem.yaml, line 3: unknown key limits.speed".to_owned(),
             "problem.yaml, line 2: unknown key our_id".to_owned(),
+            "submissions/accepted/notes.txt is skipped: no file has a known language".to_owned(),
+            "a program is skipped: submissions/accepted/b has sources in cpp and python3"
+                .to_owned(),
             "submissions/maybe/b.py is skipped: its folder stands for no verdict".to_owned(),
+            format!("data/secret/1 copy.in is skipped: {names}"),
+            "data/secret/empty is skipped: it has no cases".to_owned(),
         ]
+    );
+    assert_eq!(
+        Vec::from_iter(&package.unused),
+        ["data/extra", "generators"]
     );
 }
 
@@ -413,7 +438,7 @@ fn errors_name_the_file() {
     for (draft, expected) in [
         (
             new().without("problem.yaml"),
-            "no problem.yaml, so this is not a problem package",
+            "the package has data/secret, but no problem.yaml; --plain imports its inputs and answers without limits, checker and points",
         ),
         (
             new().without("data/secret/1.ans"),
@@ -435,7 +460,7 @@ fn errors_name_the_file() {
         ),
         (
             new().with("problem.yaml", "problem_format_version: 2031-01"),
-            "problem.yaml: problem_format_version 2031-01 is unknown; known are 2025-09, legacy and legacy-icpc",
+            "problem.yaml, line 1: problem_format_version 2031-01 is unknown; known are 2025-09, legacy and legacy-icpc",
         ),
         (
             new().with("problem.yaml", "limits: 7"),
@@ -451,17 +476,21 @@ fn errors_name_the_file() {
         ),
         (
             new().with("data/secret/testdata.yaml", "grading: custom"),
-            "data/secret/testdata.yaml: grading custom is not supported: the package has a grader of its own",
+            "data/secret/testdata.yaml, line 1: grading custom is not supported: the package has a grader of its own",
         ),
         (
             new()
-                .with("submissions/accepted/b/a.py", "")
-                .with("submissions/accepted/b/a.cpp", ""),
-            "submissions/accepted/b has sources in cpp and python3",
+                .with("output_validators/b/a.py", "")
+                .with("output_validators/b/a.cpp", ""),
+            "output_validators/b has sources in cpp and python3",
         ),
         (
-            new().with("submissions/accepted/a.py", b"\xe9\xe8 = 1"),
-            "submissions/accepted/a.py is not UTF-8: byte 0 is wrong, and it looks like windows-1252; save it as UTF-8",
+            new().with("problem.yaml", b"\xe9\xe8 = 1"),
+            "problem.yaml is not UTF-8: byte 0 is wrong, and it looks like windows-1252; save it as UTF-8",
+        ),
+        (
+            new().with("domjudge-problem.ini", "\nspecial_compare='any'"),
+            "domjudge-problem.ini, line 2: special_compare any is a program on the jury's DOMjudge server; put its source into output_validators/any",
         ),
     ] {
         assert_eq!(draft.error(), expected);
@@ -487,15 +516,15 @@ fn errors_name_the_file() {
     };
     assert_eq!(
         group(""),
-        "data/secret/a/test_group.yaml: a group that passes or fails needs a max_score"
+        "data/secret/a: a group that passes or fails needs a max_score"
     );
     assert_eq!(
         group("score_aggregation: min"),
-        "data/secret/a/test_group.yaml: max_score is missing, and data/secret has one"
+        "data/secret/a: max_score is missing, and data/secret has one"
     );
     assert_eq!(
         group("max_score: 5\nrequire_pass: secret/b"),
-        "data/secret/a/test_group.yaml: require_pass: no group secret/b is before this one"
+        "data/secret/a: require_pass: no group secret/b is before this one"
     );
 }
 
@@ -524,11 +553,11 @@ fn links_stay_in_the_package() {
     for (target, expected) in [
         (
             "/etc/passwd",
-            "data/secret/3.in is a link to /etc/passwd, outside the package",
+            "data/secret/3.in is a link to /etc/passwd, outside the package; see --links-within",
         ),
         (
             "../../../other",
-            "data/secret/3.in is a link to ../../../other, outside the package",
+            "data/secret/3.in is a link to ../../../other, outside the package; see --links-within",
         ),
         (
             "nothing",
@@ -577,7 +606,7 @@ fn archives_cannot_mislead() {
     let linked = read("data/secret/2.in", Some("../../../../etc/passwd")).unwrap_err();
     assert_eq!(
         linked,
-        "data/secret/2.in is a link to ../../../../etc/passwd, outside the package"
+        "data/secret/2.in is a link to ../../../../etc/passwd, outside the package; see --links-within"
     );
     assert_eq!(read("data/sample", Some("secret")), Ok(2));
 
@@ -619,4 +648,250 @@ fn false_sizes_are_noticed() {
     }
     let huge = stated(u32::MAX - 1).unwrap_err();
     assert!(format!("{huge:#}").contains("data/secret/1.in"), "{huge:#}");
+}
+
+fn names(package: &Package) -> Vec<&str> {
+    package.tests().map(|test| test.name.as_str()).collect()
+}
+
+/// Describes each group by its name, its most points, and the groups that it requires.
+fn scores(groups: &[Group]) -> String {
+    let described = groups.iter().map(|group| {
+        let required: String = group
+            .require_pass
+            .iter()
+            .map(|name| format!(" after {name}"))
+            .collect();
+        format!(
+            "{} {}{required}; {}",
+            group.name,
+            group.most().unwrap(),
+            scores(&group.groups)
+        )
+    });
+    described.collect()
+}
+
+fn scoring(settings: &str) -> Draft {
+    Draft::of("problem.yaml").with("problem.yaml", format!("type: scoring\n{settings}"))
+}
+
+#[test]
+fn unusual_names_and_encodings_are_read() {
+    let draft = Draft::of(
+        "problem.yaml data/sample/n=1+é.in data/sample/n=1+é.ans data/sample/a.in.b.in data/sample/a.in.b.ans",
+    );
+    let package = draft
+        .with("submissions/accepted/my own.py", b"# \xe9\xe8")
+        .read();
+    assert_eq!(names(&package), ["sample/a.in.b", "sample/n=1+é"]);
+    assert_eq!(package.solutions.len(), 1);
+    assert!(package.warnings[0].starts_with("only the samples"));
+}
+
+#[test]
+fn ranges_bound_the_scores_of_a_validator() {
+    let draft = scoring("validation: custom score")
+        .with("output_validators/v.py", "")
+        .with("data/testdata.yaml", "on_reject: continue\nrange: 0 100")
+        .group("sample", "")
+        .group("secret/a", "range: 0 40\ngrader_flags: min")
+        .group("secret/b", "range: 0 60\ngrader_flags: no_errors");
+    assert_eq!(
+        scores(&draft.read().groups),
+        "sample 0; secret 100; secret/a 40; secret/b 60; "
+    );
+    for flag in ["avg", "max"] {
+        let error = draft
+            .clone()
+            .group("secret/b", &format!("grader_flags: {flag}"))
+            .error();
+        assert!(
+            error.starts_with(&format!("data/secret/b: grader_flags {flag} is not")),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn rejected_group_ends_the_judging() {
+    let draft = scoring("")
+        .group("sample", "accept_score: 0")
+        .group("secret/a", "")
+        .group("secret/b", "grader_flags: always_accept")
+        .group("secret/c", "");
+    assert_eq!(
+        scores(&draft.read().groups),
+        "sample 0; secret 6 after sample; secret/a 2; secret/b 2 after secret/a; secret/c 2 after secret/a; "
+    );
+}
+
+#[test]
+fn mean_covers_cases_and_groups() {
+    let draft = scoring("")
+        .group(
+            "secret",
+            "on_reject: continue\naccept_score: 12\ngrader_flags: avg",
+        )
+        .group("secret/a", "grader_flags: first_error")
+        .group("secret/b", "");
+    assert_eq!(
+        scores(&draft.read().groups),
+        "secret 15; secret/1.in 3; secret/2.in 3; secret/a 6; secret/b 3; "
+    );
+}
+
+#[test]
+fn drafts_have_older_keys() {
+    for settings in [
+        "accept_score: 30\ngrader_flags: min",
+        "scoring: {score: 30, aggregation: min}",
+    ] {
+        let package = scoring("problem_format_version: 2023-07-draft")
+            .group("secret/a", settings)
+            .read();
+        assert_eq!(scores(&package.groups), "secret 30; secret/a 30; ");
+        assert_eq!(package.warnings, [""; 0]);
+    }
+}
+
+#[test]
+fn domjudge_scores_whole_groups() {
+    let draft = scoring("")
+        .group("sample", "")
+        .group("secret", "accept_score: 10")
+        .with("submissions/partial/a.py", "# @EXPECTED_SCORE@: 10");
+    assert_eq!(
+        scores(&draft.read().groups),
+        "sample 0; secret 10 after sample; "
+    );
+    assert_eq!(
+        solutions(&draft.read()),
+        ["partial/a.py python3 a.py: score 10"]
+    );
+    let options = ReadOptions {
+        scoring: Some(Scoring::Kattis),
+        ..ReadOptions::default()
+    };
+    let package = Package::read_with(draft.folder().path(), &options).unwrap();
+    assert_eq!(
+        scores(&package.groups),
+        "sample 2; secret 20 after sample; "
+    );
+}
+
+#[test]
+fn flat_package_is_read() {
+    let package = Draft::of("a.10.in a.10.out a.2.in a.2.out samples/1.in samples/1.out gen.py")
+        .with(
+            "domjudge-problem.ini",
+            "[x]\nname = 'A; B'\nspecial_compare = float\nspeed = 1",
+        )
+        .with(".memlimit", "64\n")
+        .with("slow.py", "# @EXPECTED_RESULTS@: TIMELIMIT")
+        .read();
+    assert_eq!(names(&package), ["samples/1", "a.2", "a.10"]);
+    assert_eq!(package.settings.title.as_deref(), Some("A; B"));
+    assert_eq!(package.settings.limits.memory_mb, Some(64));
+    assert_eq!(
+        all_tests(&package)[1].validator_args,
+        ["float_tolerance", "1e-7"]
+    );
+    assert_eq!(solutions(&package), ["slow.py python3 slow.py: TLE"]);
+    assert_eq!(
+        package.warnings[1],
+        "domjudge-problem.ini, line 4: unknown key speed"
+    );
+    assert_eq!(Vec::from_iter(&package.unused), ["gen.py"]);
+}
+
+#[test]
+fn plain_folder_needs_pairs() {
+    assert_eq!(
+        names(&Draft::of("01 01.a B.IN B.OUT c.in c.ok").read()),
+        ["01", "B", "c"]
+    );
+    assert_eq!(
+        Draft::of("1.in").error(),
+        "1.in has no answer: 1.ans or 1.out is missing"
+    );
+    assert_eq!(
+        Draft::of("1.out").error(),
+        "1.out has no input: 1.in is missing"
+    );
+    assert!(
+        Draft::of("notes.txt")
+            .error()
+            .starts_with("this is not a problem package")
+    );
+    let (_folder, path) = Draft::of("1.in 1.out output_validators/v.py").archive("sum/");
+    assert_eq!(Package::read(&path).unwrap().validators.len(), 1);
+}
+
+#[test]
+fn other_formats_are_named() {
+    let options = ReadOptions {
+        plain: true,
+        ..ReadOptions::default()
+    };
+    for (judge, files) in [
+        ("CMS", "task.yaml input/input0.txt output/output0.txt"),
+        ("DMOJ", "init.yml 1.in 1.out"),
+        ("Hydro", "problem.yaml testdata/1.in testdata/1.out"),
+    ] {
+        let draft = Draft::of(files);
+        assert!(draft.error().contains(&format!("a package of {judge}")));
+        let package = Package::read_with(draft.folder().path(), &options).unwrap();
+        assert_eq!(package.tests().count(), 1);
+    }
+}
+
+#[test]
+fn links_may_lead_into_a_named_folder() {
+    let repository = Draft::of("p/problem.yaml p/data/secret/1.in shared/a other/a").folder();
+    let path = |name: &str| repository.path().join(name);
+    std::os::unix::fs::symlink("../../../shared/a", path("p/data/secret/1.ans")).unwrap();
+    let read = |name| {
+        let options = ReadOptions {
+            links_within: Some(path(name)),
+            ..ReadOptions::default()
+        };
+        Package::read_with(&path("p"), &options).is_ok()
+    };
+    assert!(read("shared") && !read("other"));
+}
+
+#[test]
+fn polygon_package_is_read() {
+    let package = read("twice");
+    assert_eq!(package.settings.title.as_deref(), Some("Ask & double"));
+    assert_eq!(package.settings.timing.limit_s, Some(1.5));
+    assert_eq!(package.settings.limits.memory_mb, Some(256));
+    assert_eq!(scores(&package.groups), "small 30; large 70 after small; ");
+    let args = all_tests(&package)[2].args_of(&package.input_validators[0]);
+    assert_eq!(args, ["--testset", "tests", "--group", "large"]);
+
+    let text = fs::read_to_string(problems().join("twice/problem.xml")).unwrap();
+    for (text, expected) in [
+        (
+            text.replace("1500", "soon"),
+            "problem.xml, line 6: time-limit must be",
+        ),
+        (text.replace("</names>", "</name>"), "problem.xml, line 3: "),
+        ("<a>".repeat(40), "problem.xml, line 1: more than 32 levels"),
+        (text, "tests/01 is missing: generators are not run"),
+    ] {
+        let error = Draft::of("problem.xml").with("problem.xml", text).error();
+        assert!(error.starts_with(expected), "{error}");
+    }
+}
+
+#[test]
+fn testlib_gets_its_integer_types() {
+    let package =
+        Draft::of("1.in 1.out output_validators/v.cpp output_validators/testlib.h").read();
+    let source = package
+        .source(&package.validators[0].files["testlib.h"])
+        .unwrap();
+    assert!(source.unwrap().starts_with("#include <stdint.h>"));
 }

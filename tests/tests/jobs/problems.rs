@@ -49,6 +49,142 @@ async fn reference_solutions_get_the_verdicts_of_their_packages() {
     }
 }
 
+/// A package that a test writes, with a cluster that judges it.
+struct Workbench {
+    cluster: Cluster,
+    folder: tempfile::TempDir,
+}
+
+impl Workbench {
+    async fn start() -> Self {
+        Engine::find().await;
+        let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(2)).await;
+        let own = Self {
+            cluster,
+            folder: tempfile::tempdir().expect("a folder"),
+        };
+        for number in ["1", "2"] {
+            own.write(&format!("data/secret/{number}.in"), number);
+            own.write(&format!("data/secret/{number}.ans"), number);
+        }
+        own
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        let path = self.folder.path().join(name);
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        std::fs::write(path, content).expect("a file");
+    }
+
+    /// Runs a command that must exit with `code`, and print each of the `texts`.
+    async fn expect(&self, command: &str, code: i32, texts: &[&str]) {
+        let mut args = vec!["problem"];
+        args.extend(command.split(' '));
+        let package = self.folder.path().to_str().expect("a name");
+        args.extend([package, "--name", "p", "--url", self.cluster.any().url()]);
+        let ended = quorun(self.folder.path(), &args).await;
+        let printed = format!("{}{}", out(&ended), err(&ended));
+        assert_eq!(ended.status.code(), Some(code), "{command}: {printed}");
+        for text in texts {
+            assert!(printed.contains(text), "{text} is not in {printed}");
+        }
+    }
+}
+
+#[test]
+async fn push_sets_limits_within_the_maxima() {
+    let bench = Workbench::start().await;
+    bench.write("problem.yaml", "limits: {time_limit: 1, output: 64}");
+    bench.write("output_validators/v/build", "echo 'exit 42' > run");
+    bench.write("submissions/accepted/a.sh", "echo anything");
+    let stored = async || {
+        bench
+            .cluster
+            .any()
+            .get("/v1/problems/p?include=content")
+            .await
+            .expect(200)["content"]
+            .clone()
+    };
+    bench
+        .expect(
+            "push",
+            0,
+            &["limits.output_kb is lowered from 6554 to 4096"],
+        )
+        .await;
+    let problem = stored().await;
+    assert_eq!(problem["limits"]["memory_kb"], 2048 << 10);
+    assert_eq!(problem["checker"]["limits"]["cpu_ms"], 20_000);
+    bench.expect("verify", 0, &["1 of 1 solutions"]).await;
+    bench.expect("push --output 64", 2, &["at most 4096"]).await;
+    bench
+        .expect(
+            "push --memory 100 --wall 7 --code 3 --validator-time 4",
+            0,
+            &[],
+        )
+        .await;
+    let problem = stored().await;
+    assert_eq!(problem["limits"]["memory_kb"], 100 << 10);
+    assert_eq!(problem["limits"]["wall_ms"], 7000);
+    assert_eq!(problem["limits"]["stack_kb"], 100 << 10);
+    assert_eq!(problem["source_kb"], 3);
+    assert_eq!(problem["checker"]["limits"]["cpu_ms"], 4000);
+}
+
+#[test]
+async fn verify_reports_inputs_margins_and_unjudged_solutions() {
+    let bench = Workbench::start().await;
+    let margins = "{ac_to_time_limit: 50, time_limit_to_tle: 10}";
+    bench.write(
+        "problem.yaml",
+        format!("problem_format_version: 2025-09\nlimits: {{time_multipliers: {margins}}}"),
+    );
+    bench.write(
+        "data/secret/test_group.yaml",
+        "input_validator_args: {most: ['1']}",
+    );
+    bench.write(
+        "input_validators/most.sh",
+        "(($(cat) <= $1)) && exit 42; echo too large",
+    );
+    bench.write("include/python3/main.py", "import own\nprint(input())");
+    for (folder, seconds) in [("accepted", 0.05), ("time_limit_exceeded", 0.9)] {
+        let source = format!(
+            "from time import process_time as t\nend = t() + {seconds}\nwhile t() < end: pass"
+        );
+        bench.write(&format!("submissions/{folder}/own.py"), source);
+    }
+    bench.write("submissions/accepted/latin.sh", b"cat # \xe9\xe8");
+    bench.write("submissions/accepted/other.jl", "1");
+    bench.write("submissions/rejected/late.sh", "echo 0");
+    bench.write(
+        "submissions/submissions.yaml",
+        "rejected/late.sh: {secret/2: {permitted: AC}}",
+    );
+    bench.expect("push --time-limit 0.6", 0, &[]).await;
+    let texts = [
+        "most.sh rejects data/secret/2.in: too large",
+        "accepts 1 of 2 inputs",
+        "the limit of 600 ms should be 50 times that",
+        "it should take 10 times the limit",
+        "WA in secret/2",
+        "3 of 4 solutions are judged as expected; 1 more could not be judged",
+    ];
+    bench.expect("verify", 1, &texts).await;
+    bench.expect("verify --only most", 1, &[]).await;
+    bench
+        .expect("verify --only .jl", 1, &["no language julia"])
+        .await;
+    bench.expect("verify --only accepted/own", 0, &[]).await;
+    bench
+        .expect("verify --only accepted/own --strict", 1, &[])
+        .await;
+    let listed = bench.cluster.any().get("/v1/problems").await.expect(200);
+    assert_eq!(listed["problems"].as_array().map(Vec::len), Some(1));
+}
+
 async fn put(client: &Client, name: &str, problem: &Value) -> Answer {
     let request = client.request(Method::PUT, &format!("/v1/problems/{name}"));
     client.send(request.json(problem)).await

@@ -52,8 +52,20 @@ impl<'a> Contents<'a> {
         Ok(object.into())
     }
 
+    /// Returns the files of a program, with `prefix` before their names.
+    pub fn sources(
+        &mut self,
+        prefix: &str,
+        files: &BTreeMap<String, PackageFile>,
+    ) -> anyhow::Result<Vec<Value>> {
+        files
+            .iter()
+            .map(|(name, file)| self.source(&format!("{prefix}{name}"), file))
+            .collect()
+    }
+
     /// Returns a file of a program, with the constants of the problem if it is text.
-    pub fn source(&mut self, name: &str, file: &PackageFile) -> anyhow::Result<Value> {
+    fn source(&mut self, name: &str, file: &PackageFile) -> anyhow::Result<Value> {
         match self.package.source(file)? {
             Some(content) => Ok(json!({ "name": name, "content": content })),
             // A program may read data that is not text.

@@ -4,6 +4,7 @@ import re
 import sys
 from pathlib import Path
 
+WORD = re.compile(rb"\S+")
 NUMBER = re.compile(rb"[+-]?(\d*\.\d+|\d+\.?)([Ee][+-]?\d+)?")
 
 
@@ -18,8 +19,8 @@ def main() -> bool:
     printed, answer = sys.stdin.buffer.read(), Path(sys.argv[2]).read_bytes()
     if "case_sensitive" not in args:
         printed, answer = printed.lower(), answer.lower()
-    if "space_change_sensitive" in args:
-        return printed == answer
+    if "space_change_sensitive" in args and WORD.split(printed) != WORD.split(answer):
+        return False
     words, expected = printed.split(), answer.split()
 
     def same(word: bytes, right: bytes) -> bool:

@@ -1,6 +1,6 @@
 //! The default validator of the package format, whose arguments say how outputs are compared.
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use serde_json::{Value, json};
 
 /// Program that compares as the built-in checkers do, for problems whose cases have different
@@ -41,10 +41,6 @@ impl ValidatorArgs {
                 _ => bail!("the default validator has no argument {arg}"),
             }
         }
-        ensure!(
-            !own.space_change_sensitive || own.absolute.or(own.relative).is_none(),
-            "space_change_sensitive cannot be combined with a tolerance"
-        );
         Ok(own)
     }
 

@@ -2,49 +2,60 @@
 
 mod contents;
 mod default_validator;
+mod inputs;
+mod judge;
+mod limits;
 mod push;
 mod request;
-mod several_validators;
+mod timing;
+mod upload;
+mod validators;
 mod verify;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use futures::future::LocalBoxFuture;
 use http::Method;
-use quorun_api::problems::ProblemList;
+use quorun_api::problems::{Problem, ProblemList};
 use quorun_client::error::usage;
 use quorun_client::target::Target;
 use quorun_client::{Client, read};
-use quorun_problems::Package;
-use serde_json::json;
+use quorun_problems::{Package, ReadOptions, Scoring};
+use serde_json::{Value, json};
 
 use self::push::PushOptions;
+use self::verify::VerifyOptions;
 use super::pages::all_pages;
 use super::table::{cell, table};
 
 /// Keep problems on a cluster, which submissions then name.
 #[derive(Debug, Subcommand)]
 pub enum ProblemCommand {
-    /// Import a problem package of Kattis or DOMjudge. A problem with the same name is replaced
+    /// Import a problem package of Kattis, DOMjudge or Polygon, or a folder of inputs and answers.
+    /// A problem with the same name is replaced
     Push {
         /// Package and problem.
         #[command(flatten)]
         package: PackageArgs,
         /// Settings of the problem.
         #[command(flatten)]
-        options: PushOptions,
+        options: Box<PushOptions>,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
     },
-    /// Run the reference solutions of a package in the cluster, and compare the verdicts
+    /// Check the inputs of a package, and the verdicts and times of its reference solutions
     Verify {
         /// Package and problem.
         #[command(flatten)]
         package: PackageArgs,
+        /// Extent of the verification.
+        #[command(flatten)]
+        options: VerifyOptions,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
@@ -78,18 +89,46 @@ pub struct PackageArgs {
     /// Name of the problem on the cluster [default: that of the folder or archive]
     #[arg(long)]
     name: Option<String>,
+    /// Read the package as a folder of inputs and answers, whatever its format
+    #[arg(long)]
+    plain: bool,
+    /// Follow links from the package's folder to files in this one, such as its repository
+    #[arg(long, value_name = "DIR")]
+    links_within: Option<PathBuf>,
+    /// Judge whose reading of testdata.yaml applies [default: domjudge if a solution has
+    /// @EXPECTED_SCORE@]
+    #[arg(long, value_name = "JUDGE", value_parser = ["kattis", "domjudge"])]
+    scoring: Option<String>,
+    /// Run the package's programs in another language of the cluster, for example python3=pypy;
+    /// repeatable
+    #[arg(long, value_name = "CODE=LANGUAGE")]
+    language: Vec<String>,
 }
 
 impl PackageArgs {
     /// Reads the package and shows its warnings. Returns it with the name of the problem.
-    fn read(&self) -> anyhow::Result<(Package, String)> {
-        let package = Package::read(&self.package).map_err(|error| usage(&error))?;
+    fn read(&self) -> anyhow::Result<(Arc<Package>, String)> {
+        let options = ReadOptions {
+            plain: self.plain,
+            links_within: self.links_within.clone(),
+            scoring: self.scoring.as_deref().map(|judge| match judge {
+                "domjudge" => Scoring::Domjudge,
+                _ => Scoring::Kattis,
+            }),
+        };
+        let mut package =
+            Package::read_with(&self.package, &options).map_err(|error| usage(&error))?;
+        for word in &self.language {
+            let wrong = || usage(&anyhow!("--language {word}: it should be CODE=LANGUAGE"));
+            let (code, language) = word.split_once('=').ok_or_else(wrong)?;
+            package.replace_language(code, language);
+        }
         for warning in &package.warnings {
             eprintln!("warning: {warning}");
         }
         let name = self.name.as_ref().unwrap_or(&package.files.name).clone();
         path(&name)?;
-        Ok((package, name))
+        Ok((Arc::new(package), name))
     }
 }
 
@@ -103,11 +142,15 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 target,
             } => {
                 let (package, name) = package.read()?;
-                push::push(package, &name, &options, &target).await
+                push::push(&package, &name, &options, &target).await
             }
-            ProblemCommand::Verify { package, target } => {
+            ProblemCommand::Verify {
+                package,
+                options,
+                target,
+            } => {
                 let (package, name) = package.read()?;
-                verify::verify(&package, &name, &target).await
+                verify::verify(&package, &name, &options, &target).await
             }
             ProblemCommand::List { target } => list(&target).await,
             ProblemCommand::Delete {
@@ -139,6 +182,18 @@ fn path(name: &str) -> anyhow::Result<String> {
     };
     ensure!(right, wrong());
     Ok(format!("/v1/problems/{name}"))
+}
+
+/// Returns a name for a problem that exists only during a command, so that no other one changes.
+fn temporary_name() -> String {
+    format!("temporary-{}", uuid::Uuid::now_v7())
+}
+
+/// Returns a request that stores the problem `name` as it is.
+async fn content(client: &Client, name: &str) -> anyhow::Result<Value> {
+    let path = path(name)? + "?include=content";
+    let stored: Problem = client.ask(Method::GET, &path, None).await?;
+    Ok(stored.content.unwrap_or_default())
 }
 
 async fn delete(client: &Client, name: &str, owner: Option<&str>) -> anyhow::Result<()> {

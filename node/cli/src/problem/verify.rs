@@ -1,210 +1,202 @@
-//! `quorun problem verify`, and the times of the reference solutions.
+//! `quorun problem verify`.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
+use std::sync::Arc;
 
-use anyhow::{Context, ensure};
-use futures::{StreamExt as _, stream};
+use anyhow::{anyhow, ensure};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::Method;
-use quorun_api::job::Job;
-use quorun_api::words::Verdict;
-use quorun_client::Client;
-use quorun_client::error::{ErrorResponse, problem as describe, to_json};
+use quorun_client::error::usage;
 use quorun_client::target::Target;
-use quorun_problems::{Outcome, Package, Solution, TestOutcome};
+use quorun_problems::{Package, PackageProgram, Rule, Solution};
 use serde_json::{Value, json};
 
-use super::contents::Contents;
-use super::{delete, path};
+use super::inputs::{self, Checked};
+use super::judge::{AT_ONCE, Judge, Judged};
+use super::{content, delete, path, temporary_name, timing};
 use crate::out;
-use crate::run::{UnfinishedJobs, submit_and_wait, until_interrupted};
+use crate::run::until_interrupted;
 use crate::table::{cell, table};
 
-/// Number of solutions that are judged at the same time.
-const AT_ONCE: usize = 4;
+/// Extent of a verification.
+#[derive(Debug, clap::Args)]
+pub struct VerifyOptions {
+    /// Run only the solutions and input validators that have this text in their path; repeatable
+    #[arg(long, value_name = "TEXT")]
+    only: Vec<String>,
+    /// Also fail if a program cannot be run, or a margin of the time limit is not kept
+    #[arg(long)]
+    strict: bool,
+}
 
-/// Judges the reference solutions of a package by the problem `name`, and compares the verdicts.
-pub async fn verify(package: &Package, name: &str, target: &Target) -> anyhow::Result<ExitCode> {
+/// Checks the inputs of a package, and judges its reference solutions by the problem `name`.
+pub async fn verify(
+    package: &Arc<Package>,
+    name: &str,
+    options: &VerifyOptions,
+    target: &Target,
+) -> anyhow::Result<ExitCode> {
     let client = target.client()?;
-    client.ask::<Value>(Method::GET, &path(name)?, None).await?;
-    ensure!(
-        !package.solutions.is_empty(),
-        "the package has no reference solutions"
-    );
-    let unfinished = UnfinishedJobs::default();
-    let judged = judge(package, name, &client, &unfinished, &package.solutions);
-    let judged = match until_interrupted(&client, &unfinished, !target.json, judged).await? {
-        Ok(judged) => judged?,
+    let mut problem = content(&client, name).await?;
+    let (validators, solutions) = options.select(package)?;
+    // The older form expects the verdict of the first failed case.
+    let stops = problem["stop_on_failure"] == true && !package.settings.is_legacy;
+    let needs_copy =
+        |solution: &Solution| stops && solution.rules.iter().any(Rule::needs_all_cases);
+    let copy = solutions
+        .iter()
+        .copied()
+        .any(needs_copy)
+        .then(temporary_name);
+    if let Some(copy) = &copy {
+        problem["stop_on_failure"] = false.into();
+        client
+            .ask::<Value>(Method::PUT, &path(copy)?, Some(&problem))
+            .await?;
+    }
+    let judge = Judge::new(&client, package);
+    let work = Box::pin(async {
+        let checked = validators
+            .into_iter()
+            .map(|validator| inputs::check(&judge, validator));
+        let checked = stream::iter(checked)
+            .buffered(AT_ONCE)
+            .try_collect()
+            .await?;
+        let judged = solutions.into_iter().map(|solution| {
+            let copy = copy.as_deref().filter(|_| needs_copy(solution));
+            examine(&judge, copy.unwrap_or(name), &problem, solution)
+        });
+        let judged = stream::iter(judged).buffered(AT_ONCE).try_collect().await?;
+        anyhow::Ok(Report { checked, judged })
+    });
+    let report = until_interrupted(&client, &judge.unfinished, !target.json, work).await;
+    if let Some(copy) = &copy {
+        delete(&client, copy, None).await?;
+    }
+    let report = match report? {
+        Ok(report) => report?,
         Err(code) => return Ok(ExitCode::from(code)),
     };
-    let differ = judged
-        .iter()
-        .filter(|judged| judged.difference.is_some())
-        .count();
     if target.json {
-        let rows: Vec<Value> = judged.iter().map(Judged::json).collect();
-        println!("{:#}", json!({ "problem": name, "solutions": rows }));
+        let rows: Vec<Value> = report.judged.iter().map(Judged::json).collect();
+        println!(
+            "{:#}",
+            json!({ "problem": name, "solutions": rows, "input_validators": report.checked })
+        );
     } else {
+        report.print()?;
+    }
+    let fails = report.has_faults() || options.strict && report.has_warnings();
+    Ok(ExitCode::from(u8::from(fails)))
+}
+
+impl VerifyOptions {
+    /// Returns the input validators and solutions to run.
+    fn select<'a>(
+        &self,
+        package: &'a Package,
+    ) -> anyhow::Result<(Vec<&'a PackageProgram>, Vec<&'a Solution>)> {
+        let (validators, solutions) = (package.input_validators.iter(), package.solutions.iter());
+        let all = validators
+            .clone()
+            .chain(solutions.clone().map(|solution| &solution.program));
+        ensure!(
+            all.clone().next().is_some(),
+            "the package has no reference solutions"
+        );
+        for text in &self.only {
+            let found = all.clone().any(|program| program.path.contains(text));
+            ensure!(
+                found,
+                usage(&anyhow!("--only {text}: no program has this in its path"))
+            );
+        }
+        let chosen =
+            |path: &str| self.only.is_empty() || self.only.iter().any(|text| path.contains(text));
+        Ok((
+            validators.filter(|own| chosen(&own.path)).collect(),
+            solutions.filter(|own| chosen(&own.program.path)).collect(),
+        ))
+    }
+}
+
+/// Judges a solution. If its result is the expected one, looks for reasons to doubt it.
+async fn examine<'a>(
+    judge: &Judge<'a>,
+    name: &str,
+    problem: &Value,
+    solution: &'a Solution,
+) -> anyhow::Result<Judged<'a>> {
+    let mut judged = judge.judge(name, solution, None).await?;
+    if judged.result.is_err() || judged.difference.is_some() {
+        return Ok(judged);
+    }
+    judged.warnings = timing::margins(judge, name, problem, &judged).await?;
+    for rule in solution.rules.iter().filter(|rule| !rule.tests.is_empty()) {
+        if !judged.cases().any(|(name, _)| rule.applies(name)) {
+            judged.warnings.push(format!(
+                "{} is not checked: no such case has run",
+                rule.describe()
+            ));
+        }
+    }
+    Ok(judged)
+}
+
+/// Results of all programs.
+struct Report<'a> {
+    checked: Vec<Checked>,
+    judged: Vec<Judged<'a>>,
+}
+
+impl Report<'_> {
+    /// Returns whether something is wrong, or nothing was shown to be right.
+    fn has_faults(&self) -> bool {
+        let has_run = match self.judged.as_slice() {
+            [] => self.checked.iter().any(|own| own.not_run.is_none()),
+            judged => judged.iter().any(|own| own.result.is_ok()),
+        };
+        !has_run
+            || self.judged.iter().any(|own| own.difference.is_some())
+            || self
+                .checked
+                .iter()
+                .any(|own| own.failure.is_some() || !own.invalid.is_empty())
+    }
+
+    fn has_warnings(&self) -> bool {
+        self.checked.iter().any(|own| own.not_run.is_some())
+            || self
+                .judged
+                .iter()
+                .any(|own| own.result.is_err() || !own.warnings.is_empty())
+    }
+
+    fn print(&self) -> anyhow::Result<()> {
         let head = ["solution", "expected", "verdict", "time", "difference"];
         let mut rows = vec![head.map(str::to_owned).to_vec()];
-        rows.extend(judged.iter().map(Judged::row));
+        rows.extend(self.judged.iter().map(Judged::row));
         out::write(table(&rows).as_bytes())?;
-        eprintln!(
-            "{} of {} solutions are judged as expected",
-            judged.len() - differ,
-            judged.len()
-        );
-    }
-    Ok(if differ == 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::from(1)
-    })
-}
-
-/// Returns the time of the slowest solution that must be fast enough, in seconds. They are judged by
-/// a problem of their own, so that one that users know by `name` does not change.
-pub async fn slowest(
-    package: &Package,
-    name: &str,
-    client: &Client,
-    problem: &Value,
-) -> anyhow::Result<f64> {
-    let fast = |solution: &&Solution| solution.rules.iter().any(|rule| rule.excludes_slow());
-    let fast: Vec<&Solution> = package.solutions.iter().filter(fast).collect();
-    ensure!(
-        !fast.is_empty(),
-        "the package has neither a time limit nor a solution that shows one; set it with --time-limit"
-    );
-    let name = format!("{name}.timing");
-    client
-        .ask::<Value>(Method::PUT, &path(&name)?, Some(problem))
-        .await?;
-    let unfinished = UnfinishedJobs::default();
-    let judged = judge(package, &name, client, &unfinished, fast);
-    let judged = until_interrupted(client, &unfinished, true, judged).await;
-    delete(client, &name, None).await?;
-    let judged = match judged? {
-        Ok(judged) => judged?,
-        Err(_) => anyhow::bail!("interrupted"),
-    };
-    let mut slowest: Option<u64> = None;
-    for one in &judged {
-        let Ok(job) = &one.result else { continue };
-        let tests = job.tests.iter().flatten();
-        let bounds = |name: Option<&str>| one.solution.must_be_fast(name.unwrap_or_default());
-        let times = tests
-            .filter(|test| bounds(test.name.as_deref()))
-            .filter_map(|test| test.cpu_ms);
-        slowest = slowest.max(times.max());
-        let path = &one.solution.program.path;
-        ensure!(
-            job.verdict != Some(Verdict::TimeLimit),
-            "{path} is too slow: set a limit with --time-limit"
-        );
-    }
-    let slowest =
-        slowest.context("no reference solution could be timed; set a limit with --time-limit")?;
-    Ok(std::time::Duration::from_millis(slowest).as_secs_f64())
-}
-
-/// A reference solution that was judged.
-struct Judged<'a> {
-    solution: &'a Solution,
-    /// Job of the solution, or the reason why the cluster cannot judge it.
-    result: Result<Job, String>,
-    difference: Option<String>,
-}
-
-async fn judge<'a>(
-    package: &Package,
-    name: &str,
-    client: &Client,
-    unfinished: &UnfinishedJobs,
-    solutions: impl IntoIterator<Item = &'a Solution>,
-) -> anyhow::Result<Vec<Judged<'a>>> {
-    let judged = solutions.into_iter().map(|solution| async move {
-        let request = submission(package, name, solution)?;
-        let result = match submit_and_wait(client, &request, unfinished).await {
-            Ok((_, job)) => Ok(job),
-            Err(error) if is_foreign(&error) => Err(describe(&to_json(&error))),
-            Err(error) => return Err(error.context(solution.program.path.clone())),
+        for judged in &self.judged {
+            for warning in &judged.warnings {
+                eprintln!("warning: {}: {warning}", judged.name());
+            }
+        }
+        self.checked.iter().for_each(Checked::print);
+        let judged = self.judged.iter().filter(|own| own.result.is_ok());
+        let expected = judged
+            .clone()
+            .filter(|own| own.difference.is_none())
+            .count();
+        let judged = judged.count();
+        let others = match self.judged.len() - judged {
+            0 => String::new(),
+            others => format!("; {others} more could not be judged"),
         };
-        let difference = result
-            .as_ref()
-            .ok()
-            .and_then(|job| difference(solution, job));
-        Ok(Judged {
-            solution,
-            result,
-            difference,
-        })
-    });
-    let mut judged = stream::iter(judged).buffered(AT_ONCE);
-    let mut done = Vec::new();
-    while let Some(one) = judged.next().await {
-        done.push(one?);
+        eprintln!("{expected} of {judged} solutions are judged as expected{others}");
+        Ok(())
     }
-    Ok(done)
-}
-
-/// Returns whether the cluster or the problem has no such language.
-fn is_foreign(error: &anyhow::Error) -> bool {
-    let refused = error.downcast_ref::<ErrorResponse>();
-    refused.is_some_and(|refused| refused.field() == Some("language"))
-}
-
-fn submission(package: &Package, name: &str, solution: &Solution) -> anyhow::Result<Value> {
-    let program = &solution.program;
-    let mut contents = Contents::new(package);
-    let files = program
-        .files
-        .iter()
-        .map(|(name, file)| contents.source(name, file));
-    let files: Vec<Value> = files.collect::<anyhow::Result<_>>()?;
-    let language = program.language.as_deref().unwrap_or("text");
-    let entrypoint = &program.entrypoint;
-    Ok(json!({ "problem": name, "language": language, "files": files, "entrypoint": entrypoint }))
-}
-
-/// Returns how the verdicts of a solution differ from what its package says.
-fn difference(solution: &Solution, job: &Job) -> Option<String> {
-    let verdict = job.verdict?;
-    if matches!(
-        verdict,
-        Verdict::CompileError | Verdict::InternalError | Verdict::Cancelled
-    ) {
-        return Some(job.message.clone().unwrap_or_else(|| verdict.to_string()));
-    }
-    let outcomes: Vec<TestOutcome<'_>> = job
-        .tests
-        .iter()
-        .flatten()
-        .filter_map(|test| {
-            let outcome = match test.verdict? {
-                Verdict::Accepted => Outcome::Accepted,
-                Verdict::WrongAnswer => Outcome::WrongAnswer,
-                Verdict::TimeLimit => Outcome::TimeLimit,
-                _ => Outcome::RuntimeError,
-            };
-            let message = test.message.as_ref().and_then(Option::as_deref);
-            Some(TestOutcome {
-                name: test.name.as_deref().unwrap_or_default(),
-                outcome,
-                message: message.unwrap_or_default(),
-            })
-        })
-        .collect();
-    let groups = job
-        .groups
-        .iter()
-        .map(|group| (group.name.clone(), group.points));
-    let whole = job.points.map(|points| (String::new(), points));
-    let scores: BTreeMap<String, f64> = groups.chain(whole).collect();
-    solution
-        .rules
-        .iter()
-        .find_map(|rule| rule.broken(&outcomes, &scores))
 }
 
 impl Judged<'_> {
@@ -223,12 +215,7 @@ impl Judged<'_> {
     fn row(&self) -> Vec<String> {
         let (verdict, time, difference) = match &self.result {
             Ok(job) => {
-                let slowest = job
-                    .tests
-                    .iter()
-                    .flatten()
-                    .filter_map(|test| test.cpu_ms)
-                    .max();
+                let slowest = self.slowest_ms(|_| true);
                 let points = job.points.map(|points| format!(", score {points}"));
                 (
                     cell(job.verdict) + &points.unwrap_or_default(),
@@ -256,6 +243,7 @@ impl Judged<'_> {
             "verdict": job.and_then(|job| job.verdict),
             "points": job.and_then(|job| job.points),
             "difference": self.difference,
+            "warnings": self.warnings,
             "not_judged": self.result.as_ref().err(),
         })
     }

@@ -1,0 +1,158 @@
+//! Translation of the validators of a package into programs of the cluster.
+
+use anyhow::{Context, bail, ensure};
+use quorun_problems::{Layout, Package, PackageProgram};
+use serde_json::{Value, json};
+
+use super::contents::Contents;
+use super::default_validator::{self, ValidatorArgs};
+
+/// Returns the member of a problem that judges its outputs, with its name.
+pub fn judge(
+    package: &Package,
+    contents: &mut Contents<'_>,
+) -> anyhow::Result<(&'static str, Value)> {
+    let mut program = match (package.validators.as_slice(), &package.interactor) {
+        ([], _) => {
+            let args = package.tests().map(|test| {
+                ValidatorArgs::parse(&test.validator_args).with_context(|| test.input.path.clone())
+            });
+            let mut args: Vec<_> = args.collect::<anyhow::Result<_>>()?;
+            args.dedup();
+            if let [same] = args.as_slice() {
+                return Ok(("checker", same.checker()));
+            }
+            default_validator::program()
+        }
+        ([checker], Some(interactor)) => interactor_and_checker(interactor, checker, contents)?,
+        ([one], None) => program(one, contents)?,
+        (validators, _) => {
+            ensure!(
+                !package.settings.interactive,
+                "output_validators: an interactive problem can have only one validator"
+            );
+            several(validators, contents)?
+        }
+    };
+    if package.settings.interactive {
+        return Ok(("interactor", program));
+    }
+    program["type"] = "program".into();
+    if package.files.layout != Layout::Polygon {
+        program["protocol"] = "kattis".into();
+    }
+    Ok(("checker", program))
+}
+
+/// Returns a validator with its language and files.
+pub fn program(program: &PackageProgram, contents: &mut Contents<'_>) -> anyhow::Result<Value> {
+    let files = contents.sources("", &program.files)?;
+    if program.has_scripts() {
+        let script = build(program, ".") + "exec ./run \"$@\"\n";
+        return Ok(started_by("bash", "validators.sh", &script, files));
+    }
+    Ok(json!({ "language": program.language, "files": files, "entrypoint": program.entrypoint }))
+}
+
+/// Returns a program that has a further source as its entry point.
+fn started_by(language: &str, name: &str, source: &str, mut files: Vec<Value>) -> Value {
+    files.insert(0, json!({ "name": name, "content": source }));
+    json!({ "language": language, "files": files, "entrypoint": name })
+}
+
+/// Returns the line of a script after which a validator's own `run` in this folder can start.
+fn build(program: &PackageProgram, folder: &str) -> String {
+    let build = if program.files.contains_key("build") {
+        eprintln!("warning: {}/build runs again for each case", program.path);
+        "chmod +x build && ./build && "
+    } else {
+        ""
+    };
+    format!("(cd {folder} && {build}chmod +x run) < /dev/null >&2 || exit 1\n")
+}
+
+/// Returns the two programs with which Polygon judges an interactive problem as one.
+fn interactor_and_checker(
+    interactor: &PackageProgram,
+    checker: &PackageProgram,
+    contents: &mut Contents<'_>,
+) -> anyhow::Result<Value> {
+    let mut files = checker.files.clone();
+    files.extend(interactor.files.clone());
+    let kind = if checker.entrypoint.ends_with(".py") {
+        "PYTHON_CHECKER"
+    } else {
+        "CHECKER"
+    };
+    let mut source = String::new();
+    for (name, file) in [
+        ("TESTLIB", "testlib.h"),
+        ("INTERACTOR", &interactor.entrypoint),
+        (kind, &checker.entrypoint),
+    ] {
+        if files.contains_key(file) {
+            source += &format!("#define {name} \"files/{file}\"\n");
+        }
+    }
+    source += include_str!("interactor.cpp");
+    let language = interactor.language.as_deref().unwrap_or("cpp");
+    Ok(started_by(
+        language,
+        "main.cpp",
+        &source,
+        contents.sources("files/", &files)?,
+    ))
+}
+
+/// Beginning of the script: a function that runs a validator on the same output as the others.
+const SCRIPT: &str = r#"cat > /tmp/output
+validate() {
+    "$@" < /tmp/output
+    code=$?
+    [ "$code" = 42 ] || exit "$code"
+}
+"#;
+
+/// Returns a script that accepts an output if all validators do. It compiles them in each run.
+fn several(validators: &[PackageProgram], contents: &mut Contents<'_>) -> anyhow::Result<Value> {
+    let mut script = SCRIPT.to_owned();
+    let mut files = Vec::new();
+    for (n, validator) in validators.iter().enumerate() {
+        let source = format!("validator{n}/{}", validator.entrypoint);
+        let compiler = match validator.language.as_deref() {
+            _ if validator.has_scripts() => None,
+            Some("cpp") => Some("g++ -std=gnu++20"),
+            Some("c") => Some("gcc"),
+            Some("python3" | "bash") => None,
+            other => bail!(
+                "{}: one of several validators must be in Python, C, C++ or Bash, not {}",
+                validator.path,
+                other.unwrap_or("another language")
+            ),
+        };
+        let plain = source
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"_./-".contains(&byte));
+        ensure!(
+            plain,
+            "{}: a name has characters of the shell",
+            validator.path
+        );
+        let command = match compiler {
+            Some(compiler) => {
+                script += &format!("{compiler} -o /tmp/validator{n} {source} -lm || exit 1\n");
+                format!("/tmp/validator{n}")
+            }
+            None if validator.has_scripts() => {
+                script += &build(validator, &format!("validator{n}"));
+                format!("validator{n}/run")
+            }
+            None if validator.language.as_deref() == Some("bash") => format!("bash {source}"),
+            None => format!("python3 {source}"),
+        };
+        script += &format!("validate {command} \"$@\"\n");
+        files.extend(contents.sources(&format!("validator{n}/"), &validator.files)?);
+    }
+    script += "exit 42\n";
+    Ok(started_by("bash", "validators.sh", &script, files))
+}

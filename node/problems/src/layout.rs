@@ -1,0 +1,117 @@
+//! Recognition of a package's format by the names of its files.
+
+use anyhow::{bail, ensure};
+
+use crate::domjudge::{INI, MEMORY_LIMIT, TIME_LIMIT};
+use crate::polygon::DESCRIPTOR;
+use crate::programs::{INPUT_VALIDATORS, OUTPUT_VALIDATORS};
+
+/// Arrangement of the files of a package.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Layout {
+    /// The format of Kattis, with the cases below `data`.
+    Kattis,
+    /// DOMjudge's older layout, with the cases beside the settings.
+    Flat,
+    /// Inputs and answers without settings.
+    Plain,
+    /// A package of Polygon. Its programs have the protocols of testlib.
+    Polygon,
+}
+
+/// Files that mark the folder of a package, by precedence.
+const MARKS: [&[&str]; 5] = [
+    &["problem.yaml", "problem.yml"],
+    &[INI],
+    &[DESCRIPTOR],
+    &["task.yaml", "init.yml"],
+    &["config.yaml"],
+];
+/// Folders and files of a package of Kattis that the reader uses, without the validators.
+const PARTS: [&str; 9] = [
+    "data",
+    "include",
+    "problem.yaml",
+    "problem.yml",
+    "submissions",
+    "submissions.json",
+    INI,
+    MEMORY_LIMIT,
+    TIME_LIMIT,
+];
+/// Advice for a package whose settings cannot be read.
+const PLAIN: &str = "--plain imports its inputs and answers without limits, checker and points";
+
+/// Returns the first part of a path.
+pub fn top(path: &str) -> &str {
+    path.split('/').next().unwrap_or_default()
+}
+
+/// Returns whether the reader uses this file of a package of Kattis.
+pub fn is_part(path: &str) -> bool {
+    let mut parts = PARTS
+        .iter()
+        .chain(&INPUT_VALIDATORS)
+        .chain(&OUTPUT_VALIDATORS);
+    parts.any(|part| top(path).eq_ignore_ascii_case(part))
+}
+
+/// Returns the folder of the package, with `/` at its end, or nothing if it is the top. People
+/// archive the folder itself, its content, or a folder around it.
+pub fn root<'a>(paths: &[&'a str]) -> anyhow::Result<&'a str> {
+    for names in MARKS {
+        let folders = paths.iter().filter_map(|path| {
+            let name = path.rsplit('/').next()?;
+            let named = names.iter().any(|own| name.eq_ignore_ascii_case(own));
+            named.then(|| &path[..path.len() - name.len()])
+        });
+        let folders: Vec<&str> = folders.collect();
+        let depth = |folder: &str| folder.matches('/').count();
+        let Some(least) = folders.iter().map(|folder| depth(folder)).min() else {
+            continue;
+        };
+        let mut highest = folders.into_iter().filter(|folder| depth(folder) == least);
+        let first = highest.next().unwrap_or_default();
+        if let Some(second) = highest.next() {
+            bail!("several problems, such as {first} and {second}; name one of them");
+        }
+        return Ok(first);
+    }
+    let around = paths
+        .first()
+        .and_then(|path| path.split_inclusive('/').next());
+    let is_around = |folder: &&str| {
+        folder.ends_with('/')
+            && !is_part(folder)
+            && paths.iter().all(|path| path.starts_with(folder))
+    };
+    Ok(around.filter(is_around).unwrap_or_default())
+}
+
+impl Layout {
+    /// Returns the layout of the package in the folder `root`. Rejects other formats by name.
+    pub(crate) fn of(root: &str, paths: &[&str]) -> anyhow::Result<Self> {
+        let paths = || paths.iter().filter_map(|path| path.strip_prefix(root));
+        let has = |name: &str| paths().any(|path| top(path).eq_ignore_ascii_case(name));
+        let has_settings = has("problem.yaml") || has("problem.yml") || has(INI);
+        let (judge, mark) = match has_settings {
+            true if has("data") => return Ok(Self::Kattis),
+            true if has("testdata") => ("Hydro", "testdata"),
+            _ if has(DESCRIPTOR) => return Ok(Self::Polygon),
+            true if paths().any(|path| top(path).ends_with(".in")) => return Ok(Self::Flat),
+            true => return Ok(Self::Kattis),
+            false if has("task.yaml") => ("CMS", "task.yaml"),
+            false if has("init.yml") => ("DMOJ", "init.yml"),
+            false if has("config.yaml") => ("Hydro", "config.yaml"),
+            false => {
+                let is_kattis = paths().any(|path| path.contains("data/secret/"));
+                ensure!(
+                    !is_kattis,
+                    "the package has data/secret, but no problem.yaml; {PLAIN}"
+                );
+                return Ok(Self::Plain);
+            }
+        };
+        bail!("{mark} marks a package of {judge}, whose settings cannot be read; {PLAIN}")
+    }
+}

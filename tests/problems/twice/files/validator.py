@@ -1,0 +1,3 @@
+import sys
+
+assert int(input()) <= {"small": 3, "large": 100}[sys.argv[-1]]
