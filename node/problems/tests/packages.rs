@@ -888,8 +888,9 @@ fn polygon_package_is_read() {
 
 #[test]
 fn testlib_gets_its_integer_types() {
-    let package =
-        Draft::of("1.in 1.out output_validators/v.cpp output_validators/testlib.h").read();
+    let folder =
+        Draft::of("1.in 1.out output_validators/v.cpp output_validators/testlib.h").folder();
+    let package = Package::read(folder.path()).unwrap();
     let source = package
         .source(&package.validators[0].files["testlib.h"])
         .unwrap();
