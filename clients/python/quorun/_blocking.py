@@ -1,0 +1,111 @@
+"""The synchronous client, which runs the calls of the asynchronous one."""
+
+import functools
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
+from concurrent import futures
+from contextlib import closing
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from typing_extensions import Self, Unpack
+
+from ._batch import CONCURRENCY, Batch
+from ._client import RETRY_S, TIMEOUT_S, AsyncClient, AsyncSession
+from ._loop import block, start
+from .options import SessionOptions, Submission
+from .results import Event, Job
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate[Any, P], T]:
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return block(method(self._async, *args, **kwargs))
+
+    return call
+
+
+class Client:
+    """Client whose calls block. Threads and processes can share it, and it needs no closing.
+
+    It has the arguments of `AsyncClient`.
+    """
+
+    def __init__(
+        self,
+        urls: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        ca_file: str | None = None,
+        timeout_s: float = TIMEOUT_S,
+        retry_s: float = RETRY_S,
+    ) -> None:
+        self._async = AsyncClient(urls, token=token, ca_file=ca_file, timeout_s=timeout_s, retry_s=retry_s)
+
+    request = _blocking(AsyncClient.request)
+    run = _blocking(AsyncClient.run)
+    submit = _blocking(AsyncClient.submit)
+    job = _blocking(AsyncClient.job)
+    wait = _blocking(AsyncClient.wait)
+    cancel = _blocking(AsyncClient.cancel)
+    upload = _blocking(AsyncClient.upload)
+    download = _blocking(AsyncClient.download)
+    delete_file = _blocking(AsyncClient.delete_file)
+    put_problem = _blocking(AsyncClient.put_problem)
+    problem = _blocking(AsyncClient.problem)
+    delete_problem = _blocking(AsyncClient.delete_problem)
+
+    def stream(self, job_id: str) -> Iterator[Event]:
+        """Yields the events of a job while it runs. The last one is the finished `Job`."""
+        events = self._async.stream(job_id)
+
+        async def step() -> Event | None:
+            return await anext(events, None)
+
+        while event := block(step()):
+            yield event
+
+    def as_completed(
+        self, submissions: Iterable[Submission], *, concurrency: int = CONCURRENCY, progress: bool = False
+    ) -> Iterator[tuple[int, Job]]:
+        """Runs `concurrency` jobs at a time, and yields each with its position when it finishes."""
+        # The caller's thread reads the submissions, because a generator of them may call this client.
+        with closing(Batch(lambda job: start(self._async.run(**job)), submissions, concurrency, progress)) as batch:
+            while running := batch.fill():
+                yield from map(batch.take, futures.wait(running, return_when=futures.FIRST_COMPLETED).done)
+
+    def run_many(self, submissions: Iterable[Submission], *, concurrency: int = CONCURRENCY, progress: bool = False) -> list[Job]:
+        """Runs `concurrency` jobs at a time, and returns all in the order of the submissions."""
+        return [job for _, job in sorted(self.as_completed(submissions, concurrency=concurrency, progress=progress))]
+
+    def session(self, **options: Unpack[SessionOptions]) -> "Session":
+        """Creates a session."""
+        return Session(self, block(self._async.session(**options)).id)
+
+
+class Session:
+    """Files and variables that last from run to run. The end of `with` deletes them."""
+
+    def __init__(self, client: Client, session_id: str) -> None:
+        self.id = session_id
+        self._client = client
+        self._async = AsyncSession(client._async, session_id)
+
+    run = _blocking(AsyncSession.run)
+    command = _blocking(AsyncSession.command)
+    files = _blocking(AsyncSession.files)
+    read = _blocking(AsyncSession.read)
+    write = _blocking(AsyncSession.write)
+    rewind = _blocking(AsyncSession.rewind)
+    delete = _blocking(AsyncSession.delete)
+
+    def fork(self, run: int | None = None) -> "Session":
+        """Returns a new session with the state after a run, by default the last one."""
+        return Session(self._client, block(self._async.fork(run)).id)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.delete()

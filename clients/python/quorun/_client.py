@@ -1,0 +1,190 @@
+"""The calls of the API. `_blocking` derives the synchronous client from them."""
+
+import asyncio
+import json
+import time
+from collections.abc import AsyncGenerator, Iterable, Sequence
+from contextlib import aclosing, closing
+from pathlib import Path
+from typing import Any
+
+from typing_extensions import Self, Unpack
+
+from ._batch import CONCURRENCY, Batch
+from ._events import follow
+from ._transport import WAIT_S, Transport, segment
+from .errors import JobError, RequestError
+from .options import JobOptions, ProblemOptions, RunOptions, SessionOptions, Submission
+from .results import Event, Job, Problem, Run, SessionFile
+
+TIMEOUT_S = 3600
+RETRY_S = 60
+
+
+def _require_verdict(job: Job) -> Job:
+    """Raises if a finished job says nothing about its program."""
+    if job.verdict in ("internal_error", "cancelled"):
+        raise JobError(f"job {job.id} has the verdict {job.verdict}" + (f": {job.message}" if job.message else ""), job)
+    return job
+
+
+class AsyncClient:
+    """Client for asyncio. It works in any event loop, and needs no closing.
+
+    `urls`, `token` and `ca_file` default to QUORUN_URL, QUORUN_TOKEN and QUORUN_CA_FILE. `timeout_s`
+    limits the wait for a job or for a busy cluster, and `retry_s` the time in which all nodes fail.
+    """
+
+    def __init__(
+        self,
+        urls: str | Sequence[str] | None = None,
+        *,
+        token: str | None = None,
+        ca_file: str | None = None,
+        timeout_s: float = TIMEOUT_S,
+        retry_s: float = RETRY_S,
+    ) -> None:
+        self._transport = Transport(urls, token, ca_file, timeout_s, retry_s)
+        self._wait_s = min(WAIT_S, timeout_s)
+
+    async def request(self, method: str, path: str, body: object = None) -> Any:
+        """Makes any JSON call of the API, with failover. The call must be safe to repeat."""
+        return await self._transport.json_of(method, path, body)
+
+    async def run(self, language: str, source: str | None = None, **options: Unpack[JobOptions]) -> Job:
+        """Runs a program and returns the finished job. With `tests` or a `problem`, judges it."""
+        began = time.monotonic()
+        return await self._finish(await self._submit(language, source, options, self._wait_s), began)
+
+    async def submit(self, language: str, source: str | None = None, **options: Unpack[JobOptions]) -> Job:
+        """Returns a new job as soon as the cluster has accepted it."""
+        return await self._submit(language, source, options, 0)
+
+    async def _submit(self, language: str, source: str | None, options: JobOptions, wait_s: float) -> Job:
+        key = options.pop("idempotency_key", None)
+        body = {"language": language, "source": source, **options}
+        return Job.model_validate(await self._transport.json_of("POST", f"/v1/jobs?wait={wait_s}", body, key))
+
+    async def job(self, job_id: str) -> Job:
+        """Returns a job as it is now, whatever its verdict."""
+        return Job.model_validate(await self.request("GET", f"/v1/jobs/{segment(job_id)}"))
+
+    async def wait(self, job_id: str) -> Job:
+        """Returns a job when it has finished."""
+        began = time.monotonic()
+        return await self._finish(await self.job(job_id), began)
+
+    async def _finish(self, job: Job, began: float) -> Job:
+        timeout_s = self._transport.timeout_s
+        while job.state != "finished":
+            left_s = began + timeout_s - time.monotonic()
+            if left_s <= 0:
+                reason = f"; it waits for {job.waiting_for}" if job.waiting_for else ""
+                raise JobError(f"job {job.id} is still {job.state} after {timeout_s:g} s{reason}", job)
+            job = Job.model_validate(await self.request("GET", f"/v1/jobs/{job.id}?wait={min(WAIT_S, left_s):.3f}"))
+        return _require_verdict(job)
+
+    async def cancel(self, job_id: str) -> None:
+        """Cancels a job, unless it has finished."""
+        try:
+            await self.request("DELETE", f"/v1/jobs/{segment(job_id)}")
+        except RequestError as error:
+            if error.type != "already-finished":
+                raise
+
+    async def stream(self, job_id: str) -> AsyncGenerator[Event, None]:
+        """Yields the events of a job while it runs. The last one is the finished `Job`."""
+        async with aclosing(follow(self._transport, job_id)) as events:
+            async for event in events:
+                yield _require_verdict(event) if isinstance(event, Job) else event
+
+    async def as_completed(
+        self, submissions: Iterable[Submission], *, concurrency: int = CONCURRENCY, progress: bool = False
+    ) -> AsyncGenerator[tuple[int, Job], None]:
+        """Runs `concurrency` jobs at a time, and yields each with its position when it finishes."""
+        with closing(Batch(lambda job: asyncio.create_task(self.run(**job)), submissions, concurrency, progress)) as batch:
+            while running := batch.fill():
+                for done in (await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED))[0]:
+                    yield batch.take(done)
+
+    async def run_many(self, submissions: Iterable[Submission], *, concurrency: int = CONCURRENCY, progress: bool = False) -> list[Job]:
+        """Runs `concurrency` jobs at a time, and returns all in the order of the submissions."""
+        finished = [pair async for pair in self.as_completed(submissions, concurrency=concurrency, progress=progress)]
+        return [job for _, job in sorted(finished)]
+
+    async def upload(self, content: bytes | Path) -> str:
+        """Stores a file, and returns the SHA-256 by which jobs name it."""
+        if isinstance(content, str):
+            raise TypeError("a str can mean a name or a content: pass a Path or bytes")
+        return str(json.loads(await self._transport.bytes_of("POST", "/v1/files", content))["sha256"])
+
+    async def download(self, sha256: str) -> bytes:
+        """Returns the content of a stored file."""
+        return await self._transport.bytes_of("GET", f"/v1/files/{segment(sha256)}")
+
+    async def delete_file(self, sha256: str) -> None:
+        await self.request("DELETE", f"/v1/files/{segment(sha256)}")
+
+    async def put_problem(self, name: str, **options: Unpack[ProblemOptions]) -> Problem:
+        """Stores test cases, so that jobs only name them with `problem`."""
+        return Problem.model_validate(await self.request("PUT", f"/v1/problems/{segment(name)}", options))
+
+    async def problem(self, name: str) -> Problem:
+        return Problem.model_validate(await self.request("GET", f"/v1/problems/{segment(name)}"))
+
+    async def delete_problem(self, name: str) -> None:
+        await self.request("DELETE", f"/v1/problems/{segment(name)}")
+
+    async def session(self, **options: Unpack[SessionOptions]) -> "AsyncSession":
+        """Creates a session."""
+        return AsyncSession(self, (await self.request("POST", "/v1/sessions", options))["id"])
+
+
+class AsyncSession:
+    """Files and variables that last from run to run. The end of `async with` deletes them."""
+
+    def __init__(self, client: AsyncClient, session_id: str) -> None:
+        self.id = session_id
+        self._client = client
+        self._path = f"/v1/sessions/{segment(session_id)}"
+
+    async def run(self, code: str, **options: Unpack[RunOptions]) -> Run:
+        """Runs code in the session's interpreter."""
+        return await self._run({"code": code, **options})
+
+    async def command(self, command: str, **options: Unpack[RunOptions]) -> Run:
+        """Runs a command in a new Bash."""
+        return await self._run({"command": command, **options})
+
+    async def _run(self, body: dict[str, object]) -> Run:
+        began = time.monotonic()
+        run = Run.model_validate(await self._client.request("POST", f"{self._path}/runs?wait={self._client._wait_s}", body))
+        await self._client._finish(run, began)
+        return run if run.state == "finished" else Run.model_validate(await self._client.request("GET", f"{self._path}/runs/{run.run}"))
+
+    async def files(self) -> list[SessionFile]:
+        return [SessionFile.model_validate(file) for file in (await self._client.request("GET", f"{self._path}/files"))["files"]]
+
+    async def read(self, path: str) -> bytes:
+        return await self._client._transport.bytes_of("GET", f"{self._path}/files/{segment(path)}")
+
+    async def write(self, path: str, content: str | bytes) -> None:
+        data = content.encode() if isinstance(content, str) else content
+        await self._client._transport.bytes_of("PUT", f"{self._path}/files/{segment(path)}", data)
+
+    async def fork(self, run: int | None = None) -> "AsyncSession":
+        """Returns a new session with the state after a run, by default the last one."""
+        return AsyncSession(self._client, (await self._client.request("POST", f"{self._path}/fork", {"run": run}))["id"])
+
+    async def rewind(self, run: int) -> None:
+        """Takes files and variables back to their state after a run."""
+        await self._client.request("POST", f"{self._path}/rewind", {"to": run})
+
+    async def delete(self) -> None:
+        await self._client.request("DELETE", self._path)
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.delete()

@@ -1,0 +1,38 @@
+"""Exceptions. A program that fails is a result, and raises none of them."""
+
+from typing import Any
+
+from .results import Job
+
+
+class QuorunError(Exception):
+    """Base class of the exceptions of this package."""
+
+    index: int | None = None
+    """Position of the submission, if it is part of a batch."""
+
+    def __str__(self) -> str:
+        # Subclasses have further `args`, so that they can be pickled by a trainer's workers.
+        return ("" if self.index is None else f"submission {self.index}: ") + str(self.args[0])
+
+
+class RequestError(QuorunError):
+    """The cluster has rejected a request. Repeating it will fail again."""
+
+    def __init__(self, message: str, status: int, document: dict[str, Any]) -> None:
+        super().__init__(message, status, document)
+        self.status = status
+        self.type: str = document.get("type", "").removeprefix("urn:quorun:error:")
+        self.field: str | None = document.get("field")
+
+
+class ClusterError(QuorunError):
+    """The cluster has given no result. This says nothing about the program."""
+
+
+class JobError(ClusterError):
+    """A job was cancelled, has ended with `internal_error`, or has not finished in time."""
+
+    def __init__(self, message: str, job: Job) -> None:
+        super().__init__(message, job)
+        self.job = job

@@ -1,0 +1,123 @@
+"""Fields of requests. They have the names of the HTTP API, and `/docs` on each node explains them."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal
+
+from typing_extensions import Required, TypedDict
+
+
+class Limits(TypedDict, total=False):
+    cpu_ms: int
+    wall_ms: int
+    memory_kb: int
+    processes: int
+    output_kb: int
+    open_files: int
+    file_kb: int
+    stack_kb: int
+
+
+class File(TypedDict, total=False):
+    """A file with its content, or with the hash that `upload` has returned."""
+
+    name: Required[str]
+    content: str
+    content_base64: str
+    sha256: str
+
+
+class _Input(TypedDict, total=False):
+    stdin: str
+    stdin_base64: str
+    stdin_sha256: str
+    args: Sequence[str]
+    files: Sequence[File]
+
+
+class Case(_Input, total=False):
+    """A test case: `stdin` and `expected`, `arguments` and `returns`, or an `assertion`."""
+
+    name: str
+    expected: str
+    expected_base64: str
+    expected_sha256: str
+    arguments: Sequence[Any]
+    returns: Any
+    assertion: str
+    weight: int
+    hidden: bool
+    group: str
+    limits: Limits
+    checker_args: Sequence[str]
+
+
+class _Judging(TypedDict, total=False):
+    tests: Sequence[Case]
+    function: str
+    setup: str
+    tolerance: float
+    any_order: bool
+    share_process: bool
+    stop_on_failure: bool
+    checker: Literal["lines", "exact", "tokens", "floats"] | Mapping[str, Any]
+    interactor: Mapping[str, Any]
+    groups: Sequence[Mapping[str, Any]]
+    passes: int
+    parallel: int
+    limits: Limits
+    requires: Sequence[str]
+
+
+class JobOptions(_Input, _Judging, total=False):
+    idempotency_key: str
+    entrypoint: str
+    problem: str
+    outputs: Sequence[str]
+    compile_args: Sequence[str]
+    commands: Mapping[str, Sequence[str]]
+    env: Mapping[str, str]
+    network: Sequence[str]
+    labels: Sequence[str]
+    isolation_key: str
+    retention_s: int
+    priority: Literal["high", "normal", "low"]
+    callback: Mapping[str, Any]
+    fresh_interpreter: bool
+
+
+class Submission(JobOptions, total=False):
+    """The arguments of `run`, for one job of a batch."""
+
+    language: Required[str]
+    source: str
+
+
+class ProblemOptions(_Judging, total=False):
+    title: str
+    time_factors: Mapping[str, float]
+    source_kb: int
+    languages: Sequence[str]
+    included: Mapping[str, Any]
+    answers: bool
+
+
+class _SessionOrRun(TypedDict, total=False):
+    language: str
+    files: Sequence[File]
+    limits: Limits
+    env: Mapping[str, str]
+
+
+class SessionOptions(_SessionOrRun, total=False):
+    image: str
+    ttl_s: int
+    idle_s: int
+    labels: Sequence[str]
+    network: Sequence[str]
+
+
+class RunOptions(_SessionOrRun, total=False):
+    context: str
+    stdin: str
+    cwd: str
+    repeat: bool
