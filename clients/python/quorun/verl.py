@@ -1,0 +1,34 @@
+"""Reward functions for verl: `custom_reward_function.path=pkg://quorun.verl`.
+
+Its `reward_kwargs` are the arguments of `quorun.rewards.Scorer`.
+"""
+
+import functools
+import json
+from collections.abc import Iterable
+from typing import Any
+
+from ._datasets import plain
+from .rewards import Scorer
+
+_UNUSED = {"reward_router_address", "reward_model_tokenizer"}
+"""What verl passes if it also has a reward model."""
+
+
+@functools.cache
+def _scorer(settings: str) -> Scorer:
+    """Keeps a scorer from call to call, so that it remembers which nodes have failed."""
+    return Scorer(**json.loads(settings))
+
+
+def compute_score(data_source: object, solution_str: str, ground_truth: object, extra_info: object = None, **settings: Any) -> float:
+    """Scores one answer, for the reward managers `naive` and `dapo`."""
+    return compute_scores([data_source], [solution_str], [ground_truth], [extra_info], **settings)[0]
+
+
+def compute_scores(
+    data_sources: object, solution_strs: Iterable[str], ground_truths: Iterable[object], extra_infos: object = None, **settings: Any
+) -> list[float]:
+    """Scores answers side by side, for the reward manager `batch`."""
+    ours = {name: plain(value) for name, value in settings.items() if name not in _UNUSED}
+    return _scorer(json.dumps(ours)).score(solution_strs, ground_truths)
