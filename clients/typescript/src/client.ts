@@ -1,0 +1,174 @@
+import { QuorunError, RequestError } from "./errors.js";
+import { parse } from "./json.js";
+import type {
+  Abortable,
+  JobOptions,
+  ProblemOptions,
+  SessionOptions,
+  Submission,
+} from "./options.js";
+import { ProgressBar } from "./progress.js";
+import type { Job, JobEvent, Problem } from "./results.js";
+import { Session } from "./session.js";
+import { type ClientOptions, type Content, segment, Transport } from "./transport.js";
+import { finish, follow } from "./waiting.js";
+
+export interface BatchOptions extends Abortable {
+  /** Number of jobs under way at a time; 64 by default. */
+  concurrency?: number;
+  /** Shows a progress bar on stderr. */
+  progress?: boolean;
+}
+
+type Submissions = Iterable<Submission> | AsyncIterable<Submission>;
+
+export class Client {
+  /** @internal */
+  readonly transport: Transport;
+
+  /** Takes the addresses of the nodes, by default those in QUORUN_URL. */
+  constructor(urls?: string | readonly string[], options: ClientOptions = {}) {
+    this.transport = new Transport(urls, options);
+  }
+
+  /** Makes any JSON call of the API, with failover. The call must be safe to repeat. */
+  request<T = unknown>(method: string, path: string, body?: unknown): Promise<T> {
+    return this.transport.json(method, path, body);
+  }
+
+  /** Runs a program and returns the finished job. With `tests` or a `problem`, judges it. */
+  run(language: string, source?: string, options: JobOptions & Abortable = {}): Promise<Job> {
+    const submission = { ...options, language, source };
+    return finish(this.transport, (query) => this.post(submission, query), options.signal);
+  }
+
+  /** Returns a new job as soon as the cluster has accepted it. */
+  submit(language: string, source?: string, options: JobOptions & Abortable = {}): Promise<Job> {
+    return this.post({ ...options, language, source }, "");
+  }
+
+  private post(submission: Submission & Abortable, query: string): Promise<Job> {
+    const { idempotency_key: key, signal, ...body } = submission;
+    return this.transport.json("POST", `/v1/jobs${query}`, body, { key, signal });
+  }
+
+  /** Returns a job as it is now, whatever its verdict. */
+  async job(id: string, options: Abortable = {}): Promise<Job> {
+    return this.transport.json("GET", `/v1/jobs/${segment(id)}`, undefined, options);
+  }
+
+  /** Returns a job when it has finished. */
+  wait(id: string, options: Abortable = {}): Promise<Job> {
+    return finish(this.transport, () => this.job(id, options), options.signal);
+  }
+
+  /** Cancels a job, unless it has finished. */
+  async cancel(id: string): Promise<void> {
+    try {
+      await this.request("DELETE", `/v1/jobs/${segment(id)}`);
+    } catch (error) {
+      if (!(error instanceof RequestError && error.type === "already-finished")) {
+        throw error;
+      }
+    }
+  }
+
+  /** Yields the events of a job while it runs. The last one is the finished job. */
+  stream(id: string, { signal }: Abortable = {}): AsyncGenerator<JobEvent> {
+    return follow(this.transport, id, signal);
+  }
+
+  /** Runs `concurrency` jobs at a time, and yields each with its position when it finishes. */
+  async *asCompleted(
+    submissions: Submissions,
+    { concurrency = 64, progress, signal }: BatchOptions = {},
+  ): AsyncGenerator<[number, Job]> {
+    if (!(concurrency >= 1)) {
+      throw new RangeError(`concurrency is ${concurrency}, but must be at least 1`);
+    }
+    const total = Array.isArray(submissions) ? submissions.length : undefined;
+    const bar = progress ? new ProgressBar(total) : undefined;
+    const running = new Map<number, { result: Promise<[number, Job]>; wait: AbortController }>();
+    const start = (index: number, submission: Submission): void => {
+      const wait = new AbortController();
+      const options = {
+        ...submission,
+        signal: signal ? AbortSignal.any([signal, wait.signal]) : wait.signal,
+      };
+      const result = this.run(submission.language, submission.source, options).then(
+        (job): [number, Job] => [index, job],
+      );
+      // `take` throws the error. Until then, this handler keeps it from ending the process.
+      result.catch((error: unknown) => {
+        if (error instanceof QuorunError) {
+          error.index = index;
+        }
+      });
+      running.set(index, { result, wait });
+    };
+    const take = async (): Promise<[number, Job]> => {
+      const done = await Promise.race([...running.values()].map(({ result }) => result));
+      running.delete(done[0]);
+      bar?.advance();
+      return done;
+    };
+    try {
+      let index = 0;
+      for await (const submission of submissions) {
+        start(index++, submission);
+        if (running.size >= concurrency) {
+          yield await take();
+        }
+      }
+      while (running.size > 0) {
+        yield await take();
+      }
+    } finally {
+      running.forEach(({ wait }) => wait.abort());
+      bar?.close();
+    }
+  }
+
+  /** Runs `concurrency` jobs at a time, and returns all in the order of the submissions. */
+  async runMany(submissions: Submissions, options: BatchOptions = {}): Promise<Job[]> {
+    const jobs: Job[] = [];
+    for await (const [index, job] of this.asCompleted(submissions, options)) {
+      jobs[index] = job;
+    }
+    return jobs;
+  }
+
+  /** Stores a file, and returns the SHA-256 by which jobs name it. */
+  async upload(content: Content): Promise<string> {
+    const answer = await this.transport.bytes("POST", "/v1/files", { body: content });
+    return parse<{ sha256: string }>(new TextDecoder().decode(answer)).sha256;
+  }
+
+  /** Returns the content of a stored file. */
+  async download(sha256: string): Promise<Uint8Array> {
+    return this.transport.bytes("GET", `/v1/files/${segment(sha256)}`);
+  }
+
+  async deleteFile(sha256: string): Promise<void> {
+    await this.request("DELETE", `/v1/files/${segment(sha256)}`);
+  }
+
+  /** Stores test cases, so that jobs only name them with `problem`. */
+  async putProblem(name: string, options: ProblemOptions): Promise<Problem> {
+    return this.request("PUT", `/v1/problems/${segment(name)}`, options);
+  }
+
+  async problem(name: string): Promise<Problem> {
+    return this.request("GET", `/v1/problems/${segment(name)}`);
+  }
+
+  async deleteProblem(name: string): Promise<void> {
+    await this.request("DELETE", `/v1/problems/${segment(name)}`);
+  }
+
+  /** Creates a session. */
+  async session(options: SessionOptions = {}): Promise<Session> {
+    const { id } = await this.request<{ id: string }>("POST", "/v1/sessions", options);
+    return new Session(this, id);
+  }
+}

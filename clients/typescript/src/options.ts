@@ -1,0 +1,120 @@
+/** Fields of requests. They have the names of the HTTP API, which `/docs` on each node explains. */
+
+export interface Abortable {
+  /** Ends the wait. Jobs that the cluster has accepted go on. */
+  signal?: AbortSignal;
+}
+
+export interface Limits {
+  cpu_ms?: number;
+  wall_ms?: number;
+  memory_kb?: number;
+  processes?: number;
+  output_kb?: number;
+  open_files?: number;
+  file_kb?: number;
+  stack_kb?: number;
+}
+
+/** A file with its content, or with the hash that `upload` has returned. */
+export interface SourceFile {
+  name: string;
+  content?: string;
+  content_base64?: string;
+  sha256?: string;
+}
+
+interface Input {
+  stdin?: string;
+  stdin_base64?: string;
+  stdin_sha256?: string;
+  args?: string[];
+  files?: SourceFile[];
+}
+
+/** A test case: `stdin` and `expected`, `arguments` and `returns`, or an `assertion`. */
+export interface Case extends Input {
+  name?: string;
+  expected?: string;
+  expected_base64?: string;
+  expected_sha256?: string;
+  arguments?: unknown[];
+  returns?: unknown;
+  assertion?: string;
+  weight?: number;
+  hidden?: boolean;
+  group?: string;
+  limits?: Pick<Limits, "cpu_ms" | "wall_ms">;
+  checker_args?: string[];
+}
+
+interface Judging {
+  tests?: Case[];
+  function?: string;
+  setup?: string;
+  tolerance?: number;
+  any_order?: boolean;
+  share_process?: boolean;
+  stop_on_failure?: boolean;
+  checker?: "lines" | "exact" | "tokens" | "floats" | Record<string, unknown>;
+  interactor?: Record<string, unknown>;
+  groups?: Record<string, unknown>[];
+  passes?: number;
+  parallel?: number;
+  limits?: Limits;
+  requires?: string[];
+}
+
+export interface JobOptions extends Input, Judging {
+  idempotency_key?: string;
+  entrypoint?: string;
+  problem?: string;
+  outputs?: string[];
+  compile_args?: string[];
+  commands?: { compile?: string[]; run: string[] };
+  env?: Record<string, string>;
+  network?: string[];
+  labels?: string[];
+  isolation_key?: string;
+  retention_s?: number;
+  priority?: "high" | "normal" | "low";
+  callback?: { url: string; headers?: Record<string, string>; secret?: string };
+  fresh_interpreter?: boolean;
+}
+
+/** The arguments of `run`, for one job of a batch. */
+export interface Submission extends JobOptions {
+  language: string;
+  source?: string;
+}
+
+export interface ProblemOptions extends Judging {
+  title?: string;
+  time_factors?: Record<string, number>;
+  source_kb?: number;
+  languages?: string[];
+  included?: Record<string, unknown>;
+  answers?: boolean;
+}
+
+interface SessionOrRun {
+  language?: string;
+  files?: SourceFile[];
+  limits?: Limits;
+  env?: Record<string, string>;
+}
+
+export interface SessionOptions extends SessionOrRun {
+  image?: string;
+  ttl_s?: number;
+  idle_s?: number;
+  labels?: string[];
+  network?: string[];
+}
+
+export interface RunOptions extends SessionOrRun, Abortable {
+  context?: string;
+  stdin?: string;
+  cwd?: string;
+  repeat?: boolean;
+}

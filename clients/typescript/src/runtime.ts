@@ -1,0 +1,7 @@
+interface NodeProcess {
+  env: Record<string, string | undefined>;
+  stderr: { isTTY?: boolean; write(text: string): void };
+}
+
+/** Node's `process`, which other runtimes may lack. */
+export const process = (globalThis as { process?: NodeProcess }).process;

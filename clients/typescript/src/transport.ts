@@ -1,0 +1,222 @@
+/** Requests that move on to another node when one fails. */
+import { ClusterError, RequestError } from "./errors.js";
+import { parse, stringify } from "./json.js";
+import type { Abortable } from "./options.js";
+import { process } from "./runtime.js";
+
+/** Silence after which a node counts as failed. Streams have a comment every 15 s. */
+const SILENCE_MS = 25_000;
+/** Slowest upload that is waited for, because `fetch` does not report its progress. */
+const BYTES_PER_MS = 100;
+/** Time for which other nodes are preferred to one that has failed. */
+const AVOID_MS = 10_000;
+
+export interface ClientOptions {
+  /** QUORUN_TOKEN by default. */
+  token?: string;
+  /** Longest wait for a job or for a busy cluster; 3600 by default. */
+  timeout_s?: number;
+  /** Longest time in which all nodes fail; 60 by default. */
+  retry_s?: number;
+}
+
+export type Content = string | Uint8Array | Blob;
+
+interface Call extends Abortable {
+  body?: Content;
+  headers?: Record<string, string>;
+}
+
+/** An answer after which the request may be repeated. */
+class Refusal extends Error {
+  constructor(
+    message: string,
+    readonly pauseMs: number,
+    readonly busy: boolean,
+  ) {
+    super(message);
+  }
+}
+
+/** Escapes a name for use in a path. */
+export function segment(name: string): string {
+  if (["", ".", ".."].includes(name)) {
+    throw new RangeError(`"${name}" is not a valid name`);
+  }
+  return encodeURIComponent(name);
+}
+
+async function errorOf(response: Response): Promise<Error> {
+  const { status, headers } = response;
+  const text = await response.text();
+  const isDocument = headers.get("Content-Type")?.startsWith("application/problem+json");
+  const error = new RequestError(status, isDocument ? parse(text) : { detail: text.slice(0, 200) });
+  const busy = status === 429 || error.type === "session-busy";
+  const pauseMs = 1000 * Number(headers.get("Retry-After")) || 0;
+  return busy || status >= 500 || status === 408
+    ? new Refusal(error.message, pauseMs, busy)
+    : error;
+}
+
+export class Transport {
+  readonly timeoutMs: number;
+  readonly retryMs: number;
+  readonly nodes: { url: string; avoidUntil: number }[];
+  readonly #headers = new Headers();
+  private turn = 0;
+
+  constructor(urls: string | readonly string[] | undefined, options: ClientOptions) {
+    urls ??= process?.env.QUORUN_URL ?? "";
+    this.nodes = (typeof urls === "string" ? urls.split(",") : urls)
+      .map((url) => ({ url: url.trim().replace(/\/$/, ""), avoidUntil: 0 }))
+      .filter(({ url }) => url);
+    if (this.nodes.length === 0) {
+      throw new RangeError("no node is named: pass the addresses of the nodes, or set QUORUN_URL");
+    }
+    for (const { url } of this.nodes) {
+      if (!/^https?:\/\//.test(url) || !URL.canParse(url)) {
+        throw new RangeError(`"${url}" is not an address such as http://HOST:PORT`);
+      }
+    }
+    const token = options.token ?? process?.env.QUORUN_TOKEN;
+    if (token) {
+      this.#headers.set("Authorization", `Bearer ${token}`);
+    }
+    this.timeoutMs = 1000 * (options.timeout_s ?? 3600);
+    this.retryMs = 1000 * (options.retry_s ?? 60);
+  }
+
+  /** Takes the nodes in turn. If all have failed recently, returns the one that failed first. */
+  nextNode(): Transport["nodes"][number] {
+    const good = this.nodes.filter((node) => node.avoidUntil <= performance.now());
+    return (
+      good[this.turn++ % good.length] ??
+      this.nodes.reduce((a, b) => (a.avoidUntil <= b.avoidUntil ? a : b))
+    );
+  }
+
+  /** Sends a request to one node, and yields the pieces of a successful answer. */
+  async *send(method: string, url: string, call: Call): AsyncGenerator<Uint8Array> {
+    const connection = new AbortController();
+    const inTime = <T>(step: Promise<T>, ms = SILENCE_MS): Promise<T> => {
+      const timer = setTimeout(() => connection.abort(new Error("the node is silent")), ms);
+      return step.finally(() => clearTimeout(timer));
+    };
+    const size = call.body instanceof Blob ? call.body.size : (call.body?.length ?? 0);
+    try {
+      const request = fetch(url, {
+        method,
+        body: call.body as RequestInit["body"],
+        headers: { ...Object.fromEntries(this.#headers), ...call.headers },
+        signal: call.signal ? AbortSignal.any([call.signal, connection.signal]) : connection.signal,
+        redirect: "manual",
+      });
+      const response = await inTime(request, SILENCE_MS + size / BYTES_PER_MS);
+      if (!response.ok) {
+        throw await inTime(errorOf(response));
+      }
+      const reader = response.body?.getReader();
+      while (reader) {
+        const { done, value } = await inTime(reader.read());
+        if (done) {
+          return;
+        }
+        yield value;
+      }
+    } finally {
+      connection.abort();
+    }
+  }
+
+  async bytes(method: string, path: string, call: Call = {}): Promise<Uint8Array> {
+    const retries = new Retries(this, `${method} ${path}`, call.signal);
+    for (let repeated = false; ; repeated = true) {
+      const node = this.nextNode();
+      try {
+        const chunks = [];
+        for await (const chunk of this.send(method, node.url + path, call)) {
+          chunks.push(chunk as BlobPart);
+        }
+        return new Uint8Array(await new Blob(chunks).arrayBuffer());
+      } catch (error) {
+        if (
+          repeated &&
+          method === "DELETE" &&
+          error instanceof RequestError &&
+          error.status === 404
+        ) {
+          return new Uint8Array(); // the try whose answer was lost has removed it
+        }
+        await retries.after(node, error as Error);
+      }
+    }
+  }
+
+  async json<T>(
+    method: string,
+    path: string,
+    body?: unknown,
+    { key, signal }: Abortable & { key?: string } = {},
+  ): Promise<T> {
+    const headers = new Headers({ "Content-Type": "application/json" });
+    if (method === "POST") {
+      headers.set("Idempotency-Key", key ?? crypto.randomUUID());
+    }
+    const call = { body: stringify(body), headers: Object.fromEntries(headers), signal };
+    return parse(new TextDecoder().decode(await this.bytes(method, path, call)));
+  }
+}
+
+/** The failures of one request, and the pauses between its tries. */
+export class Retries {
+  readonly deadline: number;
+  private readonly failures = new Map<string, string>();
+  private failingSince = Infinity;
+  private tries = 0;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly request: string,
+    private readonly signal?: AbortSignal,
+  ) {
+    this.deadline = performance.now() + transport.timeoutMs;
+  }
+
+  reset(): void {
+    this.failingSince = Infinity;
+    this.tries = 0;
+  }
+
+  /** Waits until the next try is due, or throws if there is to be none. */
+  async after(node: Transport["nodes"][number], error: Error): Promise<void> {
+    this.signal?.throwIfAborted();
+    if (error instanceof RequestError || error instanceof ClusterError) {
+      throw error;
+    }
+    const now = performance.now();
+    const refusal = error instanceof Refusal ? error : undefined;
+    this.failures.set(node.url, `${node.url}: ${error.cause ?? error.message}`);
+    node.avoidUntil = now + AVOID_MS;
+    // A busy cluster works, so it gets the whole timeout.
+    this.failingSince = refusal?.busy ? Infinity : Math.min(this.failingSince, now);
+    const backoffMs = Math.min(25 * 2 ** this.tries++, 1000) * (1 + Math.random());
+    const pauseMs = (refusal?.pauseMs ?? 0) + backoffMs;
+    if (now + pauseMs > Math.min(this.deadline, this.failingSince + this.transport.retryMs)) {
+      throw new ClusterError(`${this.request} failed: ${[...this.failures.values()].join("; ")}`);
+    }
+    await sleep(pauseMs, this.signal);
+  }
+}
+
+/** Waits for this time or for the signal. */
+function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(wake, ms);
+    signal?.addEventListener("abort", wake);
+    function wake(): void {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", wake);
+      resolve();
+    }
+  });
+}
