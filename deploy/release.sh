@@ -7,7 +7,7 @@ usage() {
 Usage: deploy/release.sh STEP [ARGUMENT]...
 
 On a machine of each architecture:
-  version TAG           check that the tag, the program, the images and the chart have one version
+  version TAG           check that the tag, the program, the images, the chart and the clients have one version
   program               build target/portable/quorun for glibc 2.31, in a container
   packages [PROGRAM]    write the archive and the Debian package to target/dist
   images [PROGRAM]      build the images node and sandbox, and push them as VERSION-ARCHITECTURE
@@ -15,6 +15,7 @@ On a machine of each architecture:
 Once, with the files of all machines in target/dist:
   manifests [ARCH]...   push VERSION as a list of these images (default: amd64 arm64)
   chart                 write the Helm chart to target/dist
+  clients [FOLDER]      write the packages for Python and npm to this folder or to target/dist
   checksums             write target/dist/SHA256SUMS
 
 QUORUN_REGISTRY is the HOST/PATH of the images. images, manifests and chart need it.
@@ -49,6 +50,10 @@ release_version() { # TAG
     [[ $SANDBOX_IMAGE == *":$VERSION" ]] || die "the sandbox image is $SANDBOX_IMAGE, but the version $VERSION"
     [[ "$(grep -cxF -e "version: $VERSION" -e "appVersion: $VERSION" deploy/helm/quorun/Chart.yaml)" == 2 ]] \
         || die "version and appVersion of the chart should be $VERSION"
+    local manifest
+    for manifest in clients/python/pyproject.toml clients/typescript/package.json package.json; do
+        grep -qxF -e "version = \"$VERSION\"" -e "  \"version\": \"$VERSION\"," "$manifest" || die "the version in $manifest should be $VERSION"
+    done
 }
 
 release_program() {
@@ -105,6 +110,19 @@ release_chart() {
     cp -R deploy/helm/quorun "$WORK/chart"
     sed -i "s|^  registry: \"\"|  registry: \"$registry\"|" "$WORK/chart/values.yaml"
     helm package --destination "$DIST" "$WORK/chart"
+}
+
+release_clients() { # [FOLDER]
+    local folder=${1:-$PWD/$DIST}
+    [[ $folder == /* ]] || folder=$CALLER/$folder
+    mkdir -p "$folder" "$WORK/npm"
+    python3 -m pip wheel -q --no-deps -w "$folder" clients/python
+    cp -R LICENSE clients/typescript/{README.md,package.json,tsconfig.json,src} "$WORK/npm"
+    cd "$WORK/npm"
+    logged "$WORK/npm.log" npm install --ignore-scripts
+    logged "$WORK/npm.log" npm pack
+    # npm's name for the file is that of the chart
+    mv "quorun-$VERSION.tgz" "$folder/quorun-npm-$VERSION.tgz"
 }
 
 release_checksums() {

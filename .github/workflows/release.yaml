@@ -47,6 +47,7 @@ jobs:
           PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
       - run: deploy/release.sh manifests
       - run: deploy/release.sh chart
+      - run: deploy/release.sh clients
       - run: deploy/release.sh checksums
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file CHANGELOG.md target/dist/*
         env:

@@ -89,7 +89,7 @@ prepare_python() {
     python3 -c 'import ensurepip, venv'
 }
 
-# Node.js with npm, for the client that is generated in TypeScript.
+# Node.js with npm, for everything in TypeScript.
 prepare_npm() {
     if have node && have npm; then
         return
@@ -135,19 +135,20 @@ check_scripts() {
         (cd "$tools" && npm ci --silent)
         : > "$tools/complete"
     fi
-    mapfile -t shell < <(find .ci deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
+    mapfile -t shell < <(find .ci clients deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
     mapfile -t python < <(find deploy node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
     "$tools/bin/shfmt" -d -i 4 -bn -ci -sr "${shell[@]}" deploy/lib/*.sh
     "$tools/bin/shellcheck" -x --check-sourced "${shell[@]}"
-    "$tools/bin/ruff" format --check "${python[@]}"
-    "$tools/bin/ruff" check "${python[@]}"
+    "$tools/bin/ruff" format --check "${python[@]}" clients/python/{quorun,tests}
+    "$tools/bin/ruff" check "${python[@]}" clients/python/{quorun,tests}
+    "$tools/bin/mypy" --strict --ignore-missing-imports --python-version 3.10 clients/python/{quorun,tests}
     # one by one: some have the same name
     for path in "${python[@]}"; do
         "$tools/bin/mypy" --strict --ignore-missing-imports --disable-error-code untyped-decorator "$path"
     done
-    "$tools/node_modules/.bin/eslint" -c "$tools/eslint.config.mjs" sandbox tests node/console/web
-    "$tools/node_modules/.bin/prettier" --check --log-level warn tests/console node/console/web
-    # the console and its tests have types of their own: test_console
+    "$tools/node_modules/.bin/eslint" -c "$tools/eslint.config.mjs" clients/typescript/{src,tests} sandbox tests node/console/web
+    "$tools/node_modules/.bin/prettier" --check --log-level warn clients/typescript tests/console node/console/web
+    # test_console and clients/test.sh check the types of the console and of the client
     find sandbox tests -path tests/console -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module nodenext \
         --types node --typeRoots "$tools/node_modules/@types" {} +
     tests/scripts/links.py
@@ -235,9 +236,10 @@ report() {
 run_tests() {
     find_cargo || die "cargo is missing, and the tests need it: install Rust (https://rustup.rs)"
     have cc || die "a C compiler (cc) is missing, and the tests need it: install gcc"
-    # the memory allocator is built with make; the examples of the documentation are run as they stand there
+    # the memory allocator is built with make; the examples of the documentation are run as they stand there; the clients
+    # are installed from git
     local tool missing=()
-    for tool in make curl jq; do
+    for tool in make curl jq git; do
         have "$tool" || missing+=("$tool")
     done
     if ((${#missing[@]} > 0)); then
@@ -275,6 +277,11 @@ run_tests() {
         ((! STEP_OK)) || TEST_PROJECT=
         # after the console, because both use apt
         step "package, chart, monitoring and proxies" deploy/check.sh "$(cat "$WORK/program")"
+    fi
+    if ((program)); then
+        step "clients" clients/test.sh "$(cat "$WORK/program")"
+    else
+        skipped "clients"
     fi
     step "settings of deploy.sh" tests/scripts/deploy_settings.sh
     finish "tests and lints are built"

@@ -1,0 +1,75 @@
+"""A real cluster, and a server with scripted answers for what a cluster rarely does."""
+
+import os
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+from quorun import Client
+
+
+def eventually(holds: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 60
+    while not holds():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+class Cluster:
+    """Three nodes whose timeouts suit a busy machine."""
+
+    def __init__(self) -> None:
+        self.program = os.environ["PROGRAM"]
+        self.addresses = [f"127.0.0.1:{port}" for port in os.environ["PORTS"].split()]
+        self.urls = [f"http://{address}" for address in self.addresses[:3]]
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        new_token = [self.program, "token", "new", "--name=test", "--role=submit", "--file=tokens.toml"]
+        self.token = subprocess.check_output(new_token, text=True).strip()
+        self.stdin, self.keep_open = os.pipe()
+
+    def start_missing(self) -> None:
+        missing = [node for node in (1, 2, 3) if node not in self.processes or self.processes[node].poll() is not None]
+        peers = ",".join(f"{node}={address}" for node, address in enumerate(self.addresses[3:], 1))
+        for node in missing:
+            options = f"""--id={node} --peers={peers} --http={self.addresses[node - 1]} --data=node{node} --tokens=tokens.toml
+                --executor=process --slots=2 --election-ms=1000 --node-timeout-ms=4000 --log=error --until-stdin-closes"""
+            environment = {name: os.environ[name] for name in ("PATH", "TMPDIR")}
+            self.processes[node] = subprocess.Popen([self.program, "serve", *options.split()], stdin=self.stdin, env=environment)
+        for node in missing:
+            Client(self.urls[node - 1]).request("GET", "/readyz")
+
+    def kill(self, node: int) -> None:
+        self.processes[node].kill()
+        self.processes[node].wait()
+
+    def stop(self) -> None:
+        for node in self.processes:
+            self.kill(node)
+
+
+@contextmanager
+def scripted(*answers: tuple[int, dict[str, str]]) -> Iterator[tuple[str, list[tuple[float, str]]]]:
+    """Answers with these statuses and headers. Yields its address, and the time and key of each request."""
+    received: list[tuple[float, str]] = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def answer(self) -> None:
+            self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            status, headers = answers[min(len(received), len(answers) - 1)]
+            received.append((time.monotonic(), self.headers["Idempotency-Key"]))
+            self.send_response_only(status)
+            for name, value in headers.items():
+                self.send_header(name, value)
+            self.end_headers()
+
+        do_POST = do_DELETE = answer
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        try:
+            yield f"http://127.0.0.1:{server.server_port}", received
+        finally:
+            server.shutdown()

@@ -1,0 +1,131 @@
+import asyncio
+import hashlib
+import multiprocessing
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from servers import eventually
+
+from quorun import AsyncClient, AsyncSession, CaseEnded, Client, Job, Output, RequestError, Session, Submission, options
+
+
+def test_failed_program_is_a_result(client: Client) -> None:
+    job = client.run("bash", r"cat; printf '\377' >&2; echo 1 > a; exit 3", stdin="ä", outputs=["a"])
+    assert (job.ok, job.verdict, job.exit_code, job.stdout) == (False, "runtime_error", 3, "ä")
+    assert (job.stderr_base64, job.files[0].content) == ("/w==", "1\n")
+
+
+def test_own_key_joins_the_first_job(client: Client) -> None:
+    assert client.submit("bash", "true", idempotency_key="mine").id == client.run("bash", "true", idempotency_key="mine").id
+
+
+def test_files_and_problems(client: Client, tmp_path: Path) -> None:
+    content = bytes(range(256)) * 5000
+    (tmp_path / "input").write_bytes(content)
+    sha256 = client.upload(tmp_path / "input")
+    assert sha256 == client.upload(content) == hashlib.sha256(content).hexdigest()
+    assert client.download(sha256) == content
+    client.put_problem("count", tests=[{"stdin_sha256": sha256, "expected": "1280000"}, {"expected": "1"}])
+    assert client.problem("count").tests == 2
+    events = client.stream(client.submit("bash", "wc -c", problem="count").id)
+    assert [event.score for event in events if isinstance(event, CaseEnded | Job)] == [1, 0, 0.5]
+    client.delete_problem("count")
+    client.delete_file(sha256)
+    with pytest.raises(RequestError, match="404"):
+        client.download(sha256)
+
+
+def test_stream_carries_long_and_binary_output(client: Client) -> None:
+    *events, job = client.stream(client.submit("bash", r"seq 50000; printf '\377'").id)
+    assert isinstance(job, Job) and job.stdout.endswith("50000\n\ufffd")
+    assert "".join(event.text for event in events if isinstance(event, Output)) == job.stdout
+
+
+def test_batch_reads_no_further_than_its_concurrency(client: Client, gate: Path) -> None:
+    order: list[int] = []
+
+    def submissions() -> Iterator[Submission]:
+        yield {"language": "bash", "source": f"while [ -e {gate} ]; do sleep 0.1; done", "limits": {"wall_ms": 60000}}
+        for n in range(3):
+            assert len(order) == n
+            yield {"language": "bash", "source": "cat", "stdin_sha256": client.upload(b"x")}
+        gate.unlink()
+
+    for index, job in client.as_completed(submissions(), concurrency=2):
+        assert job.ok
+        order.append(index)
+    assert order == [1, 2, 3, 0]
+
+
+def test_session(client: Client) -> None:
+    with client.session(limits={"wall_ms": 60000}) as session:
+        session.write("a b/c?#%.txt", "ä")
+        first = session.run("x = 1")
+        error = session.run("x = 2; 1 / 0").error
+        assert error and error.name == "ZeroDivisionError"
+        with session.fork() as fork:
+            session.rewind(first.run)
+            assert (session.run("x").text, fork.run("x").text) == ("1", "2")
+        assert [session.read(file.path).decode() for file in session.files()] == [session.command("cat a*/*").stdout] == ["ä"]
+    with pytest.raises(RequestError, match="404"):
+        session.files()
+
+
+def test_run_outlasts_its_request_and_waits_for_its_turn(
+    gate: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("quorun._client.WAIT_S", 0.1)
+    caplog.set_level("INFO", "quorun")
+
+    async def main() -> None:
+        async with await AsyncClient().session(limits={"wall_ms": 60000}) as session:
+            runs = asyncio.gather(*(session.command(f"while [ -e {gate} ]; do sleep 0.1; done; echo {n}") for n in (1, 2)))
+            await asyncio.to_thread(eventually, lambda: "HTTP 409" in caplog.text)
+            gate.unlink()
+            assert [run.stdout for run in await runs] == ["1\n", "2\n"]
+
+    asyncio.run(main())
+
+
+def test_both_clients_work_in_any_event_loop(client: Client, capsys: pytest.CaptureFixture[str]) -> None:
+    shared = AsyncClient()
+
+    async def main() -> None:
+        jobs = await shared.run_many([{"language": "bash", "source": f"echo {n}"} for n in range(9)], concurrency=4, progress=True)
+        assert [int(job.stdout) for job in jobs] == list(range(9))
+        assert client.wait(jobs[3].id).stdout == "3\n"
+
+    asyncio.run(main())
+    asyncio.run(main())
+    assert "9/9" in capsys.readouterr().err
+
+
+@pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
+def test_client_and_errors_cross_a_fork(client: Client) -> None:
+    client.run("bash", "true")
+    with multiprocessing.get_context("fork").Pool(1) as pool:
+        assert pool.apply_async(client.run, ("bash", "echo 1")).get(60).stdout == "1\n"
+        with pytest.raises(RequestError, match="did you mean python"):
+            pool.apply_async(client.run, ("pyton", "1")).get(60)
+
+
+def test_both_clients_have_the_same_calls() -> None:
+    for pair in (Client, AsyncClient), (Session, AsyncSession):
+        blocking, asynchronous = ({name for name in dir(kind) if name[0] != "_"} for kind in pair)
+        assert blocking == asynchronous
+
+
+def test_options_are_fields_of_the_api(client: Client) -> None:
+    schemas = client.request("GET", "/openapi.json")["components"]["schemas"]
+    names = {
+        "Case": "TestCase",
+        "File": "SourceFile",
+        "ProblemOptions": "ProblemContent",
+        "SessionOptions": "NewSession",
+        "RunOptions": "NewRun",
+        "Submission": "Submission",
+        "Limits": "Limits",
+    }
+    for ours, theirs in names.items():
+        assert getattr(options, ours).__annotations__.keys() - schemas[theirs]["properties"].keys() <= {"idempotency_key"}, ours

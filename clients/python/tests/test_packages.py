@@ -1,0 +1,47 @@
+"""The examples of the manual with each way to install, and the suite of the TypeScript client."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from servers import Cluster
+
+ROOT = Path(__file__).parents[3]
+
+
+def examples(page: str, language: str, cluster: Cluster) -> str:
+    text = (ROOT / page).read_text().partition("## Generated clients")[0]
+    code = "".join(re.findall(f"```{language}\n(.*?)```", text, re.DOTALL))
+    return re.sub(r"http://127.0.0.1:808(\d)", lambda match: cluster.urls[int(match[1])], code)
+
+
+def run(folder: str, *command: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = os.environ | {"PYTHONPATH": "python"} | variables
+    done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, timeout=300, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done
+
+
+def test_packages_from_git_run_the_first_examples(cluster: Cluster) -> None:
+    code = examples("clients/python/README.md", "python", cluster) + examples("docs/guides/run-code.md", "python", cluster)
+    python = run("git", sys.executable, "-Werror", "-c", code)
+    assert (python.stdout, python.stderr) == ("42\n\n" * 2, "")
+    node = run("git", "node", "--input-type=module", "-e", examples("clients/typescript/README.md", "ts", cluster))
+    assert (node.stdout, node.stderr) == ("42\n\n", "")
+
+
+def test_python_examples_of_the_manual(cluster: Cluster) -> None:
+    assert run("release", sys.executable, "-c", examples("docs/reference/clients.md", "python", cluster)).stdout == "1\n2\n3\n"
+
+
+def test_typescript(cluster: Cluster, gate: Path) -> None:
+    shutil.copy(ROOT / "clients/typescript/tests/client.test.ts", "release")
+    Path("git/manual.ts").write_text(examples("docs/reference/clients.md", "ts", cluster))
+    options = "--strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --types node"
+    run("release", "node_modules/.bin/tsc", *options.split(), "client.test.ts", "../git/manual.ts")
+    assert run("git", "node", "manual.js").stdout == "accepted hello\n\n1\n2\n3\n"
+    pids = " ".join(str(process.pid) for process in cluster.processes.values())
+    run("release", "node", "client.test.js", PIDS=pids, GATE=str(gate))

@@ -1,0 +1,60 @@
+#!/usr/bin/env bash
+# Tests both clients as their users install them. `./deploy.sh test` runs it.
+set -euo pipefail
+
+if [[ ${1:--} == -* ]]; then
+    cat << 'END'
+Usage: clients/test.sh PROGRAM [OPTION OF PYTEST]...
+
+Builds both packages, installs them outside the checkout from these files and from a git URL, and tests them against
+three nodes of PROGRAM. It needs Python 3.11 or newer with venv, npm and git. PORTS can name six free ports for the nodes.
+END
+    exit
+fi
+PROGRAM=$(realpath -e "$1")
+shift
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+. deploy/lib/common.sh
+
+readonly REQUIREMENTS=clients/python/tests/requirements.txt
+TOOLS=$PWD/target/clients-$(sha256sum < "$REQUIREMENTS" | cut -c 1-16)
+# The path is short because those of sockets are limited.
+WORK=$(mktemp -d /tmp/qc.XXXX)
+trap 'wait; rm -rf --one-file-system "$WORK"' EXIT
+chmod 1777 "$WORK"
+unset "${!QUORUN_@}" "${!GIT_@}" PYTHONDONTWRITEBYTECODE
+export PIP_DISABLE_PIP_VERSION_CHECK=1 npm_config_{audit,fund,update_notifier}=false npm_config_prefer_offline=true
+
+install_both() { # FOLDER PYTHON_PACKAGE NPM_PACKAGE...
+    logged "$1.log" pip install --no-deps --target "$1/python" "$2"
+    echo '{"type": "module"}' > "$1/package.json"
+    (cd "$1" && logged "$1.log" npm install "${@:3}")
+}
+
+if [[ ! -e $TOOLS/complete ]]; then
+    say "installing the tools"
+    python3 -m venv --clear "$TOOLS"
+    logged "$WORK/pip.log" "$TOOLS/bin/pip" install --no-deps --no-compile -r "$REQUIREMENTS"
+    : > "$TOOLS/complete"
+fi
+PATH=$TOOLS/bin:$PATH
+
+say "installing from git"
+# A repository of its own has the changes that are not committed.
+repository=(git --git-dir "$WORK/quorun.git" --work-tree . -c user.name=test -c user.email=test@example.com)
+git init -q --bare "$WORK/quorun.git"
+"${repository[@]}" add .gitignore LICENSE README.md package.json clients
+"${repository[@]}" commit -q --no-gpg-sign --no-verify -m Clients
+install_both "$WORK/git" "git+file://$WORK/quorun.git#subdirectory=clients/python" "git+file://$WORK/quorun.git" &
+
+say "installing the packages of a release"
+deploy/release.sh version "v$VERSION"
+deploy/release.sh clients "$WORK"
+install_both "$WORK/release" "$WORK"/quorun-*.whl "$WORK"/quorun-*.tgz typescript@5.9.3 @types/node@20.19.25 undici-types@6.21.0
+wait "$!"
+
+say "testing"
+tests=$PWD/clients/python/tests
+cd "$WORK"
+export PROGRAM PORTS=${PORTS:-$(free_ports 6)} TMPDIR=$WORK PYTHONPATH=$WORK/release/python MSWEA_GLOBAL_CONFIG_DIR=$WORK
+timeout --foreground 600 pytest -q -W error -p no:cacheprovider "$tests" "$@"
