@@ -278,7 +278,7 @@ mod tests {
         #[test]
         fn parse_agrees_with_serde(json in r#"\[(\[|\]|\{"a":|\}|,| |1|-0\.5|null|"é\\""){0,6}\]"#) {
             match serde_json::from_str::<serde_json::Value>(&json) {
-                Ok(value) => prop_assert!(accepts(&json, &format!("{value:#}"), false)),
+                Ok(value) => prop_assert!(accepts(&json, &format!("{value:#}"), false), "it differs"),
                 Err(_) => prop_assert!(Value::parse(json.as_bytes()).is_err()),
             }
         }
