@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, bail, ensure};
 
 use crate::files::{Files, PackageFile, VALID_NAMES, is_valid};
-use crate::grading::{self, Grader, Grading, Scoring};
+use crate::grader::Grader;
+use crate::grading::{self, Grading, Scoring};
 use crate::group::{Aggregation, Group, Test};
 use crate::settings::ProblemSettings;
 use crate::yaml::Keys;

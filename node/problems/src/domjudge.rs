@@ -3,15 +3,8 @@
 use anyhow::{Context, bail};
 
 use crate::files::Files;
-use crate::programs::OUTPUT_VALIDATORS;
+use crate::layout::{INI, MEMORY_LIMIT, OUTPUT_VALIDATORS, TIME_LIMIT};
 use crate::settings::ProblemSettings;
-
-/// File with settings.
-pub const INI: &str = "domjudge-problem.ini";
-/// File with the time limit in seconds.
-pub const TIME_LIMIT: &str = ".timelimit";
-/// File in which some juries note the memory limit in MiB.
-pub const MEMORY_LIMIT: &str = ".memlimit";
 
 /// Keys that are about the problem's place in a contest.
 const CONTEST: [&str; 9] = [

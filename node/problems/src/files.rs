@@ -15,10 +15,10 @@ use zip::ZipArchive;
 
 use crate::ReadOptions;
 use crate::budget::Budget;
-use crate::domjudge::{MEMORY_LIMIT, TIME_LIMIT};
-use crate::layout::{Layout, is_part, root, top};
+use crate::layout::{
+    INPUT_VALIDATORS, Layout, MEMORY_LIMIT, OUTPUT_VALIDATORS, TIME_LIMIT, is_part, root, top,
+};
 use crate::lines::UnixLines;
-use crate::programs::{INPUT_VALIDATORS, OUTPUT_VALIDATORS};
 
 /// Maximum number of files in a package.
 const MAX_FILES: usize = 100_000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::files::PackageFile;
-use crate::grading::Grading;
+use crate::grading::{Grading, Passes};
 use crate::programs::PackageProgram;
 
 /// A group of test cases.
@@ -25,15 +25,6 @@ pub struct Group {
     pub groups: Vec<Group>,
     pub(crate) grading: Grading,
     pub(crate) passes: Passes,
-}
-
-/// Cases that a submission must pass for a group to be accepted, from the most to the fewest.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Passes {
-    #[default]
-    Fully,
-    Partly,
-    Always,
 }
 
 /// Way to compute the score of a group.

@@ -2,9 +2,16 @@
 
 use anyhow::{bail, ensure};
 
-use crate::domjudge::{INI, MEMORY_LIMIT, TIME_LIMIT};
-use crate::polygon::DESCRIPTOR;
-use crate::programs::{INPUT_VALIDATORS, OUTPUT_VALIDATORS};
+/// File with DOMjudge's settings.
+pub const INI: &str = "domjudge-problem.ini";
+/// File with the time limit in seconds.
+pub const TIME_LIMIT: &str = ".timelimit";
+/// File in which some juries note the memory limit in MiB.
+pub const MEMORY_LIMIT: &str = ".memlimit";
+/// Folders of the programs that check inputs.
+pub const INPUT_VALIDATORS: [&str; 2] = ["input_validators", "input_format_validators"];
+/// Folders of the programs that check outputs.
+pub const OUTPUT_VALIDATORS: [&str; 2] = ["output_validator", "output_validators"];
 
 /// Arrangement of the files of a package.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +26,8 @@ pub enum Layout {
     Polygon,
 }
 
+/// File that describes a package of Polygon.
+pub const DESCRIPTOR: &str = "problem.xml";
 /// Files that mark the folder of a package, by precedence.
 const MARKS: [&[&str]; 5] = [
     &["problem.yaml", "problem.yml"],

@@ -14,6 +14,7 @@ mod data;
 mod domjudge;
 mod files;
 mod glob;
+mod grader;
 mod grading;
 mod group;
 mod layout;
@@ -101,11 +102,10 @@ impl Package {
             return polygon::read(files);
         }
         let mut own = Self::new(files, ProblemSettings::new(true));
-        if layout == Layout::Plain {
-            domjudge::complete(&mut own.settings, &own.files, &mut own.warnings)?;
-        } else {
+        if layout != Layout::Plain {
             own.settings = ProblemSettings::read(&own.files, &mut own.warnings)?;
         }
+        domjudge::complete(&mut own.settings, &own.files, &mut own.warnings)?;
         own.read_programs()?;
         if layout == Layout::Kattis {
             let reader = data::Reader {
@@ -157,7 +157,7 @@ impl Package {
             !needed || !self.validators.is_empty(),
             "the problem needs a validator of its own: output_validator has none"
         );
-        for folder in programs::INPUT_VALIDATORS {
+        for folder in layout::INPUT_VALIDATORS {
             self.input_validators
                 .extend(programs::programs(files, folder, warnings)?);
         }
@@ -183,7 +183,7 @@ impl Package {
                 return Ok(Scoring::Domjudge);
             }
         }
-        if self.files.top(domjudge::INI).is_some() {
+        if self.files.top(layout::INI).is_some() {
             self.warnings
                 .push("scores are those of Kattis, not DOMjudge's; see --scoring".to_owned());
         }

@@ -7,15 +7,13 @@ use anyhow::{Context, bail, ensure};
 use crate::Package;
 use crate::files::{Files, PackageFile};
 use crate::group::{Aggregation, Group, Test};
+use crate::layout::DESCRIPTOR;
 use crate::programs::{PackageProgram, is_header};
 use crate::rule::Outcome::{Accepted, RuntimeError, TimeLimit, WrongAnswer};
 use crate::rule::{ALL, Rule};
 use crate::settings::ProblemSettings;
 use crate::solutions::Solution;
 use crate::xml::Element;
-
-/// File that describes the package.
-pub const DESCRIPTOR: &str = "problem.xml";
 
 /// Reads a package.
 pub fn read(files: Files) -> anyhow::Result<Package> {

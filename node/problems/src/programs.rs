@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::ensure;
 
 use crate::files::{Files, PackageFile};
+use crate::layout::OUTPUT_VALIDATORS;
 
 /// A program: a file, or a folder with several. Answers to a problem without programs are kept in the
 /// same way.
@@ -81,10 +82,6 @@ const LANGUAGES: [(&str, &str); 57] = [
     ("zig", "zig"),
 ];
 
-/// Folders of the programs that check inputs.
-pub const INPUT_VALIDATORS: [&str; 2] = ["input_validators", "input_format_validators"];
-/// Folders of the programs that check outputs.
-pub const OUTPUT_VALIDATORS: [&str; 2] = ["output_validator", "output_validators"];
 /// Scripts with which a validator can build and run itself. `build` alone usually calls the compiler,
 /// so it is needed only if there are no sources.
 const SCRIPTS: [&str; 2] = ["build", "run"];

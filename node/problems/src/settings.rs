@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use anyhow::{bail, ensure};
 
-use crate::domjudge;
 use crate::files::{Files, MAX_TEXT};
 use crate::grading::Grading;
 use crate::timing::Timing;
@@ -155,7 +154,6 @@ impl ProblemSettings {
         limits.finish(warnings);
         keys.skip(&DESCRIPTION);
         keys.finish(warnings);
-        domjudge::complete(&mut settings, files, warnings)?;
         Ok(settings)
     }
 
