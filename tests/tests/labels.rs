@@ -183,6 +183,12 @@ async fn requirements_need_new_version_on_all_nodes() {
     let Some(old) = std::env::var_os("QUORUN_OLD_BIN") else {
         ignore("QUORUN_OLD_BIN names no older program");
     };
+    let help = std::process::Command::new(&old)
+        .args(["serve", "--help"])
+        .output();
+    if String::from_utf8_lossy(&help.expect("the older program").stdout).contains("--label") {
+        ignore("the older program knows labels");
+    }
     let plan = Plan::new(Executor::Process).program(old.into());
     let mut cluster = Cluster::start(plan).await;
     for id in [1, 2, 3] {
