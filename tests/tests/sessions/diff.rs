@@ -1,4 +1,4 @@
-//! What differs between the files of two runs.
+//! Differences between the files of two runs.
 
 use quorun_tests::{Client, SharedCluster};
 use serde_json::json;

@@ -58,7 +58,7 @@ pub fn runtimes(plain: &[Runtime]) -> Vec<Runtime> {
     runtimes.collect()
 }
 
-/// What a contest reads from the files of a request.
+/// Settings that a contest reads from the files of a request.
 struct Problem {
     seconds: Option<f64>,
     memory_kb: Option<f64>,
