@@ -248,7 +248,7 @@ pub enum PathChange {
     Modified,
 }
 
-/// What a path of a session is.
+/// Type of a path in a session.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PathType {
