@@ -180,6 +180,22 @@ RUN set -eu; \
     apt-get clean; \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
 
+# More tools for sessions. No variable can replace cargo's registry, so a script leads it to the cache of packages, if there is one.
+RUN set -eu; \
+    apt-get update; \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+        adduser bzip2 cargo file iproute2 less nano pkgconf psmisc ripgrep tmux tree wget xz-utils zip; \
+    # `cargo test` needs rustdoc, which the first step leaves out
+    apt-get download rustc; \
+    dpkg-deb --fsys-tarfile rustc_*.deb | tar -xC / ./usr/bin/rustdoc; \
+    rm rustc_*.deb; \
+    printf '%s\n' '#!/bin/sh' \
+        '[ -z "${CARGO_REGISTRIES_CACHE_INDEX-}" ] || set -- --config source.crates-io.replace-with=\"cache\" "$@"' \
+        'exec /usr/bin/cargo "$@"' > /usr/local/bin/cargo; \
+    chmod 755 /usr/local/bin/cargo; \
+    apt-get clean; \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+
 # What lets interpreters wait that are started ahead of their program: zygotes and templates.
 COPY zygote /usr/local/lib/quorun/zygote
 RUN set -eu; \

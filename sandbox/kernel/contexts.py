@@ -56,7 +56,7 @@ class Writer:
     def cut(self) -> None:
         if self.pieces and self.folder:
             self.chunks.append(self.folder.add(self.pieces))
-        # The chunks grow, because a run can leave only 100 parts.
+        # The chunks grow, so that there are few parts.
         self.pieces, self.room = [], LARGE << len(self.chunks) // 4
 
     def is_inside(self, buffer: pickle.PickleBuffer) -> bool:
@@ -151,7 +151,7 @@ class Context(Notebook):  # type: ignore[misc]
                 return pickler
             except Exception:
                 # Objects may fail in any way, and the folder may be full.
-                folder.drop_new()
+                folder.drop_unused()
                 rest = values.keys() - self.lost - pickler.starts.keys() if is_first else set()
                 failed = {pickler.name} & values.keys() - self.lost or values.keys() - self.lost
                 if not failed:
@@ -184,7 +184,7 @@ class Context(Notebook):  # type: ignore[misc]
         values = self.values()
         pickler = self.dump(values, folder)
         if self.learn(pickler, values):
-            folder.drop_new()
+            folder.drop_unused()
             pickler = self.dump(values, folder)
             self.learn(pickler, values)
         writer = pickler.file
@@ -213,7 +213,7 @@ class Context(Notebook):  # type: ignore[misc]
         file = io.BytesIO(folder.variables[name])
         names, imports, folders, saved = pickle.load(file)
         rest = pickle.load(file) if file.tell() < len(folder.variables[name]) else {}
-        parts, count = folder.contents.pop(name, []), rest.get("chunks", 0)
+        parts, count = folder.read_parts(name), rest.get("chunks", 0)
         chunks, buffers = parts[:count] or [saved], parts[count:]
         self.count, self.large, self.sources = rest.get("count", 0), rest.get("large", []), rest.get("sources", {})
         self.imports, self.flags = set(imports), rest.get("flags", self.flags)

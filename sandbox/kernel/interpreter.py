@@ -13,10 +13,10 @@ import shutil
 import signal
 import subprocess
 import tempfile
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from typing import Any
 
-import __processes__ as processes
 import __warden__ as warden
 
 # In one line, so that the numbers of lines in messages are those of the code. The inner loop takes a `break` of the code.
@@ -37,12 +37,38 @@ def source(name: str) -> bytes:
 PROGRAMS = {name: source(name) for name in ("session.sh", "session.js", "variables.js")}
 
 
+def signal_group(leader: int, number: int) -> None:
+    """Sends a signal to a process group, unless it has ended."""
+    with suppress(ProcessLookupError):
+        os.killpg(leader, number)
+
+
+@contextmanager
+def interrupts_to(leader: int) -> Iterator[None]:
+    """Passes interrupts on to a process group, and interrupts it when the run reaches a time limit."""
+
+    def on_time_limit(*_: object) -> None:
+        warden.on_time_limit()
+        signal_group(leader, signal.SIGINT)
+
+    before = signal.signal(signal.SIGINT, lambda number, _: signal_group(leader, number))
+    signal.signal(signal.SIGXCPU, on_time_limit)
+    if warden.is_late:
+        on_time_limit()
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, before)
+        signal.signal(signal.SIGXCPU, warden.on_time_limit)
+
+
 class Interpreter:
     """An interpreter with the variables of a context."""
 
     def __init__(self, language: str, variables: bytes, env: dict[str, str], cwd: str) -> None:
         self.language = language
-        self.folder = tempfile.mkdtemp()
+        # The warden knows the interpreters by this name. In a container the folder is no part of the disk.
+        self.folder = tempfile.mkdtemp(prefix="quorun-kernel-", dir="/dev/shm" if os.getppid() == 1 else None)
         if variables:
             self.write("state", variables)
         for name, program in PROGRAMS.items():
@@ -78,7 +104,7 @@ class Interpreter:
         while not select.select([self.done], [], [], 0.1)[0]:
             late += 0.1 * (warden.is_late and not warden.is_upkeep)
             if late > GRACE_S:
-                processes.signal_group(self.process.pid, signal.SIGKILL)
+                signal_group(self.process.pid, signal.SIGKILL)
             if self.has_ended() and not select.select([self.done], [], [], 0)[0]:
                 return False
         return bool(os.read(self.done, 1))
@@ -115,8 +141,8 @@ class Interpreter:
             enter = f"__back=$PWD; builtin cd -- {shlex.quote(cwd)}; " if cwd else ""
             self.write("run", os.fsencode(enter + " ".join([*words, 'builtin eval "$(< "$__folder/code")"'])))
         else:
-            self.write("run", json.dumps({"env": env, "cwd": cwd}).encode())
-        with processes.interrupts_to(self.process.pid, signal.SIGINT):
+            self.write("run", json.dumps({"env": env, "cwd": cwd, "language": self.language}).encode())
+        with interrupts_to(self.process.pid):
             with suppress(BrokenPipeError):
                 os.write(self.go, b"\n")
             about = self.wait()

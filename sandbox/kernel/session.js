@@ -1,4 +1,4 @@
-// Interpreter of a session in JavaScript. interpreter.py describes its files and pipes.
+// Interpreter of a session in JavaScript or TypeScript. interpreter.py describes its files and pipes.
 const { readFileSync, readSync, writeFileSync, writeSync } = require("fs");
 const [util, vm] = ["util", "vm"].map(require);
 const variables = require("./variables.js");
@@ -53,6 +53,19 @@ function asScript(code) {
   return code;
 }
 
+/** Returns TypeScript without its types. Unused imports stay, because later code may use them. */
+function withoutTypes(input) {
+  const config = JSON.stringify({ compilerOptions: { verbatimModuleSyntax: true } });
+  const { error, status, stdout, stderr } = require("child_process").spawnSync(
+    "esbuild",
+    ["--loader=ts", `--target=node${process.versions.node}`, `--tsconfig-raw=${config}`],
+    { input, encoding: "utf8", maxBuffer: Infinity },
+  );
+  if (error) throw new Error(`TypeScript needs esbuild in the session: ${error.message}`);
+  if (status !== 0) throw new SyntaxError(stderr.trim());
+  return stdout;
+}
+
 let value, failure;
 let unrestored = [];
 /** Undoes the settings that apply only to the current run. */
@@ -97,8 +110,11 @@ function save(code, ended) {
 function run() {
   if (readSync(Number(go), Buffer.alloc(1)) === 0) process.reallyExit(0);
   [value, failure, process.exitCode] = [undefined, undefined, undefined];
-  enter(JSON.parse(readFileSync(`${folder}/run`, "utf8")));
-  const expression = `${asScript(readFileSync(`${folder}/code`, "utf8"))}\n//# sourceURL=session.js`;
+  const settings = JSON.parse(readFileSync(`${folder}/run`, "utf8"));
+  enter(settings);
+  const code = readFileSync(`${folder}/code`, "utf8");
+  const script = asScript(settings.language === "typescript" ? withoutTypes(code) : code);
+  const expression = `${script}\n//# sourceURL=session.js`;
   // As in the console of a browser, code can use `await` and declare a name again.
   passed.run = () =>
     session.post(

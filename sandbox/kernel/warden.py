@@ -1,22 +1,23 @@
-"""Messages to the warden of the sandbox (`Upkeep` and `Run::keep` in its protocol).
+"""Messages between the kernel and its node, which the warden carries on descriptor 3.
 
-The kernel leaves a message in a file and stops itself. The warden reads it, and lets the kernel continue.
+A request is a line of JSON, followed by the bytes of its input. The kernel says `program` and `upkeep` when the run's own time
+begins and ends, and answers with a line of JSON.
 """
 
+import fcntl
+import json
 import os
-import signal
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
+from typing import Any
 
-import __saved__ as saved
-
-FILE = os.path.abspath(f"{saved.OWN}/keep")
-CAN_WAIT = os.environ.pop("QUORUN_KEEP", None) is not None
-"""True if the sandbox can keep the kernel until the next run."""
+channel = -1
 is_upkeep = True
-"""True while the kernel's time does not count towards the limits of the run. It starts like this."""
+"""True while the kernel's time does not count towards the limits of the run. Each run starts like this."""
 is_late = False
 """True if the run has reached a time limit."""
+from_json = json.JSONDecoder().decode
+"""Decoder that stays as it is if code changes the module `json`."""
 
 
 class TimeLimit(BaseException):
@@ -29,14 +30,29 @@ def on_time_limit(*_: object) -> None:
     is_late = True
 
 
-def send(message: bytes) -> None:
-    """Sends a message. Without space for it, the warden goes on as before."""
-    with suppress(OSError):
-        os.makedirs(os.path.dirname(FILE), exist_ok=True)
-        with open(FILE, "wb", buffering=0) as file:
-            file.write(message)
-        os.kill(os.getpid(), signal.SIGSTOP)
-        os.remove(FILE)
+def requests() -> Iterator[dict[str, Any]]:
+    """Returns each request, after it has made its input the standard input, for programs that the code starts as well."""
+    global channel, is_late
+    # Code may use the low descriptors for its own purposes.
+    channel = fcntl.fcntl(3, fcntl.F_DUPFD_CLOEXEC, min(200, os.sysconf("SC_OPEN_MAX") - 1))
+    os.close(3)
+    with open(channel, "rb") as incoming:
+        for line in incoming:
+            request = from_json(line.decode())
+            given = os.memfd_create("stdin", 0)
+            os.pwrite(given, incoming.read(request["stdin"]), 0)
+            # The code of an earlier run may have closed the descriptor.
+            if given != 0:
+                os.dup2(given, 0)
+                os.close(given)
+            is_late = False
+            yield request
+
+
+def send(line: bytes) -> None:
+    rest = memoryview(line + b"\n")
+    while rest:
+        rest = rest[os.write(channel, rest) :]
 
 
 def begin_upkeep() -> None:
@@ -52,8 +68,6 @@ def end_upkeep() -> None:
     global is_upkeep
     if is_upkeep:
         send(b"program")
-        with suppress(OSError):
-            os.rmdir(os.path.dirname(FILE))
     is_upkeep = False
 
 
@@ -68,21 +82,3 @@ def upkeep() -> Iterator[None]:
         yield
     finally:
         end_upkeep()
-
-
-def wait(code: int, seconds: int, worth: int) -> None:
-    """Ends the run, and waits for the next one for at most so many seconds. Ends the process if it cannot wait.
-
-    A node with too many kernels ends one of those with the least `worth`.
-    """
-    global is_upkeep, is_late
-    if not CAN_WAIT or not seconds:
-        # Other threads of the program end with it.
-        os._exit(code)
-    try:
-        with open(FILE, "wb", buffering=0) as file:
-            file.write(b"%d %d %d" % (code, seconds, worth))
-    except OSError:
-        os._exit(code)
-    os.kill(os.getpid(), signal.SIGSTOP)
-    is_upkeep = is_late = False

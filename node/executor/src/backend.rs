@@ -1,6 +1,6 @@
 //! Backends that create sandboxes: the container engine or the operating system.
 
-use crate::backend_types::{CreateError, SandboxHandle, SandboxKey};
+use crate::backend_types::{CreateError, MachineSize, SandboxHandle, SandboxKey};
 use crate::docker::Docker;
 use crate::process::Processes;
 
@@ -47,13 +47,30 @@ impl Backend {
     /// Creates a sandbox and waits until its warden is ready.
     pub(crate) async fn create(&self, key: &SandboxKey) -> Result<SandboxHandle, CreateError> {
         match self {
-            Self::Docker(docker) => docker.create(key).await,
-            Self::Process(processes) => processes.create(key.network).await,
+            Self::Docker(docker) => docker.create(key, None).await,
+            Self::Process(processes) => processes.create(key.network, false).await,
             Self::Noop => Err(CreateError::Other(
                 "the no-op executor has no sandboxes".to_owned(),
             )),
             #[cfg(test)]
             Self::Fake(fake) => fake.create(key).await,
+        }
+    }
+
+    /// Creates the container of a session's machine, and waits until its warden is ready.
+    pub(crate) async fn create_machine(
+        &self,
+        image: &str,
+        size: MachineSize,
+    ) -> Result<SandboxHandle, CreateError> {
+        let key = SandboxKey {
+            network: true,
+            ..self.key(image, size.memory_kb)
+        };
+        match self {
+            Self::Docker(docker) => docker.create(&key, Some(size)).await,
+            Self::Process(processes) => processes.create(true, true).await,
+            _ => self.create(&key).await,
         }
     }
 

@@ -11,6 +11,22 @@ pub(crate) struct SandboxKey {
     pub(crate) network: bool,
 }
 
+/// Limits of a session's machine that its container enforces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MachineSize {
+    pub(crate) memory_kb: u64,
+    pub(crate) processes: u32,
+}
+
+impl MachineSize {
+    pub(crate) const fn of(limits: &quorun_ledger::Limits) -> Self {
+        Self {
+            memory_kb: limits.memory_kb,
+            processes: limits.processes,
+        }
+    }
+}
+
 /// A sandbox whose warden is ready, with its id at the engine and the connection to the warden.
 #[derive(Debug)]
 pub(crate) struct SandboxHandle {

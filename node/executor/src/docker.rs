@@ -7,6 +7,7 @@ mod connection;
 mod container;
 mod host;
 mod images;
+mod machine;
 mod removal;
 mod socket;
 mod volume;
@@ -30,8 +31,8 @@ use tokio_util::io::StreamReader;
 use self::connection::{connect, is_wrong_setting};
 use self::host::Host;
 use self::socket::{SharedFolder, WardenSocket};
-use self::volume::volume_name;
-use crate::backend_types::{CreateError, SandboxHandle, SandboxKey};
+use self::volume::Volume;
+use crate::backend_types::{CreateError, MachineSize, SandboxHandle, SandboxKey};
 use crate::options::Labels;
 use crate::warden_client::Link;
 
@@ -70,8 +71,8 @@ pub(crate) struct Docker {
     /// The connection. It is dropped when the engine stops answering, so that the next one
     /// negotiates the API version again.
     client: Mutex<Option<bollard::Docker>>,
-    /// The volume holds the warden.
-    volume: tokio::sync::Mutex<bool>,
+    /// For each [`Volume`], whether it holds the warden.
+    filled: tokio::sync::Mutex<[bool; 2]>,
     /// Folder for the sockets of the sandboxes, if there is one.
     shared_folder: tokio::sync::OnceCell<Option<SharedFolder>>,
     /// Names or ids of unused containers whose removal the engine has not confirmed.
@@ -100,7 +101,7 @@ impl Docker {
             is_suitable: AtomicBool::new(false),
             host: Mutex::default(),
             client: Mutex::new(None),
-            volume: tokio::sync::Mutex::new(false),
+            filled: tokio::sync::Mutex::default(),
             shared_folder: tokio::sync::OnceCell::new(),
             leftovers: Mutex::default(),
             tag: RandomState::new().build_hasher().finish(),
@@ -197,23 +198,30 @@ impl Docker {
         }
     }
 
-    /// Creates a sandbox and waits until its warden is ready.
-    pub(crate) async fn create(&self, key: &SandboxKey) -> Result<SandboxHandle, CreateError> {
+    /// Creates a sandbox, or a machine of some size, and waits until its warden is ready.
+    pub(crate) async fn create(
+        &self,
+        key: &SandboxKey,
+        machine: Option<MachineSize>,
+    ) -> Result<SandboxHandle, CreateError> {
+        let volume = machine.map_or(Volume::Jobs, |_| Volume::Machines);
         let classify = |error| classify(error, &key.image);
         let client = self.client().await.map_err(classify)?;
         let mut tries = 0;
         loop {
             tries += 1;
-            self.fill_volume(&client, &key.image)
+            self.fill_volume(&client, &key.image, volume)
                 .await
                 .map_err(classify)?;
-            match self.try_create(&client, key).await {
+            match self.try_create(&client, key, machine).await {
                 // The volume was removed, and the engine created an empty one in its place.
-                Err(CreateFailure::NoWarden) if tries == 1 => *self.volume.lock().await = false,
+                Err(CreateFailure::NoWarden) if tries == 1 => {
+                    self.filled.lock().await[volume as usize] = false;
+                }
                 Err(CreateFailure::NoWarden) => {
                     return Err(CreateError::Other(format!(
                         "the volume {} does not hold the warden",
-                        volume_name()
+                        volume.name()
                     )));
                 }
                 Err(CreateFailure::Docker(error)) => return Err(classify(error)),
@@ -227,13 +235,20 @@ impl Docker {
         &self,
         client: &bollard::Docker,
         key: &SandboxKey,
+        machine: Option<MachineSize>,
     ) -> Result<SandboxHandle, CreateFailure> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let sandbox = format!("{}-{:08x}-{number}", self.labels.node, self.tag as u32);
         let name = format!("quorun-sandbox-{sandbox}");
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
         let mut body = self.container(key);
-        let socket = self.bind_socket(client, &sandbox, &mut body).await;
+        let socket = if let Some(size) = machine {
+            // Root could enter the folder with the sockets of other sandboxes, so it uses the engine's streams.
+            machine::configure(&mut body, size);
+            None
+        } else {
+            self.bind_socket(client, &sandbox, &mut body).await
+        };
         let created = client.create_container(Some(options), body).await;
         let id = match created {
             Ok(created) => {

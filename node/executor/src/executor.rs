@@ -8,7 +8,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_ledger::{JobId, JobSpec};
 use quorun_metrics::Histogram;
 use tokio::sync::watch;
 
@@ -18,11 +17,11 @@ use crate::backend::Backend;
 use crate::backend_types::SandboxKey;
 use crate::docker::Docker;
 use crate::health::{Health, HealthState};
+use crate::machines::MachineSupply;
 use crate::options::{Kind, Options};
 use crate::pool::{Pool, PoolConfig};
 use crate::process::Processes;
 use crate::sandboxes::Sandboxes;
-use crate::sessions::Sessions;
 use crate::slots::Slots;
 
 /// Interval between checks of the engine.
@@ -52,7 +51,7 @@ pub enum Error {
 pub struct Executor {
     pub(crate) sandboxes: Sandboxes,
     pub(crate) slots: Slots,
-    pub(crate) sessions: Sessions,
+    machines: MachineSupply,
     /// Number of runs that began in an interpreter started in advance, or `None` if this feature is
     /// off. Each test case counts as a run.
     zygotes: Option<Arc<AtomicU64>>,
@@ -121,15 +120,11 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
         .map_err(|source| Error::Folder { folder, source })?;
     let config = pool_config(&backend, &options);
     let health = HealthState::not_ready("starting: the container engine has not been asked yet");
+    let pool = Pool::new(backend, config);
     let executor = Executor {
-        sandboxes: Sandboxes::new(Pool::new(backend, config), artefacts, health),
+        machines: MachineSupply::new(pool.clone(), &options),
+        sandboxes: Sandboxes::new(pool, artefacts, health),
         slots: Slots::new(options.slots),
-        sessions: Sessions::new(
-            options
-                .live_sessions
-                .unwrap_or(options.slots * Options::SESSIONS_PER_SLOT),
-            options.slots,
-        ),
         // Without containers, waiting interpreters would run directly on the node's machine.
         zygotes: (options.zygotes && options.kind == Kind::Docker).then(Arc::default),
         // A template pays off with its second program.
@@ -177,14 +172,13 @@ impl Executor {
         let (mut next_sweep, mut sweep_pause) = (Instant::now(), CHECK_EVERY);
         let mut tick = tokio::time::interval(CHECK_EVERY);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut tidying = Box::pin(self.machines.tidy());
         loop {
             tokio::select! {
                 () = pool.closed() => return,
+                () = &mut tidying => {}
                 () = pool.work() => {}
                 _ = tick.tick() => {
-                    for lease in self.sessions.expired(Instant::now()) {
-                        self.sandboxes.end(lease);
-                    }
                     let found = match pool.backend().check().await {
                         Ok(()) if health.is_suspended() => continue,
                         Ok(()) => Health::Ready,
@@ -226,8 +220,8 @@ impl Executor {
         })
     }
 
-    /// Returns the number of sandboxes by state: `warm`, `busy`, `starting`, and `sessions` for those
-    /// that wait for the next run of a session. `discarded` is the
+    /// Returns the number of sandboxes by state: `warm`, `busy`, `starting`, and `sessions` for the
+    /// machines of sessions. `discarded` is the
     /// number of sandboxes discarded since startup, with one further entry for each reason, such as
     /// `discarded.worn`. If interpreters are started in advance, `zygotes` is the number of runs
     /// that began in one. If templates are enabled, `forks` is the number of runs whose program was
@@ -235,7 +229,7 @@ impl Executor {
     #[must_use]
     pub fn sandboxes(&self) -> BTreeMap<String, u64> {
         let mut counts = self.sandboxes.pool.counts();
-        counts.insert("sessions".to_owned(), self.sessions.count() as u64);
+        counts.insert("sessions".to_owned(), self.machines.count() as u64);
         if let Some(zygotes) = &self.zygotes {
             counts.insert("zygotes".to_owned(), zygotes.load(Ordering::Relaxed));
         }
@@ -245,23 +239,10 @@ impl Executor {
         counts
     }
 
-    /// Returns whether an interpreter waits that continues with this run of its session.
+    /// Returns the source of machines for sessions.
     #[must_use]
-    pub fn has_interpreter(&self, spec: &JobSpec) -> bool {
-        self.sandboxes.health.check().is_ok() && self.sessions.has(spec)
-    }
-
-    /// Returns the runs whose interpreters wait.
-    #[must_use]
-    pub fn interpreters(&self) -> Vec<JobId> {
-        self.sessions.runs()
-    }
-
-    /// Ends the interpreter that a run has left, if it still waits.
-    pub fn end_interpreter(&self, job: JobId) {
-        if let Some(lease) = self.sessions.left_by(job) {
-            self.sandboxes.end(lease);
-        }
+    pub const fn machines(&self) -> &MachineSupply {
+        &self.machines
     }
 
     /// Returns the distribution of the times that jobs waited for a sandbox.
@@ -275,7 +256,7 @@ impl Executor {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.sandboxes.health.shut_down();
-            self.sessions.clear();
+            self.machines.close().await;
             self.sandboxes.pool.close().await;
         })
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
-use quorun_ledger::{Content, FileHash, JobSpec, StoredContent};
+use quorun_ledger::{Content, FileHash, JobSpec, OutputFile, StoredContent};
 use quorun_warden::protocol::{File, MAX_OUTPUT};
 use tokio::sync::mpsc;
 
@@ -18,6 +18,9 @@ pub const DOWNLOAD_LIMIT: Duration = Duration::from_hours(6);
 /// Size up to which a stored source file becomes part of the job before it starts, in bytes. The
 /// executor can then look into it, as into any other source.
 const SMALL_SOURCE: u64 = 1 << 20;
+
+/// Size up to which an output file of a run is part of its result, in bytes.
+const INLINE_OUTPUT: u64 = 32 << 10;
 
 /// Number of pieces of a file that wait to be sent to a sandbox.
 const PIECES_AHEAD: usize = 4;
@@ -92,6 +95,41 @@ impl JobFiles {
         }
     }
 
+    /// Returns bytes as an output file of a run. It stores a large one, or says why it cannot.
+    pub async fn output(&self, name: &str, content: Bytes) -> OutputFile {
+        let file = OutputFile {
+            name: name.to_owned(),
+            size: content.len() as u64,
+            ..OutputFile::default()
+        };
+        if file.size <= INLINE_OUTPUT {
+            return OutputFile { content, ..file };
+        }
+        let stored = async {
+            let mut new = self.create(file.size).await?;
+            new.write(content).await?;
+            new.finish().await
+        };
+        let stored = stored.await;
+        OutputFile {
+            truncated: true,
+            stored: stored.clone().ok(),
+            not_stored: stored.err(),
+            ..file
+        }
+    }
+
+    /// Returns a content from an offset on.
+    pub(crate) const fn pieces(&self, content: Content, offset: u64) -> Pieces<'_> {
+        Pieces {
+            files: self,
+            content,
+            offset,
+            opened: None,
+            read: Bytes::new(),
+        }
+    }
+
     /// Returns the whole content.
     pub(crate) async fn read(&self, content: &Content) -> Result<Bytes, String> {
         let stored = match content {
@@ -157,6 +195,37 @@ impl JobFiles {
             }
         }
         Ok(())
+    }
+}
+
+/// A content, in pieces that fit into one message.
+pub(crate) struct Pieces<'a> {
+    files: &'a JobFiles,
+    content: Content,
+    /// Offset behind `read`.
+    offset: u64,
+    opened: Option<Box<dyn StoredFile>>,
+    read: Bytes,
+}
+
+impl Pieces<'_> {
+    pub(crate) async fn next(&mut self) -> std::io::Result<Option<Vec<u8>>> {
+        use std::io::Error;
+        if self.read.is_empty() && self.offset < self.content.size() {
+            self.read = match (&self.content, &mut self.opened) {
+                (Content::Inline(bytes), _) => Ok(bytes.slice(self.offset as usize..)),
+                (Content::Stored(_), Some(file)) => file.read(self.offset).await,
+                (Content::Stored(stored), none) => {
+                    none.insert(self.files.open(stored.hash).await.map_err(Error::other)?)
+                        .read(self.offset)
+                        .await
+                }
+            }
+            .map_err(Error::other)?;
+            self.offset += self.read.len() as u64;
+        }
+        Ok((!self.read.is_empty())
+            .then(|| self.read.split_to(self.read.len().min(MAX_OUTPUT)).to_vec()))
     }
 }
 

@@ -1,8 +1,7 @@
 //! The kernel, the program that carries out the runs of a session (`sandbox/kernel`), and the files
 //! through which it talks to the node.
 
-use quorun_ledger::JobSpec;
-use quorun_warden::protocol::Upkeep;
+use quorun_warden::protocol::machine::KERNEL_MARK;
 
 /// Program with which the kernel starts.
 pub const MAIN: &str = "__session__/kernel.py";
@@ -12,32 +11,10 @@ pub const REQUEST: &str = "__session__/request.json";
 pub const STDIN: &str = "__session__/stdin";
 /// Report of a run.
 pub const RESULT: &str = "__session__/result.json";
-/// Saved state: the index, the small files and the variables.
+/// Saved state in the form of released versions: the index, the small files and the variables.
 pub const STATE: &str = "__session__/state";
 /// Folder of the large parts of the saved state.
 pub const PARTS: &str = "__session__/parts/";
-
-/// Name of the environment variable that tells the kernel that it can ask to be kept.
-pub(crate) const KEEP_VARIABLE: &str = "QUORUN_KEEP";
-
-/// Name of the environment variable that tells it its memory limit, in KiB.
-pub(crate) const MEMORY_VARIABLE: &str = "QUORUN_MEMORY_KB";
-
-/// Name of the file with which it asks, and with which it begins and ends its upkeep.
-pub(crate) const KEEP_FILE: &str = "__session__/keep";
-
-/// CPU time and wall-clock time that a run has for restoring and saving, beyond its limits.
-pub(crate) const UPKEEP_CPU_S: u64 = 30;
-pub(crate) const UPKEEP_WALL_S: u64 = 120;
-
-/// Returns the time that a job has for its upkeep, if it is a run of a session.
-pub(crate) fn upkeep(spec: &JobSpec) -> Option<Upkeep> {
-    spec.session.as_ref().map(|_| Upkeep {
-        file: KEEP_FILE.to_owned(),
-        cpu_us: UPKEEP_CPU_S * 1_000_000,
-        wall_us: UPKEEP_WALL_S * 1_000_000,
-    })
-}
 
 macro_rules! source {
     ($name:literal) => {
@@ -45,16 +22,14 @@ macro_rules! source {
     };
 }
 
-/// Names and sources of the kernel's programs. The executing node adds them to a run, so that the log
-/// does not carry them each time.
-pub const PROGRAMS: [(&str, &str); 13] = [
+/// Names and sources of the kernel's programs, as the files of a job.
+pub const PROGRAMS: [(&str, &str); 12] = [
     (MAIN, source!("kernel.py")),
     ("__session__/__contexts__.py", source!("contexts.py")),
     ("__session__/__interpreter__.py", source!("interpreter.py")),
     ("__session__/__magics__.py", source!("magics.py")),
     ("__session__/__modules__.py", source!("modules.py")),
     ("__session__/__notebook__.py", source!("notebook.py")),
-    ("__session__/__processes__.py", source!("processes.py")),
     ("__session__/__saved__.py", source!("saved.py")),
     ("__session__/__variables__.py", source!("variables.py")),
     ("__session__/__warden__.py", source!("warden.py")),
@@ -62,6 +37,16 @@ pub const PROGRAMS: [(&str, &str); 13] = [
     ("__session__/session.sh", source!("session.sh")),
     ("__session__/variables.js", source!("variables.js")),
 ];
+
+/// Returns the same programs with their paths from the warden's folder, where a machine has them.
+pub(crate) fn beside_warden() -> impl Iterator<Item = (String, &'static [u8])> {
+    PROGRAMS.into_iter().map(|(name, text)| {
+        (
+            name.replacen("__session__", KERNEL_MARK, 1),
+            text.as_bytes(),
+        )
+    })
+}
 
 /// Returns whether a file belongs to the saved state.
 #[must_use]

@@ -47,9 +47,8 @@ pub struct Options {
     /// Forks programs from a template interpreter in their sandbox, in languages that define one.
     /// Only available in containers.
     pub templates: bool,
-    /// Maximum number of interpreters that wait for the next run of their session. By default, it is
-    /// [`SESSIONS_PER_SLOT`](Self::SESSIONS_PER_SLOT) for each slot.
-    pub live_sessions: Option<usize>,
+    /// Size limit of the images that are pulled for sessions, in bytes.
+    pub session_image_bytes: u64,
     /// Images and the memory of their sandboxes in KiB. One sandbox of each is always kept warm. At
     /// startup, one is created of the first image for every slot.
     pub images: Vec<(String, u64)>,
@@ -69,8 +68,6 @@ impl Options {
     pub const MAX_JOBS_PER_SANDBOX: u32 = 1000;
     /// Number of jobs after which a sandbox is replaced while the node is idle, by default.
     pub const RENEW_AFTER: u32 = 100;
-    /// Number of interpreters for each slot that wait for the next run of their session, by default.
-    pub const SESSIONS_PER_SLOT: usize = 8;
     /// Default of [`artefact_bytes`](Self::artefact_bytes).
     pub const ARTEFACT_BYTES: u64 = 256 << 20;
     /// Default of [`makers`](Self::makers). A larger number does not make any sandbox ready sooner.
@@ -87,7 +84,7 @@ impl Options {
             max_jobs_per_sandbox: None,
             zygotes: false,
             templates: true,
-            live_sessions: None,
+            session_image_bytes: u64::MAX,
             images: Vec::new(),
             cpus_per_sandbox: 1.0,
             artefact_bytes: Self::ARTEFACT_BYTES,

@@ -8,13 +8,14 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use quorun_warden::protocol::machine::{KERNEL_MARK, MACHINE_OPTION};
 use quorun_warden::protocol::network::NETWORK_OPTION;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use crate::backend_types::{CreateError, SandboxHandle};
-use crate::warden;
 use crate::warden_client::Link;
+use crate::{kernel, warden};
 
 /// Timeout for the start and for the end of a warden.
 const WARDEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,6 +54,9 @@ impl Processes {
             drop(file);
             std::fs::rename(&unfinished, &program)?;
         }
+        std::fs::create_dir_all(data_dir.join(KERNEL_MARK))?;
+        kernel::beside_warden()
+            .try_for_each(|(name, source)| std::fs::write(data_dir.join(name), source))?;
         // Only one node at a time uses a data folder, and its wardens end with it. Any sandbox
         // found here is therefore left over.
         let folder = data_dir.join("sandboxes");
@@ -74,10 +78,14 @@ impl Processes {
         format!("process-{:016x}", self.tag)
     }
 
-    pub(crate) async fn create(&self, network: bool) -> Result<SandboxHandle, CreateError> {
+    pub(crate) async fn create(
+        &self,
+        network: bool,
+        is_machine: bool,
+    ) -> Result<SandboxHandle, CreateError> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let folder = self.folder.join(number.to_string());
-        self.create_in(&folder, number, network)
+        self.create_in(&folder, number, network, is_machine)
             .await
             .map_err(|error| CreateError::Other(format!("{}: {error}", folder.display())))
     }
@@ -87,17 +95,22 @@ impl Processes {
         folder: &Path,
         number: u64,
         network: bool,
+        is_machine: bool,
     ) -> io::Result<SandboxHandle> {
         let (work, tmp) = (folder.join("box"), folder.join("tmp"));
         tokio::fs::create_dir_all(&work).await?;
         tokio::fs::create_dir_all(&tmp).await?;
         let mut command = Command::new(&self.program);
+        match is_machine {
+            true => command.arg(MACHINE_OPTION).arg(&work),
+            false => command
+                .arg("--box")
+                .arg(&work)
+                .arg("--tmp")
+                .arg(&tmp)
+                .args(network.then_some(NETWORK_OPTION)),
+        };
         command
-            .arg("--box")
-            .arg(&work)
-            .arg("--tmp")
-            .arg(&tmp)
-            .args(network.then_some(NETWORK_OPTION))
             .current_dir(folder)
             .env_clear()
             .stdin(Stdio::piped())

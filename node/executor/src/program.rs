@@ -14,10 +14,9 @@ use crate::artefacts::{self, Artefact, ArtefactKey};
 use crate::input::Input;
 use crate::output_log::OutputLog;
 use crate::pool::DiscardReason;
-use crate::sessions::Keep;
 use crate::task::{self, Task};
 use crate::warden_client::{Interrupted, Link, NotReusable, SandboxError, Transcript};
-use crate::{files, kernel, runtime_errors, text, verdict};
+use crate::{files, runtime_errors, text, verdict};
 
 /// Time that a sandbox has in addition to the limits of a job's steps before it is considered hung.
 /// It allows for a very busy machine, and for the time that the warden waits for processes that do
@@ -51,12 +50,6 @@ pub(crate) struct JobProgram<'a> {
     /// Number of runs whose program was forked from a template. `None` disables templates.
     forks: Option<&'a AtomicU64>,
     compile: Option<Compile>,
-    /// Names of the files that the program has already, if it waits in the current sandbox.
-    continues: Option<Vec<String>>,
-    /// The program can be kept for another job.
-    can_wait: bool,
-    /// Set if the program waits after its run.
-    keep: Option<Keep>,
 }
 
 /// Parameters of a single run.
@@ -118,32 +111,7 @@ impl<'a> JobProgram<'a> {
             zygotes: None,
             forks: None,
             compile,
-            continues: None,
-            can_wait: false,
-            keep: None,
         }
-    }
-
-    /// Continues the program that waits in its sandbox, and has these files.
-    pub(crate) fn continuing(mut self, left: Vec<String>) -> Self {
-        self.continues = Some(left);
-        self
-    }
-
-    /// Returns whether the next run continues a program that waits.
-    pub(crate) const fn continues(&self) -> bool {
-        self.continues.is_some()
-    }
-
-    /// Lets the program wait for another job after its run.
-    pub(crate) fn kept_by(mut self, can_wait: bool) -> Self {
-        self.can_wait = can_wait;
-        self
-    }
-
-    /// Returns the program's request to wait, if it has not ended.
-    pub(crate) fn keep(&self) -> Option<Keep> {
-        self.keep
     }
 
     /// Starts interpreters in advance if `zygotes` is set. It counts those that are used.
@@ -207,13 +175,6 @@ impl<'a> JobProgram<'a> {
             None => {}
         }
         self.out_of_memory = verdict::ran_out_of_memory(transcript);
-        self.keep = match &transcript.end {
-            End::Ran(report) => report.keep_s.map(|seconds| Keep {
-                seconds,
-                worth: report.worth,
-            }),
-            _ => None,
-        };
     }
 
     /// Returns the initial content of the box for the next run. The warden keeps an archive only if
@@ -223,9 +184,6 @@ impl<'a> JobProgram<'a> {
         further: bool,
         link: &mut Link,
     ) -> Result<BoxContent, SandboxError> {
-        if let Some(left) = &self.continues {
-            return Ok(BoxContent::Kept(task::source_without(self.task, left)));
-        }
         if self.held {
             return Ok(BoxContent::Held);
         }
@@ -266,18 +224,14 @@ impl<'a> JobProgram<'a> {
             Content::Stored(stdin) => input.set_stdin(files, stdin),
         }
         if from_source {
-            announced.extend(task::stored_sources(self.task, &[]));
+            announced.extend(task::stored_sources(self.task));
             let artefact = run.compile.is_some() && self.key.is_some();
             // Large files that need no compiler are sent again for each run.
-            let further = further
-                && (run.compile.is_some() || task::stored_sources(self.task, &[]).is_empty());
+            let further =
+                further && (run.compile.is_some() || task::stored_sources(self.task).is_empty());
             run.hold = (artefact || further).then(|| artefacts::largest(self.task));
         } else {
             run.compile = None;
-        }
-        let continues = self.continues.take();
-        if let Some(left) = &continues {
-            announced.extend(task::stored_sources(self.task, left));
         }
         input.announce(files, announced);
         let stored = data.iter().filter_map(|file| file.content.stored());
@@ -293,30 +247,14 @@ impl<'a> JobProgram<'a> {
                 step.limits.stdout_bytes = compared;
                 step.limits.printed_bytes = step.limits.printed_bytes.max(compared);
             }
-            if run.upkeep.is_some() {
-                let memory_kb = limits.memory_kb.to_string();
-                step.env
-                    .push((kernel::MEMORY_VARIABLE.to_owned(), memory_kb));
-            }
-            if self.can_wait {
-                step.env
-                    .push((kernel::KEEP_VARIABLE.to_owned(), "1".to_owned()));
-                run.keep = Some(kernel::KEEP_FILE.to_owned());
-            }
             run.template = self
                 .forks
-                .filter(|_| continues.is_none())
                 .and_then(|_| task::template(self.task, &step.limits));
             run.zygote = self
                 .zygotes
                 // An interpreter started in advance has pipes for its output and a file as its
                 // stdin. It therefore cannot serve a job with a terminal or interactive stdin.
-                .filter(|_| {
-                    run.terminal.is_none()
-                        && run.close_stdin
-                        && run.template.is_none()
-                        && run.upkeep.is_none()
-                })
+                .filter(|_| run.terminal.is_none() && run.close_stdin && run.template.is_none())
                 .and_then(|_| task::zygote(self.task, step));
         }
         run
@@ -352,7 +290,7 @@ impl<'a> JobProgram<'a> {
         self.not_held = None;
         let timeout = run_timeout(self.task, &limits);
         let mut input = Input::none();
-        input.announce(&self.task.files, task::stored_sources(self.task, &[]));
+        input.announce(&self.task.files, task::stored_sources(self.task));
         let transcript = link
             .run(run, &self.task.files, output, &mut input, cancel, timeout)
             .await?;
@@ -437,7 +375,7 @@ impl<'a> JobProgram<'a> {
         cancel: &CancellationToken,
     ) -> Result<bool, Interrupted> {
         let JobResult { outcome, output } = result;
-        if outcome.verdict != Verdict::RuntimeError || self.out_of_memory || self.keep.is_some() {
+        if outcome.verdict != Verdict::RuntimeError || self.out_of_memory {
             return Ok(false);
         }
         let check =
@@ -463,7 +401,7 @@ impl<'a> JobProgram<'a> {
         };
         let mut input = Input::none();
         if matches!(content, BoxContent::Files(_)) {
-            input.announce(&self.task.files, task::stored_sources(self.task, &[]));
+            input.announce(&self.task.files, task::stored_sources(self.task));
         }
         let mut run = task::request(self.task, &limits, content);
         run.collect = Collect::default();
@@ -584,13 +522,7 @@ fn run_timeout(task: &Task, limits: &Limits) -> Duration {
         Some(_) => task.language.compile_limits.wall_ms,
         None => 0,
     };
-    let upkeep = kernel::upkeep(&task.spec).map_or(0, |upkeep| upkeep.wall_us / 1000);
-    Duration::from_millis(
-        compile
-            .saturating_add(limits.wall_ms)
-            .saturating_add(upkeep),
-    )
-    .saturating_add(GRACE)
+    Duration::from_millis(compile.saturating_add(limits.wall_ms)).saturating_add(GRACE)
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ use crate::warden_client::{Interrupted, NotReusable, SandboxError};
 /// Maximum number of tries for a job whose sandbox breaks.
 pub(crate) const TRIES: u32 = 2;
 
-/// Maximum time for which a job waits for a sandbox. Runs of sessions can occupy the pool for long.
+/// Maximum time for which a job waits for a sandbox.
 const ACQUIRE_LIMIT: Duration = Duration::from_mins(15);
 
 /// Result of one try at a job.
@@ -255,21 +255,6 @@ impl Sandboxes {
             .spawn(clean(lease, ArchiveAction::Forget, self.artefacts.clone()));
     }
 
-    /// Ends the program that waits in a sandbox, and cleans the sandbox in the background.
-    pub(crate) fn end(&self, mut lease: Lease) {
-        let artefacts = self.artefacts.clone();
-        self.pool.spawn(async move {
-            let ended = match lease.link() {
-                Some(link) => link.end().await,
-                None => return,
-            };
-            match ended {
-                Ok(()) => clean(lease, ArchiveAction::Nothing, artefacts).await,
-                Err(error) => lease.discard(DiscardReason::from(&error)),
-            }
-        });
-    }
-
     /// Discards a sandbox that broke during a run, and determines the outcome of the run from the
     /// cause.
     pub(crate) async fn interrupted(
@@ -303,10 +288,6 @@ impl Sandboxes {
                 timeout.as_secs(),
                 GRACE.as_secs()
             ))));
-        }
-        if started && task.spec.session.is_some() && task.spec.max_attempts == 1 {
-            let reason = format!("{cause}; the run was not to be repeated");
-            return Err(RunResult::finished(JobResult::internal_error(reason)));
         }
         Err(RunResult::Retry(cause.to_string()))
     }

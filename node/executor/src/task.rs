@@ -5,11 +5,11 @@ use std::path::Path;
 use quorun_ledger::job::{self, JobId, JobSpec, Protocol};
 use quorun_ledger::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
 use quorun_ledger::{SourceFile, StoredContent};
-use quorun_warden::protocol::{Collect, File, Limits, Program, Run, Step, Template, Zygote};
+use quorun_warden::protocol::{Collect, Limits, Program, Run, Step, Template, Zygote};
 
 use crate::files::{JobFiles, announced};
+use crate::input;
 use crate::warden_client::Network;
-use crate::{input, kernel};
 
 /// One attempt at a job.
 #[derive(Clone, Debug)]
@@ -124,10 +124,6 @@ pub(crate) fn compile_memory_kb(task: &Task) -> u64 {
         .max(task.spec.limits.memory_kb)
 }
 
-/// Size in bytes up to which the state of a session is part of a result. The log carries it again with
-/// the next run, whereas it only names a stored file.
-const INLINE_STATE: u64 = 32 << 10;
-
 /// Factor by which a program may exceed the output that is kept before it is ended.
 pub(crate) const OUTPUT_EXCESS: u64 = 10;
 
@@ -171,23 +167,14 @@ pub fn largest_file_kb(memory_kb: u64) -> u64 {
 
 /// Returns the submitted files as the content of the box.
 pub(crate) fn source(task: &Task) -> Program {
-    Program::Files(source_without(task, &[]))
+    let files = task.spec.files.iter();
+    let files = files.map(|file| announced(&file.name, &file.content));
+    Program::Files(files.collect())
 }
 
-/// Returns the submitted files but those with these names.
-pub(crate) fn source_without(task: &Task, names: &[String]) -> Vec<File> {
+/// Returns the stored files among the submitted ones. The warden asks for their content.
+pub(crate) fn stored_sources(task: &Task) -> Vec<StoredContent> {
     let files = task.spec.files.iter();
-    let files = files.filter(|file| !names.contains(&file.name));
-    files
-        .map(|file| announced(&file.name, &file.content))
-        .collect()
-}
-
-/// Returns the stored files among the submitted ones but those with these names. The warden asks for
-/// their content.
-pub(crate) fn stored_sources(task: &Task, names: &[String]) -> Vec<StoredContent> {
-    let files = task.spec.files.iter();
-    let files = files.filter(|file| !names.contains(&file.name));
     files
         .filter_map(|file| file.content.stored().copied())
         .collect()
@@ -235,8 +222,6 @@ pub(crate) fn request(task: &Task, limits: &job::Limits, program: Program) -> Ru
             bytes: if task.attempt == 0 {
                 // A checker's files are not kept, but can contain the input of another pass.
                 compared_bytes(limits, 0)
-            } else if spec.session.is_some() {
-                INLINE_STATE
             } else {
                 output_bytes
             },
@@ -265,8 +250,6 @@ pub(crate) fn request(task: &Task, limits: &job::Limits, program: Program) -> Ru
         stdin_rest: 0,
         close_stdin: true,
         terminal: spec.terminal.map(input::window_size),
-        keep: None,
-        upkeep: kernel::upkeep(spec),
         zygote: None,
         template: None,
     }
@@ -349,8 +332,7 @@ pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
 }
 
 /// Returns whether one of the words occurs in a job's source files, those with the extension of its
-/// entrypoint, or in its assertions. A stored file is not read, and may have any word. The files of a session's run are those
-/// of the kernel, and do not count.
+/// entrypoint, or in its assertions. A stored file is not read, and may have any word.
 fn mentions(spec: &JobSpec, words: &str) -> bool {
     let extension = Path::new(&spec.entrypoint).extension();
     let is_source = |file: &&SourceFile| Path::new(&file.name).extension() == extension;
@@ -370,11 +352,10 @@ fn mentions(spec: &JobSpec, words: &str) -> bool {
             .flat_map(|_| &spec.tests)
             .map(|case| &case.stdin),
     );
-    spec.session.is_none()
-        && (assertions.is_some_and(|calls| has_word(&calls.setup))
-            || code.any(|code| {
-                code.stored().is_some() || has_word(&String::from_utf8_lossy(code.inline()))
-            }))
+    assertions.is_some_and(|calls| has_word(&calls.setup))
+        || code.any(|code| {
+            code.stored().is_some() || has_word(&String::from_utf8_lossy(code.inline()))
+        })
 }
 
 fn has_hidden_files(task: &Task) -> bool {

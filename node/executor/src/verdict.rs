@@ -8,7 +8,6 @@ use quorun_warden::protocol::network::MAX_SOCKETS;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
 use crate::input::Input;
-use crate::kernel::{UPKEEP_CPU_S, UPKEEP_WALL_S};
 use crate::runtime_errors;
 use crate::task::{self, OUTPUT_EXCESS, Task};
 use crate::text;
@@ -80,6 +79,7 @@ pub(crate) fn result(
             attempt_us: None, // whoever took the attempt up knows
             order: Vec::new(),
             network: Vec::new(),
+            saved: None,
         },
     }
 }
@@ -181,14 +181,6 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
             Reason::Sockets,
             format!("more than {MAX_SOCKETS} internet sockets"),
         ),
-        Some(LimitHit::UpkeepCpu) => failed(
-            Reason::CpuTime,
-            format!("restoring and saving took more than {UPKEEP_CPU_S} s of CPU time"),
-        ),
-        Some(LimitHit::UpkeepWall) => failed(
-            Reason::WallTime,
-            format!("restoring and saving took more than {UPKEEP_WALL_S} s"),
-        ),
         Some(LimitHit::Cancelled) => Outcome::without_run(Verdict::Cancelled, "cancelled"),
         None => match (report.exit_code, report.signal) {
             (Some(0), _) => without_message(Outcome::without_run(Verdict::Accepted, "")),
@@ -221,11 +213,11 @@ fn not_compiled(task: &Task, report: &Report) -> Outcome {
         Some(LimitHit::Cancelled) => {
             return Outcome::without_run(Verdict::Cancelled, "cancelled while it was compiled");
         }
-        Some(LimitHit::Cpu | LimitHit::UpkeepCpu) => (
+        Some(LimitHit::Cpu) => (
             Reason::CpuTime,
             format!("took more than {} ms of CPU time", times.cpu_ms),
         ),
-        Some(LimitHit::Wall | LimitHit::UpkeepWall) => (
+        Some(LimitHit::Wall) => (
             Reason::WallTime,
             format!("took more than {} ms of wall-clock time", times.wall_ms),
         ),

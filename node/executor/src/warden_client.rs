@@ -94,6 +94,20 @@ impl Link {
         }
     }
 
+    /// Takes the streams of a machine's warden, which speaks another protocol once it is ready.
+    pub(crate) fn take_streams(
+        &mut self,
+    ) -> (
+        impl AsyncRead + Send + Unpin + use<>,
+        impl AsyncWrite + Send + Unpin + use<>,
+    ) {
+        self.buffer = Vec::new();
+        (
+            std::mem::replace(&mut self.reader, Box::pin(tokio::io::empty())),
+            std::mem::replace(&mut self.writer, Box::pin(tokio::io::sink())),
+        )
+    }
+
     /// Reads and drops everything that the warden still sends over a connection that it has replaced.
     pub(crate) fn drain(self) -> impl Future<Output = ()> + Send + 'static {
         // The buffers are released at once.
@@ -288,11 +302,6 @@ impl Link {
     /// Makes the warden delete the archive that it holds.
     pub(crate) async fn forget(&mut self) -> Result<(), SandboxError> {
         self.send(&Request::Forget).await
-    }
-
-    /// Makes the warden end the program that it keeps. [`clean`](Self::clean) must follow.
-    pub(crate) async fn end(&mut self) -> Result<(), SandboxError> {
-        self.send(&Request::End).await
     }
 
     async fn send(&mut self, request: &Request) -> Result<(), SandboxError> {

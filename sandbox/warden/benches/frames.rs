@@ -51,8 +51,6 @@ fn run(source: usize) -> Request {
         stdin_rest: 0,
         close_stdin: true,
         terminal: None,
-        keep: None,
-        upkeep: None,
         zygote: None,
         template: None,
     }))

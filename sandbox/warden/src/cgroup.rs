@@ -106,6 +106,11 @@ impl Cgroup {
         Some(nearly_full(memory.used()?, memory.limit))
     }
 
+    /// Returns the memory that cannot be reclaimed, in bytes.
+    pub(crate) fn memory_bytes(&self) -> Option<u64> {
+        self.memory.as_ref()?.used()
+    }
+
     /// Returns the memory that cannot be reclaimed, in bytes, if it clearly exceeds `expected`. The
     /// kernel sums its per-processor counters in batches, so a difference of up to a sixteenth of
     /// the limit means nothing.

@@ -160,16 +160,6 @@ fn open_folder(root: &Path, parts: &[CString]) -> Result<OwnedFd, Errno> {
     Ok(folder)
 }
 
-/// Removes a file or a link below `root`, if there is one that can be removed.
-pub(crate) fn remove_file(root: &Path, name: &str) {
-    let parts = parts(name.as_bytes()).unwrap_or_default();
-    if let Some((name, folders)) = parts.split_last()
-        && let Ok(folder) = open_folder(root, folders)
-    {
-        let _ = rustix::fs::unlinkat(&folder, name, AtFlags::empty());
-    }
-}
-
 /// Splits a name into its parts. Rejects every name that could lead out of the box.
 pub(crate) fn parts(name: &[u8]) -> Result<Vec<CString>, &'static str> {
     if name.is_empty() {

@@ -52,7 +52,12 @@ const MISSING: &[libc::c_long] = &[
     // clone
     libc::SYS_clone3,
     libc::SYS_io_uring_setup, libc::SYS_io_uring_enter, libc::SYS_io_uring_register,
-    // objects that exist without a process or a file
+];
+
+/// Calls for objects that exist without a process or a file, and so would outlive a job. They are
+/// missing too, except in a machine, which serves no one else afterwards.
+#[rustfmt::skip]
+const SHARED_OBJECTS: &[libc::c_long] = &[
     libc::SYS_shmget, libc::SYS_shmat, libc::SYS_shmctl, libc::SYS_shmdt,
     libc::SYS_semget, libc::SYS_semop, libc::SYS_semctl, libc::SYS_semtimedop,
     libc::SYS_msgget, libc::SYS_msgsnd, libc::SYS_msgrcv, libc::SYS_msgctl,
@@ -89,6 +94,9 @@ const SOCKET_TYPE: u64 = 0xf;
 const HUGE_MAP: libc::c_int = libc::MAP_HUGETLB;
 const HUGE_FILE: libc::c_uint = libc::MFD_HUGETLB;
 
+/// `FS_IOC_RESVSP`, `FS_IOC_RESVSP64` and `FS_IOC_ZERO_RANGE`, the older forms of `fallocate`.
+const RESERVING_IOCTLS: [u64; 3] = [0x4030_5828, 0x4030_582a, 0x4030_5839];
+
 /// The compiled filters, ready to be installed.
 #[derive(Debug)]
 pub(crate) struct Filter {
@@ -98,7 +106,82 @@ pub(crate) struct Filter {
 impl Filter {
     /// Builds the filters, for programs that may have a `network` or not.
     pub(crate) fn new(network: bool) -> Result<Self, seccompiler::Error> {
+        let other_family = argument(0, SeccompCmpOp::Ne, SOCKET_FAMILY.cast_unsigned().into())?;
+        let sockets = match network {
+            true => not_tcp(&other_family)?,
+            false => vec![rule(vec![other_family])?],
+        };
+        Self::build(
+            always(FORBIDDEN),
+            &[MISSING, SHARED_OBJECTS].concat(),
+            sockets,
+            network,
+        )
+    }
+
+    /// Builds the filters for a session's machine, which has loopback, and whose programs may be root.
+    pub(crate) fn of_machine() -> Result<Self, seccompiler::Error> {
+        let other_than = |index, values: &[libc::c_int]| {
+            values
+                .iter()
+                .map(|value| argument(index, SeccompCmpOp::Ne, value.cast_unsigned().into()))
+                .collect::<Result<Vec<_>, _>>()
+        };
+        let internet = [0, libc::IPPROTO_TCP, libc::IPPROTO_UDP];
+        // The C library asks netlink for the addresses of the machine.
+        let allowed = [
+            (libc::AF_UNIX, &[0, libc::AF_UNIX][..]),
+            (libc::AF_INET, &internet),
+            (libc::AF_INET6, &internet),
+            (
+                libc::AF_NETLINK,
+                &[libc::NETLINK_ROUTE, libc::NETLINK_SOCK_DIAG],
+            ),
+        ];
+        let mut sockets = vec![rule(other_than(0, &allowed.map(|(family, _)| family))?)?];
+        for (family, protocols) in allowed {
+            let mut conditions = other_than(2, protocols)?;
+            conditions.push(argument(
+                0,
+                SeccompCmpOp::Eq,
+                family.cast_unsigned().into(),
+            )?);
+            sockets.push(rule(conditions)?);
+        }
         let mut forbidden = always(FORBIDDEN);
+        // Root could otherwise take descriptors and memory away from the warden.
+        let sets_limit = SeccompCondition::new(2, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0)?;
+        forbidden.insert(
+            libc::SYS_prlimit64,
+            vec![rule(vec![argument(0, SeccompCmpOp::Ne, 0)?, sets_limit])?],
+        );
+        let mut filter = Self::build(forbidden, MISSING, sockets, true)?;
+        // Reserving space would fill the host's disk faster than the warden can notice. The C library
+        // writes zeros instead.
+        let reserves = argument(
+            1,
+            SeccompCmpOp::MaskedEq(libc::FALLOC_FL_PUNCH_HOLE.cast_unsigned().into()),
+            0,
+        )?;
+        let by_ioctl = RESERVING_IOCTLS
+            .iter()
+            .map(|request| rule(vec![argument(1, SeccompCmpOp::Eq, *request)?]));
+        let reserving = [
+            (libc::SYS_fallocate, vec![rule(vec![reserves])?]),
+            (libc::SYS_ioctl, by_ioctl.collect::<Result<_, _>>()?),
+        ];
+        filter
+            .programs
+            .push(program(reserving.into(), errno(Errno::OPNOTSUPP))?);
+        Ok(filter)
+    }
+
+    fn build(
+        mut forbidden: Rules,
+        missing: &[libc::c_long],
+        sockets: Vec<SeccompRule>,
+        network: bool,
+    ) -> Result<Self, seccompiler::Error> {
         let namespaces = NEW_NAMESPACES
             .iter()
             .map(|flag| {
@@ -109,11 +192,6 @@ impl Filter {
         forbidden.insert(libc::SYS_clone, namespaces);
 
         let other_family = argument(0, SeccompCmpOp::Ne, SOCKET_FAMILY.cast_unsigned().into())?;
-        let sockets = if network {
-            not_tcp(&other_family)?
-        } else {
-            vec![rule(vec![other_family.clone()])?]
-        };
         let sockets = BTreeMap::from([
             (libc::SYS_socket, sockets),
             (libc::SYS_socketpair, vec![rule(vec![other_family])?]),
@@ -132,7 +210,7 @@ impl Filter {
             #[cfg(target_arch = "x86_64")]
             no_x32(),
             program(forbidden, errno(Errno::PERM))?,
-            program(always(MISSING), errno(Errno::NOSYS))?,
+            program(always(missing), errno(Errno::NOSYS))?,
             program(sockets, errno(Errno::AFNOSUPPORT))?,
             program(huge, errno(Errno::NOMEM))?,
         ];
@@ -316,7 +394,7 @@ mod tests {
         for number in FORBIDDEN {
             assert_eq!(call(*number, 0, 0, 0), libc::EPERM, "call {number}");
         }
-        for number in MISSING {
+        for number in MISSING.iter().chain(SHARED_OBJECTS) {
             assert_eq!(call(*number, 0, 0, 0), libc::ENOSYS, "call {number}");
         }
     }

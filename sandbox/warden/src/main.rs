@@ -5,12 +5,15 @@
 //! call. As a plain child process (the `process` executor) it does the same as far as an ordinary
 //! process can: the job runs as the same user, and its processes are found by descent.
 //! [`quorun_warden::protocol`] describes its requests and events.
+//!
+//! The same program is the warden of a session, which works differently: see `machine`.
 
 mod archive;
 mod cgroup;
 mod environment;
 mod files;
 mod filter;
+mod machine;
 mod memory;
 mod options;
 mod output_reader;
@@ -24,7 +27,6 @@ mod stdin_file;
 mod step;
 mod template;
 mod terminal;
-mod upkeep;
 mod user;
 mod warden;
 mod zygote;
@@ -32,6 +34,9 @@ mod zygote;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    if let Some(code) = machine::main() {
+        return code;
+    }
     memory::return_large_blocks();
     if let Err(error) = socket::replace_stdio() {
         eprintln!("quorun-warden: connecting through the engine: {error}");

@@ -7,7 +7,8 @@ use std::path::PathBuf;
 use quorun_warden::protocol::network::NETWORK_OPTION;
 
 /// Search path of a step if the warden's environment has none.
-const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(crate) const DEFAULT_PATH: &str =
+    "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Lowest user id that a job gets.
 pub(crate) const FIRST_UID: u32 = 10_000;

@@ -31,11 +31,6 @@ impl OutputReader {
         self.fd.as_ref()
     }
 
-    /// Returns the stream, unless it has ended.
-    pub(crate) fn into_fd(self) -> Option<OwnedFd> {
-        self.fd
-    }
-
     pub(crate) fn truncated(&self) -> bool {
         self.total > self.cap
     }

@@ -37,8 +37,6 @@ pub(crate) struct Reaped {
 pub(crate) enum Reap {
     /// This process has ended.
     One(Reaped),
-    /// This process has stopped.
-    Stopped(i32),
     /// No child has ended yet.
     Later,
     /// There are no children. All processes of a job descend from the warden, and orphans become
@@ -46,20 +44,13 @@ pub(crate) enum Reap {
     Nobody,
 }
 
-/// Reaps one child that has ended, or reports one that has stopped.
+/// Reaps one child that has ended.
 pub(crate) fn reap() -> io::Result<Reap> {
     let mut status = 0;
     // SAFETY: an all-zero rusage is a valid value, because it consists of integers.
     let mut usage: libc::rusage = unsafe { std::mem::zeroed() };
     // SAFETY: both pointers are to live values of the types that wait4 fills.
-    let pid = unsafe {
-        libc::wait4(
-            -1,
-            &raw mut status,
-            libc::WNOHANG | libc::WUNTRACED,
-            &raw mut usage,
-        )
-    };
+    let pid = unsafe { libc::wait4(-1, &raw mut status, libc::WNOHANG, &raw mut usage) };
     match pid {
         0 => Ok(Reap::Later),
         -1 => match io::Error::last_os_error() {
@@ -67,7 +58,6 @@ pub(crate) fn reap() -> io::Result<Reap> {
             error if error.kind() == io::ErrorKind::Interrupted => Ok(Reap::Later),
             error => Err(error),
         },
-        pid if libc::WIFSTOPPED(status) => Ok(Reap::Stopped(pid)),
         pid => Ok(Reap::One(Reaped {
             pid,
             exit_code: libc::WIFEXITED(status).then(|| libc::WEXITSTATUS(status)),
@@ -116,14 +106,6 @@ pub(crate) fn memory_bytes(pid: Option<Pid>) -> u64 {
     resident.saturating_sub(of_files) * setting(libc::_SC_PAGESIZE)
 }
 
-/// Returns the largest resident memory that a process has had, in KiB, or 0 if it cannot be read.
-pub(crate) fn peak_kb(pid: Pid) -> u64 {
-    let status = read_kernel_file(&format!("/proc/{pid}/status"));
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let peak = peak.and_then(|peak| peak.trim().strip_suffix(" kB")?.parse().ok());
-    peak.unwrap_or_default()
-}
-
 /// Returns the CPU time that a process has used, in microseconds, or 0 if it cannot be read.
 pub(crate) fn cpu_us_of(pid: Pid) -> u64 {
     let mut clock = 0;
@@ -163,21 +145,14 @@ pub(crate) fn end_all(contained: bool) -> io::Result<()> {
     }
 }
 
-/// Kills every process of the job that can be found now. Outside a container the caller must repeat
-/// the call until none is left.
+/// Kills every process of the job that can be found now. In a container that is every process but
+/// this one, at once and without a race, because the kernel allows no fork meanwhile. Otherwise it
+/// is all descendants and their groups, and the caller must repeat the call until none is left.
 pub(crate) fn kill_all(contained: bool) {
-    signal_all(contained, Signal::KILL);
-}
-
-/// Sends a signal to every process of the job that can be found now. In a container that is every
-/// process but this one, at once and without a race, because the kernel allows no fork meanwhile.
-/// Otherwise it is all descendants, and for `SIGKILL` their groups as well. Other signals must reach each
-/// process once: a program that has been continued may stop again at once.
-pub(crate) fn signal_all(contained: bool, signal: Signal) {
     if contained && std::process::id() == 1 {
         // SAFETY: PID 1 of a PID namespace reaches only that namespace, and never itself.
         unsafe {
-            libc::kill(-1, signal.as_raw());
+            libc::kill(-1, libc::SIGKILL);
         }
         return;
     }
@@ -188,11 +163,10 @@ pub(crate) fn signal_all(contained: bool, signal: Signal) {
         };
         if let Some(group) = Stat::read(pid).and_then(|stat| Pid::from_raw(stat.group))
             && group != own_group
-            && signal == Signal::KILL
         {
-            let _ = rustix::process::kill_process_group(group, signal);
+            let _ = rustix::process::kill_process_group(group, Signal::KILL);
         }
-        let _ = rustix::process::kill_process(target, signal);
+        let _ = rustix::process::kill_process(target, Signal::KILL);
     }
 }
 
@@ -265,7 +239,7 @@ fn all_pids() -> io::Result<Vec<i32>> {
 }
 
 /// Returns all living processes that descend from this one.
-fn descendants() -> Vec<i32> {
+pub(crate) fn descendants() -> Vec<i32> {
     let own = std::process::id().cast_signed();
     let mut found = Vec::new();
     let mut waiting = vec![own];

@@ -26,10 +26,6 @@
 //! ← Clean                       every writable folder is empty: the next Run may come
 //! ```
 //!
-//! A program of a run with [`Run::keep`] can stop instead of ending. [`Done`](Event::Done) says so, and
-//! is the last event then. The next request continues the program ([`Program::Kept`]), or ends it
-//! ([`Request::End`]).
-//!
 //! A job with several test cases consists of several runs. The first run brings the source,
 //! compiles it and makes the warden keep an archive of the box. Each further run starts from that
 //! archive, in a wiped box and as another user. The expected output of the test cases is never sent
@@ -43,8 +39,10 @@
 //!
 //! If the sandbox has a [`network`], both sides also send [`Traffic`] at any time during a run.
 
+pub mod channels;
 mod frame;
 pub mod handover;
+pub mod machine;
 pub mod network;
 
 use std::fmt;
@@ -55,7 +53,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 12;
+pub const VERSION: u32 = 13;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -83,8 +81,6 @@ pub enum Request {
     Fetch,
     /// Drop the archive that the warden keeps. Allowed only between two runs.
     Forget,
-    /// End the program that has been kept, and clean up after it. The answer is [`Event::Clean`].
-    End,
     /// Send a part of the files that the warden has asked for ([`Event::Wanted`]). Parts do not cross
     /// the end of a file.
     Part {
@@ -127,9 +123,6 @@ pub enum Program {
     /// Like [`Self::Held`], but the warden drops the archive once the box is filled, so that it
     /// does not count into the program's memory.
     Loaded,
-    /// The box of the program that has been kept, with these files in addition. They replace those
-    /// with the same names. The program continues.
-    Kept(Vec<File>),
 }
 
 /// A run: one execution of one program.
@@ -162,37 +155,12 @@ pub struct Run {
     /// Size of the terminal that replaces the pipes of the program's stdin, stdout and stderr. All
     /// output then arrives as stdout, and the end of stdin is a control-D.
     pub terminal: Option<WindowSize>,
-    /// Name of a file in the box with which the program can ask to be kept. It writes its exit code
-    /// there, the number of seconds for which it wants to be kept, and its [`Report::worth`],
-    /// with blanks between them. Then it sends itself `SIGSTOP`. The run ends as if
-    /// the program had ended, and all of its processes stay stopped.
-    pub keep: Option<String>,
-    /// Time that the program has beyond its limits.
-    pub upkeep: Option<Upkeep>,
     /// Interpreter to start after this run. This run may itself use the interpreter that waits, if
     /// that was started for exactly [`Self::run`]. With `None` it does neither.
     pub zygote: Option<Zygote>,
     /// Interpreter to fork the program from. With `None`, or if that fails, [`Self::run`] is
     /// executed.
     pub template: Option<Template>,
-}
-
-/// Time in which the kernel of a session restores and saves its state. It does not count towards the
-/// time limits of the run, but is part of the measurements.
-///
-/// A new program begins in its upkeep, and a kept one outside of it. It changes over by writing
-/// `upkeep` or `program` to [`Self::file`] and sending itself `SIGSTOP`. The warden lets it continue.
-///
-/// At a time limit, the program's process group gets `SIGXCPU` first. If the program then begins its
-/// upkeep at once, it can still save. The run is reported with that limit in any case.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Upkeep {
-    /// Name of the file in the box. It is also that of [`Run::keep`].
-    pub file: String,
-    /// Maximum CPU time of all upkeep in the run, in microseconds.
-    pub cpu_us: u64,
-    /// Maximum wall-clock time of all upkeep in the run, in microseconds.
-    pub wall_us: u64,
 }
 
 /// Files in the box that the node wants after the program has ended, however it ended.
@@ -518,10 +486,6 @@ pub struct Report {
     pub limit: Option<LimitHit>,
     /// Reason why the program could not be started.
     pub start_error: Option<StartError>,
-    /// Number of seconds for which the program wants to be kept, if it has stopped ([`Run::keep`]).
-    pub keep_s: Option<u32>,
-    /// Number by which that program says how much would be lost with it.
-    pub worth: u8,
 }
 
 /// Reason for which a step was ended early.
@@ -540,10 +504,6 @@ pub enum LimitHit {
     Processes,
     /// More than [`network::MAX_SOCKETS`].
     Sockets,
-    /// CPU time of the [`Upkeep`].
-    UpkeepCpu,
-    /// Wall-clock time of the [`Upkeep`].
-    UpkeepWall,
     /// Not a limit: the node sent [`Request::Kill`].
     Cancelled,
 }

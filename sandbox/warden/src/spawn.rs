@@ -26,14 +26,6 @@ pub(crate) use streams::{high, high_pipe};
 /// Limit that no program reaches, in microseconds.
 pub(crate) const UNLIMITED_CPU_US: u64 = u64::MAX / 4;
 
-/// Returns a step for a program that can outlive its run, or has an upkeep. The kernel would count all of
-/// its processor time.
-pub(crate) fn lasting(step: &Step) -> Step {
-    let mut step = step.clone();
-    step.limits.cpu_us = UNLIMITED_CPU_US;
-    step
-}
-
 /// User name that programs find in their environment.
 const USER_NAME: &[u8] = b"quorun";
 

@@ -12,7 +12,6 @@ use crate::processes::{self, Reaped};
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
 use crate::terminal;
-use crate::upkeep::{Clock, Times};
 
 /// Interval at which the processes are sampled if the cgroup cannot measure them.
 const SAMPLE_EVERY: Duration = Duration::from_millis(20);
@@ -65,15 +64,6 @@ impl Meters {
             .is_some_and(|own| own.as_raw_nonzero().get() == pid)
     }
 
-    /// Returns the CPU time of all other processes so far, in microseconds.
-    pub(crate) fn job_cpu_us(&self) -> u64 {
-        let all = self.cgroup.cpu_us().filter(|_| self.contained);
-        all.map_or_else(
-            || processes::sample().cpu_us,
-            |all| all.saturating_sub(self.own_cpu_us()),
-        )
-    }
-
     /// Returns the CPU time of the warden and its template, in microseconds.
     fn own_cpu_us(&self) -> u64 {
         processes::own_cpu_us() + self.template.map_or(0, processes::cpu_us_of)
@@ -89,8 +79,6 @@ pub(crate) struct RunningStep {
     pub(crate) stderr: OutputReader,
     terminal: Option<OwnedFd>,
     limits: Limits,
-    /// Replaces the times of `limits` if the program has an upkeep.
-    clock: Option<Clock>,
     main: Pid,
     started: Instant,
     /// Values of the counters before the step.
@@ -106,8 +94,6 @@ pub(crate) struct RunningStep {
     peak_kb: u64,
     /// Exit status of the first process, and the time from its start to its end.
     ended: Option<(Reaped, Duration)>,
-    /// Request of the program to be kept, if it has stopped instead of ending.
-    keep: Option<KeepRequest>,
     limit: Option<LimitHit>,
     killing: Option<Instant>,
     /// `true` if the template was killed with the step's processes.
@@ -121,7 +107,6 @@ impl RunningStep {
     pub(crate) fn new(
         kind: StepKind,
         limits: Limits,
-        clock: Option<Clock>,
         program: Started,
         counters: &StartCounters,
         meters: &Meters,
@@ -134,7 +119,6 @@ impl RunningStep {
             stderr: OutputReader::new(program.stderr, limits.stderr_bytes),
             terminal: program.terminal,
             limits,
-            clock,
             main: program.pid,
             started: counters.started,
             cgroup_cpu_us: counters.cgroup_cpu_us,
@@ -145,7 +129,6 @@ impl RunningStep {
             reaped_cpu_us: 0,
             peak_kb: 0,
             ended: None,
-            keep: None,
             limit: None,
             killing: None,
             template_killed: false,
@@ -180,83 +163,13 @@ impl RunningStep {
     }
 
     /// Returns `true` if this is the step's first process.
-    pub(crate) fn is_main(&self, pid: i32) -> bool {
+    fn is_main(&self, pid: i32) -> bool {
         pid == self.main.as_raw_nonzero().get()
     }
 
-    /// Ends the step although its processes still exist. All of them have been stopped.
-    pub(crate) fn keep(&mut self, request: KeepRequest, meters: &Meters) {
-        if self.killing.is_some() {
-            return;
-        }
-        if self.cgroup_cpu(meters).is_none() {
-            self.reaped_cpu_us += processes::sample().cpu_us;
-        }
-        let reaped = Reaped {
-            pid: self.main.as_raw_nonzero().get(),
-            exit_code: Some(request.exit_code),
-            signal: None,
-            cpu_us: 0,
-            memory_kb: 0,
-        };
-        self.peak_kb = self.peak_kb.max(processes::peak_kb(self.main));
-        self.ended = Some((reaped, self.started.elapsed()));
-        self.keep = Some(request);
-    }
-
-    /// Begins or ends the upkeep of a program that has stopped for this, and lets it continue.
-    pub(crate) fn switch(&mut self, is_upkeep: bool, meters: &Meters) {
-        let now = Times {
-            cpu_us: self
-                .cgroup_cpu(meters)
-                .unwrap_or_else(|| self.processes_cpu(processes::sample().cpu_us)),
-            wall_us: microseconds(self.started.elapsed()),
-        };
-        if let (Some(clock), None) = (&mut self.clock, self.killing) {
-            clock.switch(is_upkeep, now);
-            // The limits may be nearer than they were.
-            self.next_check = self.next_check.min(Instant::now() + CPU_CHECK_AT_LEAST);
-            // It may have been killed meanwhile.
-            let _ = rustix::process::kill_process(self.main, Signal::CONT);
-        }
-    }
-
-    fn time_limits(&self) -> Times {
-        let own = || Times::of(&self.limits);
-        self.clock.as_ref().map_or_else(own, Clock::limits)
-    }
-
-    /// Ends the step at a time limit, unless its program gets a warning first.
-    fn reach(&mut self, limit: LimitHit, meters: &Meters) {
-        match self.clock.as_mut().map_or(Some(limit), |c| c.reach(limit)) {
-            Some(limit) => self.stop(limit, meters),
-            None => self.signal(libc::SIGXCPU),
-        }
-    }
-
-    /// Returns the program if it has stopped instead of ending.
-    pub(crate) fn into_kept(self) -> Option<Started> {
-        self.keep?;
-        // The counters of the cgroup need no such correction.
-        let is_sampled = self.cgroup_cpu_us.is_none();
-        Some(Started {
-            pid: self.main,
-            cpu_us: if is_sampled {
-                processes::sample().cpu_us
-            } else {
-                0
-            },
-            inherited_kb: self.inherited_kb,
-            stdin: None,
-            stdout: self.stdout.into_fd()?,
-            stderr: self.stderr.into_fd()?,
-            terminal: self.terminal,
-        })
-    }
-
-    /// Returns `true` if no process of the step is left, or if all have been stopped.
+    /// Returns `true` if no process of the step is left.
     pub(crate) fn is_over(&self) -> bool {
-        self.gone || self.keep.is_some()
+        self.gone
     }
 
     /// Returns `true` if killed processes have not ended in time.
@@ -270,10 +183,8 @@ impl RunningStep {
         if self.killing.is_none() {
             // The kernel does not always kill a program that has nearly filled its memory. Such a
             // program spends its time on reloading pages that the kernel has reclaimed.
-            let starved = matches!(
-                limit,
-                LimitHit::Cpu | LimitHit::Wall | LimitHit::UpkeepCpu | LimitHit::UpkeepWall
-            ) && meters.cgroup.is_nearly_full() == Some(true);
+            let starved = matches!(limit, LimitHit::Cpu | LimitHit::Wall)
+                && meters.cgroup.is_nearly_full() == Some(true);
             self.limit = Some(if starved { LimitHit::Memory } else { limit });
             self.kill(meters);
         }
@@ -331,10 +242,9 @@ impl RunningStep {
             }
             return;
         }
-        let limits = self.time_limits();
-        let deadline = self.started + Duration::from_micros(limits.wall_us);
+        let deadline = self.started + Duration::from_micros(self.limits.wall_us);
         if now >= deadline {
-            return self.reach(LimitHit::Wall, meters);
+            return self.stop(LimitHit::Wall, meters);
         }
         if self.has_printed_too_much() {
             return self.stop(LimitHit::Output, meters);
@@ -366,8 +276,13 @@ impl RunningStep {
         let used = self
             .cgroup_cpu(meters)
             .unwrap_or_else(|| self.processes_cpu(sample.cpu_us));
-        let Some(rest) = limits.cpu_us.checked_sub(used).filter(|rest| *rest > 0) else {
-            return self.reach(LimitHit::Cpu, meters);
+        let Some(rest) = self
+            .limits
+            .cpu_us
+            .checked_sub(used)
+            .filter(|rest| *rest > 0)
+        else {
+            return self.stop(LimitHit::Cpu, meters);
         };
         // The limit cannot be reached before all processors together have used up the rest.
         let earliest = Duration::from_micros(rest) / meters.processors.max(1);
@@ -407,12 +322,7 @@ impl RunningStep {
         let cpu_us = self
             .cgroup_cpu(meters)
             .unwrap_or_else(|| self.processes_cpu(0));
-        let overrun = self.clock.as_ref().and_then(Clock::overrun);
         let (wall_us, exit_code, signal) = match &self.ended {
-            // The code has been ended, although the program went on to save.
-            Some((main, wall)) if overrun.is_some() => {
-                (*wall, None, main.signal.or(Some(libc::SIGXCPU)))
-            }
             Some((main, wall)) => (*wall, main.exit_code, main.signal),
             None => (self.started.elapsed(), None, None),
         };
@@ -423,7 +333,9 @@ impl RunningStep {
             _ if self.killed_for_memory(meters) => Some(LimitHit::Memory),
             Some(limit) => Some(limit),
             None if self.has_printed_too_much() => Some(LimitHit::Output),
-            None => overrun.or(Times { cpu_us, wall_us }.over(self.time_limits())),
+            None if cpu_us > self.limits.cpu_us => Some(LimitHit::Cpu),
+            None if wall_us > self.limits.wall_us => Some(LimitHit::Wall),
+            None => None,
         };
         Report {
             exit_code,
@@ -437,8 +349,6 @@ impl RunningStep {
             stderr_truncated: self.stderr.truncated(),
             limit,
             start_error: None,
-            keep_s: self.keep.map(|keep| keep.seconds),
-            worth: self.keep.map_or(0, |keep| keep.worth),
         }
     }
 }
@@ -468,47 +378,6 @@ impl StartCounters {
             oom_kills: oom,
             own_cpu_us: meters.own_cpu_us(),
             started: Instant::now(),
-        }
-    }
-}
-
-/// Request of a program to be kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct KeepRequest {
-    pub(crate) exit_code: i32,
-    /// Time for which it wants to be kept.
-    pub(crate) seconds: u32,
-    /// See [`Report::worth`].
-    pub(crate) worth: u8,
-}
-
-impl KeepRequest {
-    /// Reads the fields in their order, with blanks between them.
-    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
-        let (exit_code, rest) = std::str::from_utf8(text).ok()?.trim().split_once(' ')?;
-        let (seconds, worth) = rest.split_once(' ')?;
-        Some(Self {
-            exit_code: exit_code.parse().ok()?,
-            seconds: seconds.parse().ok()?,
-            worth: worth.parse().ok()?,
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn request_has_exit_code_and_seconds() {
-        let request = KeepRequest {
-            exit_code: 3,
-            seconds: 60,
-            worth: 1,
-        };
-        assert_eq!(KeepRequest::parse(b"3 60 1\n"), Some(request));
-        for other in [&b""[..], b"3 60", b"3 -1 0", b"3 4 0 5", b"\xff 1 0"] {
-            assert_eq!(KeepRequest::parse(other), None);
         }
     }
 }

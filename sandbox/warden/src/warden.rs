@@ -5,7 +5,6 @@ mod archives;
 mod arriving;
 mod cleanup;
 mod collect;
-mod kept;
 mod network;
 mod out_queue;
 mod run;
@@ -34,7 +33,6 @@ use crate::options::Options;
 use crate::pattern;
 use crate::processes::{self, Reap};
 use crate::remains::InitialResources;
-use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::StdinFile;
 use crate::step::{Meters, RunningStep};
@@ -44,7 +42,6 @@ use crate::user::User;
 use crate::zygote::WaitingZygote;
 
 use arriving::Arriving;
-use kept::Kept;
 use network::Network;
 use out_queue::{OUT_HIGH, OutQueue};
 
@@ -74,8 +71,6 @@ pub(crate) struct Warden {
     sending: Option<u64>,
     /// `true` while the archive is being loaded, so that the next part continues it.
     loading: bool,
-    /// Program that waits for its next run. There is none while a job runs.
-    kept: Option<Kept>,
     /// Interpreter that waits for the next run. There is none while a job runs.
     zygote: Option<WaitingZygote>,
     /// Interpreter to start when there is nothing else to do.
@@ -119,11 +114,6 @@ struct Job {
     /// Input for the run step.
     stdin: StdinBuffer,
     active: Option<RunningStep>,
-    /// Name of the file with which the program asks to be kept.
-    keep: Option<String>,
-    upkeep: Option<protocol::Upkeep>,
-    /// Program that becomes the run step, because it has been kept or is to be kept.
-    kept: Option<Started>,
     /// Interpreter that becomes the run step.
     zygote: Option<WaitingZygote>,
     /// `true` if the run step is forked from the template.
@@ -216,7 +206,6 @@ impl Warden {
             held: None,
             sending: None,
             loading: false,
-            kept: None,
             zygote: None,
             next_zygote: None,
             no_zygotes: false,
@@ -262,7 +251,6 @@ impl Warden {
             self.report_input_taken()?;
             self.send_archive()?;
             self.out.flush()?;
-            self.check_kept()?;
             self.start_zygote()?;
             self.maintain_template()?;
         }
@@ -274,7 +262,7 @@ impl Warden {
         let deadline = Instant::now() + END_PATIENCE;
         while Instant::now() < deadline {
             match processes::reap() {
-                Ok(Reap::One(_) | Reap::Stopped(_)) => {}
+                Ok(Reap::One(_)) => {}
                 Ok(Reap::Later) => {
                     processes::kill_all(self.options.contained);
                     std::thread::sleep(Duration::from_millis(1));
@@ -324,10 +312,7 @@ impl Warden {
         }
         let next = match active {
             Some(active) => Some(active.next_check()),
-            None => match &self.kept {
-                Some(kept) => Some(kept.next_check),
-                None => self.template_to_maintain().and_then(Template::expires),
-            },
+            None => self.template_to_maintain().and_then(Template::expires),
         };
         let next = next.into_iter().chain(self.out.due_later(now)).min();
         let timeout = next.map(|next| {
@@ -401,7 +386,6 @@ impl Warden {
 
     fn handle(&mut self, request: Request) -> io::Result<()> {
         match (request, &mut self.job) {
-            (Request::End, None) => self.end_kept(),
             (Request::Run(run), None) => self.start(*run),
             (Request::Load { data }, None) => self.load_archive(&data),
             (Request::Fetch, None) => {
@@ -413,11 +397,7 @@ impl Warden {
                 Ok(())
             }
             (
-                Request::Run(_)
-                | Request::Load { .. }
-                | Request::Fetch
-                | Request::Forget
-                | Request::End,
+                Request::Run(_) | Request::Load { .. } | Request::Fetch | Request::Forget,
                 Some(_),
             ) => Err(io::Error::other(
                 "told during a run what belongs between two",

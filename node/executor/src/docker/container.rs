@@ -9,7 +9,7 @@ use bollard::models::{
 };
 use quorun_warden::protocol::{self, network::NETWORK_OPTION};
 
-use super::volume::{WARDEN_NAME, warden_mount};
+use super::volume::{Volume, WARDEN_NAME};
 use super::{Docker, LABEL_CLUSTER, LABEL_INCARNATION, LABEL_NODE, WARDEN_FOLDER};
 use crate::backend_types::SandboxKey;
 use crate::task;
@@ -96,7 +96,7 @@ impl Docker {
                 // process pools need them.
                 ("/dev/shm".into(), shm),
             ])),
-            mounts: Some(vec![warden_mount(true)]),
+            mounts: Some(vec![Volume::Jobs.mount(true)]),
             log_config: Some(HostConfigLogConfig {
                 typ: Some("none".into()),
                 config: None,

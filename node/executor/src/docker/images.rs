@@ -1,13 +1,41 @@
 //! Images of the container engine.
 
 use bollard::errors::Error as DockerError;
-use bollard::query_parameters::CreateImageOptionsBuilder;
+use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
 use futures::StreamExt;
 
 use super::{Docker, PING_TIMEOUT, describe};
 use crate::backend_types::{Image, Presence};
 
 impl Docker {
+    /// Returns the size of an image with all its layers, in bytes, or 0 if it is unknown.
+    pub(crate) async fn image_size(&self, name: &str) -> u64 {
+        let found = async { self.client().await?.inspect_image(name).await };
+        found
+            .await
+            .ok()
+            .and_then(|image| image.size)
+            .map_or(0, i64::unsigned_abs)
+    }
+
+    /// Removes an image, and returns whether it is gone. The engine keeps one that a container uses.
+    pub(crate) async fn remove_image(&self, name: &str) -> bool {
+        let removed = async {
+            self.client()
+                .await?
+                .remove_image(name, None::<RemoveImageOptions>, None)
+                .await
+        };
+        matches!(
+            removed.await,
+            Ok(_)
+                | Err(DockerError::DockerResponseServerError {
+                    status_code: 404,
+                    ..
+                })
+        )
+    }
+
     /// Returns whether the engine has an image.
     pub(crate) async fn image(&self, name: &str) -> Presence {
         let asked = async {

@@ -19,7 +19,7 @@ use quorun_warden::protocol::{SOCKET_VARIABLE, handover};
 use tokio::io::AsyncReadExt;
 use tokio::net::{UnixListener, UnixStream};
 
-use super::volume::volume_name;
+use super::volume::Volume;
 use super::{Docker, WARDEN_FOLDER};
 
 /// Mount point of the shared volume in a node's container.
@@ -57,7 +57,7 @@ impl SharedFolder {
                 volume: Some(volume.to_owned()),
             });
         }
-        let volume = client.inspect_volume(&volume_name()).await.ok()?;
+        let volume = client.inspect_volume(&Volume::Jobs.name()).await.ok()?;
         let path = Path::new(&volume.mountpoint);
         path.is_dir().then(|| Self {
             path: path.join("node"),

@@ -14,7 +14,7 @@ use futures::TryStreamExt;
 
 use super::removal::remove_container;
 use super::{Docker, WARDEN_FOLDER};
-use crate::warden;
+use crate::{kernel, warden};
 
 /// Time that another node has to fill the volume before its helper container is considered
 /// abandoned.
@@ -34,22 +34,24 @@ impl Docker {
         &self,
         client: &bollard::Docker,
         image: &str,
+        volume: Volume,
     ) -> Result<(), DockerError> {
-        let mut filled = self.volume.lock().await;
+        let mut filled = self.filled.lock().await;
+        let filled = &mut filled[volume as usize];
         if *filled {
             return Ok(());
         }
-        let helper = self.create_helper(client, image).await?;
+        let helper = self.create_helper(client, image, volume).await?;
         let result = async {
             if !holds_warden(client, &helper).await {
                 let options = UploadToContainerOptionsBuilder::default()
                     .path(WARDEN_FOLDER)
                     .build();
-                let body = bollard::body_full(warden_archive()?);
+                let body = bollard::body_full(warden_archive(volume)?);
                 client
                     .upload_to_container(&helper, Some(options), body)
                     .await?;
-                tracing::info!(volume = volume_name(), "put the warden into its volume");
+                tracing::info!(volume = volume.name(), "put the warden into its volume");
             }
             Ok(())
         }
@@ -63,6 +65,7 @@ impl Docker {
         &self,
         client: &bollard::Docker,
         image: &str,
+        volume: Volume,
     ) -> Result<String, DockerError> {
         let name = format!("quorun-warden-helper-{}", *warden::HASH);
         let body = ContainerCreateBody {
@@ -72,7 +75,7 @@ impl Docker {
             labels: Some(self.container_labels()),
             host_config: Some(HostConfig {
                 network_mode: Some("none".into()),
-                mounts: Some(vec![warden_mount(false)]),
+                mounts: Some(vec![volume.mount(false)]),
                 ..HostConfig::default()
             }),
             ..ContainerCreateBody::default()
@@ -98,32 +101,52 @@ impl Docker {
     }
 }
 
-pub(super) fn volume_name() -> String {
-    format!("quorun-warden-{}", *warden::HASH)
+/// A volume with the warden.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Volume {
+    /// That of jobs, which can also hold their sockets.
+    Jobs,
+    /// That of sessions, which also has the kernel.
+    Machines,
 }
 
-pub(super) fn warden_mount(read_only: bool) -> Mount {
-    Mount {
-        target: Some(WARDEN_FOLDER.into()),
-        source: Some(volume_name()),
-        typ: Some(MountType::VOLUME),
-        read_only: Some(read_only),
-        volume_options: Some(MountVolumeOptions {
-            no_copy: Some(true),
-            ..MountVolumeOptions::default()
-        }),
-        ..Mount::default()
+impl Volume {
+    pub(super) fn name(self) -> String {
+        let ending = if self == Self::Machines {
+            "-sessions"
+        } else {
+            ""
+        };
+        format!("quorun-warden-{}{ending}", *warden::HASH)
+    }
+
+    pub(super) fn mount(self, read_only: bool) -> Mount {
+        Mount {
+            target: Some(WARDEN_FOLDER.into()),
+            source: Some(self.name()),
+            typ: Some(MountType::VOLUME),
+            read_only: Some(read_only),
+            volume_options: Some(MountVolumeOptions {
+                no_copy: Some(true),
+                ..MountVolumeOptions::default()
+            }),
+            ..Mount::default()
+        }
     }
 }
 
 /// Returns the warden as a tar archive, the format in which the engine accepts files.
-fn warden_archive() -> io::Result<Bytes> {
-    let mut header = tar::Header::new_gnu();
-    header.set_size(warden::PROGRAM.len() as u64);
-    header.set_mode(0o755);
-    header.set_entry_type(tar::EntryType::Regular);
+fn warden_archive(volume: Volume) -> io::Result<Bytes> {
     let mut archive = tar::Builder::new(Vec::new());
-    archive.append_data(&mut header, WARDEN_NAME, warden::PROGRAM)?;
+    // The warden comes last, so a volume that has it is complete.
+    let kernel = kernel::beside_warden().filter(|_| volume == Volume::Machines);
+    for (name, content) in kernel.chain([(WARDEN_NAME.to_owned(), warden::PROGRAM)]) {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(content.len() as u64);
+        header.set_mode(0o755);
+        header.set_entry_type(tar::EntryType::Regular);
+        archive.append_data(&mut header, name, content)?;
+    }
     archive.into_inner().map(Bytes::from)
 }
 

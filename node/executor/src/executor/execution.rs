@@ -64,19 +64,8 @@ impl Executor {
                 return Ok(noop::result());
             }
             let mut task = task;
-            // Most runs of a session do not need the files that it has saved.
-            let _turn = if task.spec.session.is_some() {
-                if !task.spec.interactive {
-                    io.input.close_stdin();
-                }
-                cancel
-                    .run_until_cancelled(self.sessions.begin(&mut task))
-                    .await
-            } else {
-                let added = task.files.add_small_sources(&mut task.spec).await;
-                added.map_err(|reason| Unavailable { reason })?;
-                None
-            };
+            let added = task.files.add_small_sources(&mut task.spec).await;
+            added.map_err(|reason| Unavailable { reason })?;
             if let Err(message) = harness::install(&mut task) {
                 let outcome = Outcome::failed(Party::Program.failed(Reason::NotStarted), message);
                 let output = Output::default();
@@ -206,23 +195,11 @@ impl Executor {
         helpers: Helpers<'a>,
     ) -> RunResult {
         let (task, cancel) = (cases.task(), cases.over());
-        let mut ended = None;
-        let waiting = match first {
-            true => self.sessions.take(task, &mut ended),
-            false => None,
-        };
-        if let Some(ended) = ended {
-            self.sandboxes.end(ended);
-        }
-        let (lease, program) = match waiting {
-            Some((lease, left)) => (lease, JobProgram::new(task, None, None).continuing(left)),
-            None => match self.sandboxes.prepare(task, first, cancel).await {
-                Ok(prepared) => prepared,
-                Err(run_result) => return run_result,
-            },
+        let (lease, program) = match self.sandboxes.prepare(task, first, cancel).await {
+            Ok(prepared) => prepared,
+            Err(run_result) => return run_result,
         };
         let program = program
-            .kept_by(self.sessions.keeps(task))
             .with_zygotes(self.zygotes.as_deref())
             .with_templates(self.forks.as_deref());
         let job_run = JobRun::new(task, program, cases, helpers);
@@ -243,23 +220,13 @@ impl Executor {
         loop {
             let sandbox = lease.id().to_owned();
             tracing::debug!(job = %task.job, attempt = task.attempt, sandbox, "running");
-            if !job_run.program().continues() {
-                lease.count_job();
-            }
+            lease.count_job();
             let Some(link) = lease.link() else {
                 return RunResult::Retry("the sandbox has gone".into());
             };
             match job_run.run_remaining(link, judge, input, cancel).await {
                 Ok(NextStep::Finished(result)) => {
-                    match job_run.program().keep() {
-                        None => self.sandboxes.release(lease, job_run.program()),
-                        Some(keep) => {
-                            let files = &result.output.files;
-                            if let Some(ended) = self.sessions.put(task, files, keep, lease) {
-                                self.sandboxes.end(ended);
-                            }
-                        }
-                    }
+                    self.sandboxes.release(lease, job_run.program());
                     return RunResult::Finished(result);
                 }
                 Ok(NextStep::FreshSandbox) => lease.discard(job_run.program().discard()),

@@ -52,21 +52,6 @@ impl Lease {
         }
     }
 
-    /// Takes the sandbox out of the pool until [`take_back`](Self::take_back).
-    pub(crate) fn set_aside(&mut self) {
-        if let Some(sandbox) = &mut self.sandbox {
-            self.pool.state().set_aside(sandbox, Instant::now());
-        }
-        self.pool.shared.work.notify_one();
-    }
-
-    /// Makes the sandbox one of the pool again.
-    pub(crate) fn take_back(&mut self) {
-        if let Some(sandbox) = &mut self.sandbox {
-            self.pool.state().take_back(sandbox);
-        }
-    }
-
     /// Returns a clean sandbox to the pool.
     pub(crate) fn return_to_pool(mut self) {
         let Some(sandbox) = self.sandbox.take() else {

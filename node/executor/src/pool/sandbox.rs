@@ -40,8 +40,6 @@ pub(crate) struct Sandbox {
     pub(super) leaving: bool,
     /// The sandbox's job counts as demand for sandboxes that are available to everybody.
     pub(super) counted: bool,
-    /// The sandbox waits for a session, and does not count as one of the pool.
-    pub(super) aside: bool,
     pub(super) idle_since: Instant,
 }
 
@@ -55,7 +53,6 @@ impl Sandbox {
             retiring: false,
             leaving: false,
             counted: false,
-            aside: false,
             idle_since: now,
         }
     }

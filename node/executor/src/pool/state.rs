@@ -75,7 +75,7 @@ pub(crate) enum Decision {
 /// State of the pool. It has the following invariants:
 ///
 /// - The number of sandboxes, including those being created, does not grow beyond the configured
-///   `capacity`. Sandboxes that wait for a session are not counted.
+///   `capacity`.
 /// - A sandbox runs the jobs of only one [`Owner`].
 /// - The idle sandboxes are sorted by their last use, the most recent one last.
 #[derive(Debug, Default)]
@@ -364,21 +364,6 @@ impl PoolState {
         self.returned(&mut sandbox, now);
         self.count(reason);
         sandbox.handle
-    }
-
-    /// Takes a busy sandbox out of the pool for as long as it waits for a session.
-    pub(crate) fn set_aside(&mut self, sandbox: &mut Sandbox, now: Instant) {
-        self.returned(sandbox, now);
-        sandbox.aside = true;
-    }
-
-    /// Undoes [`set_aside`](Self::set_aside).
-    pub(crate) fn take_back(&mut self, sandbox: &mut Sandbox) {
-        if std::mem::take(&mut sandbox.aside)
-            && let Some(owner) = sandbox.owner.clone()
-        {
-            self.assign(sandbox, &owner);
-        }
     }
 
     fn returned(&mut self, sandbox: &mut Sandbox, now: Instant) {

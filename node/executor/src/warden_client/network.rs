@@ -32,6 +32,10 @@ impl Network {
     ) -> Self {
         Self(Arc::new(serve))
     }
+
+    pub(crate) fn serve(&self, connection: DuplexStream) -> BoxFuture<'static, ()> {
+        (self.0)(connection)
+    }
 }
 
 impl fmt::Debug for Network {
@@ -147,7 +151,7 @@ impl Connections {
             room: Arc::clone(&to_program),
             ..outgoing.clone()
         };
-        let served = (self.network.0)(proxy);
+        let served = self.network.serve(proxy);
         let task = self.tasks.spawn(async move {
             tokio::join!(
                 served,

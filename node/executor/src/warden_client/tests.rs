@@ -45,8 +45,6 @@ fn job() -> Run {
         stdin_rest: 0,
         close_stdin: true,
         terminal: None,
-        keep: None,
-        upkeep: None,
         zygote: None,
         template: None,
     }

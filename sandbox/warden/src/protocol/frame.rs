@@ -134,6 +134,12 @@ impl Decoder {
         self.read == self.buffer.len()
     }
 
+    /// Returns the bytes behind the last frame.
+    #[must_use]
+    pub fn rest(&self) -> &[u8] {
+        &self.buffer[self.read..]
+    }
+
     fn compact(&mut self) {
         if self.read > 0 {
             self.buffer.drain(..self.read);
@@ -180,8 +186,6 @@ mod tests {
             stdin_rest: 0,
             close_stdin: true,
             terminal: None,
-            keep: None,
-            upkeep: None,
             zygote: None,
             template: None,
         }))

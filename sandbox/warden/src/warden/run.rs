@@ -19,10 +19,8 @@ use crate::stdin_buffer::StdinBuffer;
 use crate::stdin_file::{self, StdinFile};
 use crate::step::{RunningStep, StartCounters};
 use crate::template::Template;
-use crate::upkeep::Clock;
 use crate::user::User;
 use crate::zygote::WaitingZygote;
-use rustix::process::Signal;
 
 impl Warden {
     pub(super) fn start(&mut self, run: Run) -> io::Result<()> {
@@ -30,25 +28,16 @@ impl Warden {
             return Err(io::Error::other("told to run before what is held was sent"));
         }
         self.loading = false;
-        let kept = self.kept.take();
-        if kept.is_some() != matches!(run.program, Program::Kept(_)) {
-            return Err(io::Error::other(
-                "told to continue a program that is not kept, or to leave one that is",
-            ));
-        }
         let mut waiting = self.claim(&run)?;
         let forked = self.prepare_template(&run)?;
         let input = match &mut waiting {
             Some(waiting) => waiting.take_input(),
-            None if kept.is_none() && stdin_file::is_file(&run) => {
-                Some(StdinFile::new(self.options.uids.is_some())?)
-            }
+            None if stdin_file::is_file(&run) => Some(StdinFile::new(self.options.uids.is_some())?),
             None => None,
         };
-        let user = match (&waiting, &kept) {
-            (Some(waiting), _) => waiting.user(),
-            (None, Some(kept)) => kept.user,
-            (None, None) => self.take_user(),
+        let user = match &waiting {
+            Some(waiting) => waiting.user(),
+            None => self.take_user(),
         };
         let Run {
             program,
@@ -61,8 +50,6 @@ impl Warden {
             stdin_rest,
             close_stdin,
             terminal,
-            keep,
-            upkeep,
             zygote,
             template: _,
         } = run;
@@ -100,18 +87,11 @@ impl Warden {
             before: pattern::Found::new(),
             stdin: StdinBuffer::new(stdin, close_stdin, terminal.is_some()),
             active: None,
-            keep,
-            upkeep,
-            kept: kept.and_then(|kept| kept.program),
             zygote: waiting,
             forked,
             arriving: None,
             cancelled: false,
         });
-        if matches!(program, Program::Kept(_)) && self.job.as_ref().is_none_or(|j| j.kept.is_none())
-        {
-            return self.finish_without_kept();
-        }
         match self.fill_box(user, &program) {
             Ok(files) => incomplete.extend(files),
             Err(error) => return self.reject_files(error),
@@ -134,7 +114,6 @@ impl Warden {
             .map_err(|error| WriteError::Sandbox(format!("becoming the job's user: {error}")))?;
         match (program, &mut self.held) {
             (Program::Files(files), _) => files::write(&self.options.work, files),
-            (Program::Kept(files), _) => self.add_files(files),
             (Program::Held | Program::Loaded, Some(held)) => {
                 held.restore(&self.options.work)?;
                 Ok(Vec::new())
@@ -219,17 +198,7 @@ impl Warden {
             _ => None,
         };
         let claimed = waiting.is_some();
-        let (kept, keeps) = match &mut self.job {
-            Some(job) => (job.kept.take(), job.keep.is_some() || job.upkeep.is_some()),
-            None => (None, false),
-        };
-        let lasting = (keeps && kind == StepKind::Run).then(|| spawn::lasting(step));
-        let launched = lasting.as_ref().unwrap_or(step);
         let mut before = StartCounters::now(&self.meters);
-        let is_new = kept.is_none();
-        if !is_new {
-            processes::signal_all(self.options.contained, Signal::CONT);
-        }
         let released = waiting.and_then(WaitingZygote::release);
         let zygote = released.is_some();
         if claimed && !zygote {
@@ -241,7 +210,7 @@ impl Warden {
             return Ok(());
         };
         let is_fork = job.forked && kind == StepKind::Run;
-        let fork = if is_fork { self.fork(launched)? } else { None };
+        let fork = if is_fork { self.fork(step)? } else { None };
         let forked = fork.is_some();
         if is_fork && !forked {
             self.disable_templates("does not fork")?;
@@ -251,7 +220,7 @@ impl Warden {
         let Some(job) = &self.job else {
             return Ok(());
         };
-        let started = match kept.or(released).or(fork) {
+        let started = match released.or(fork) {
             Some(program) => Ok(program),
             None => {
                 let terminal = job.terminal.filter(|_| kind == StepKind::Run);
@@ -259,7 +228,7 @@ impl Warden {
                 let input = input.map(StdinFile::reader).transpose()?;
                 let input = input.as_ref().map(AsFd::as_fd);
                 let context = self.spawn_context(job.user, input, job.stdin.buffered(), terminal);
-                spawn::spawn(&context, launched, &[])
+                spawn::spawn(&context, step, &[])
             }
         };
         let Some(job) = &mut self.job else {
@@ -272,10 +241,7 @@ impl Warden {
                     StepKind::Run => std::mem::take(&mut job.stdin),
                 };
                 let limits = step.limits;
-                let upkeep = job.upkeep.as_ref().filter(|_| kind == StepKind::Run);
-                let clock = upkeep.map(|upkeep| Clock::new(&limits, upkeep, is_new));
-                let active =
-                    RunningStep::new(kind, limits, clock, program, &before, &self.meters, stdin);
+                let active = RunningStep::new(kind, limits, program, &before, &self.meters, stdin);
                 let active = job.active.insert(active);
                 if job.cancelled {
                     active.stop(LimitHit::Cancelled, &self.meters);
@@ -306,7 +272,6 @@ impl Warden {
             let Some(active) = &mut job.active else {
                 return Ok(());
             };
-            let mut stopped = false;
             loop {
                 match processes::reap()? {
                     Reap::One(reaped) if self.meters.is_template(reaped.pid) => {
@@ -314,7 +279,6 @@ impl Warden {
                         self.template = None;
                     }
                     Reap::One(reaped) => active.reaped(reaped, &self.meters),
-                    Reap::Stopped(pid) => stopped |= active.is_main(pid),
                     Reap::Later => break,
                     Reap::Nobody => {
                         active.nobody_left();
@@ -322,12 +286,6 @@ impl Warden {
                     }
                 }
             }
-            if stopped {
-                self.answer_stop()?;
-            }
-            let Some(active) = self.job.as_mut().and_then(|job| job.active.as_mut()) else {
-                return Ok(());
-            };
             let now = Instant::now();
             active.check(&self.meters, now);
             if !active.is_over() && !active.is_stuck(now) {
@@ -339,23 +297,15 @@ impl Warden {
             let Some(active) = self.job.as_mut().and_then(|job| job.active.take()) else {
                 return Ok(());
             };
-            let (kind, mut report) = (active.kind, active.report(&self.meters));
-            if let Some(job) = &mut self.job {
-                job.kept = active.into_kept();
-                if job.kept.is_none() && report.keep_s.take().is_some() {
-                    self.end_all()?;
-                }
-            }
+            let (kind, report) = (active.kind, active.report(&self.meters));
             self.finish_step(kind, report)?;
         }
         // No job is running, but processes may be left from a job that could not be killed.
         loop {
             let reaped = match processes::reap()? {
                 Reap::One(reaped) => reaped,
-                Reap::Stopped(_) => continue,
                 Reap::Later | Reap::Nobody => return Ok(()),
             };
-            self.ended_while_kept(reaped.pid);
             if self.zygote.take_if(|w| w.pid() == reaped.pid).is_some() {
                 self.disable_zygotes("has ended by itself");
             }
@@ -396,17 +346,12 @@ impl Warden {
     /// Reports how the job ended, and cleans up afterwards, so that the node does not wait for the
     /// cleanup.
     pub(super) fn finish(&mut self, end: End) -> io::Result<()> {
-        let Some(mut job) = self.job.take() else {
+        let Some(job) = self.job.take() else {
             return Ok(());
         };
-        let keeps = matches!(&end, End::Ran(report) if report.keep_s.is_some());
         self.send(&Event::Done(end))?;
         self.out.flush()?;
-        if keeps && let Some(program) = job.kept.take() {
-            self.close_network()?;
-            return self.keep(job.user, program);
-        }
-        if job.zygote.is_some() || job.kept.is_some() {
+        if job.zygote.is_some() {
             self.end_all()?;
         }
         // A run that has failed before its program has not used it.

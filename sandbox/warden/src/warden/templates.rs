@@ -160,7 +160,7 @@ impl Warden {
     }
 
     /// Ends the template, and returns what an equal one needs.
-    pub(super) fn end_template(&mut self) -> io::Result<Option<(protocol::Template, u64)>> {
+    fn end_template(&mut self) -> io::Result<Option<(protocol::Template, u64)>> {
         self.meters.template = None;
         let Some(mut template) = self.template.take() else {
             return Ok(None);

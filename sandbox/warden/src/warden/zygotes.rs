@@ -67,7 +67,7 @@ impl Warden {
 
     /// Returns `true` if no job runs and the node has sent nothing more.
     pub(super) fn is_idle(&self) -> io::Result<bool> {
-        if self.job.is_some() || self.kept.is_some() || !self.out.is_empty() || self.ending {
+        if self.job.is_some() || !self.out.is_empty() || self.ending {
             return Ok(false);
         }
         let mut next = [PollFd::from_borrowed_fd(stdio::stdin(), PollFlags::IN)];

@@ -1,0 +1,73 @@
+//! Containers of sessions, as far as they differ from the sandboxes of jobs.
+
+use std::collections::HashMap;
+
+use bollard::models::{ContainerCreateBody, ContainerUpdateBody};
+use quorun_warden::protocol::machine::MACHINE_OPTION;
+
+use super::volume::Volume;
+use super::{Docker, describe};
+use crate::backend_types::MachineSize;
+
+/// Capabilities that package managers and servers need as root. The last two are for the warden, which
+/// keeps them from all programs.
+const CAPABILITIES: [&str; 10] = [
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "KILL",
+    "NET_BIND_SERVICE",
+    "SETGID",
+    "SETUID",
+    "SETPCAP",
+    "SYS_PTRACE",
+];
+/// Memory and threads of the warden, in addition to the session's limits.
+const WARDEN_KB: u64 = 16 << 10;
+const WARDEN_THREADS: i64 = 2;
+
+/// Returns the limits of the container: bytes of memory, and processes.
+fn limits(size: MachineSize) -> (Option<i64>, Option<i64>) {
+    (
+        i64::try_from((size.memory_kb + WARDEN_KB) << 10).ok(),
+        Some(i64::from(size.processes) + WARDEN_THREADS),
+    )
+}
+
+/// Turns the configuration of a sandbox with a network into that of a machine.
+pub(super) fn configure(container: &mut ContainerCreateBody, size: MachineSize) {
+    container.cmd = Some(vec![MACHINE_OPTION.to_owned(), "/".to_owned()]);
+    let host = container.host_config.get_or_insert_default();
+    (host.memory, host.pids_limit) = limits(size);
+    host.memory_swap = host.memory;
+    host.readonly_rootfs = Some(false);
+    host.cap_add = Some(CAPABILITIES.map(str::to_owned).into());
+    host.mounts = Some(vec![Volume::Machines.mount(true)]);
+    host.tmpfs = Some(HashMap::from([(
+        "/dev/shm".to_owned(),
+        format!(
+            "rw,exec,nosuid,nodev,mode=1777,size={}k",
+            size.memory_kb / 2
+        ),
+    )]));
+}
+
+impl Docker {
+    pub(crate) async fn resize(&self, id: &str, size: MachineSize) -> Result<(), String> {
+        let (memory, pids_limit) = limits(size);
+        let update = ContainerUpdateBody {
+            memory,
+            memory_swap: memory,
+            pids_limit,
+            ..ContainerUpdateBody::default()
+        };
+        let updated = async { self.client().await?.update_container(id, update).await };
+        updated.await.map_err(|error| {
+            format!(
+                "the limits of the session cannot be changed: {}",
+                describe(&error)
+            )
+        })
+    }
+}

@@ -1,0 +1,430 @@
+//! A machine: its container, its checkpoints, and what its warden asks of the node.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use quorun_ledger::checkpoint::{Checkpoint, Segment};
+use quorun_ledger::{Content, JobId, StoredContent};
+use quorun_warden::checkpoint::{INLINE, SegmentInfo};
+use quorun_warden::protocol::channels::{Channel, Connection, PIECE};
+use quorun_warden::protocol::machine::{Call, Process, Saving, Setup, Status, Upcall};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::cells::WaitingKernel;
+use crate::backend::Backend;
+use crate::backend_types::MachineSize;
+use crate::deadline::Step;
+use crate::files::{JobFiles, NewFile};
+use crate::pool::Pool;
+use crate::warden_client::Network;
+
+/// Maximum time for a checkpoint or a restore.
+pub(super) const DISK_TIMEOUT: Duration = Duration::from_mins(15);
+/// Time in which the warden must answer other calls.
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Size at which a segment ends, in bytes.
+const SEGMENT_BYTES: u64 = 64 << 20;
+const MAX_SEGMENTS: usize = 4096;
+/// Number of processes that a checkpoint names.
+const NAMED: usize = 16;
+
+/// Names in the folders of an image, by their paths.
+pub(super) type Listing = HashMap<Vec<u8>, Vec<u8>>;
+
+/// A container whose warden is ready. Dropping it removes the container.
+#[derive(Debug)]
+pub(super) struct Container {
+    pub(super) id: String,
+    /// ID of its image.
+    pub(super) image: String,
+    pub(super) size: tokio::sync::Mutex<MachineSize>,
+    pub(super) pool: Pool,
+    pub(super) connection: Connection,
+    pub(super) upcalls: Option<mpsc::UnboundedReceiver<Channel>>,
+    pub(super) listing: Arc<Listing>,
+    pub(super) end: CancellationToken,
+    pub(super) _guard: DropGuard,
+}
+
+/// The machine of a session.
+pub struct Machine {
+    pub(super) container: Container,
+    pub(super) files: JobFiles,
+    pub(super) output_room: Arc<Semaphore>,
+    disk_bytes: u64,
+    segment_bytes: u64,
+    state: Mutex<State>,
+    /// Reason why it can make no more checkpoints. Held while it makes one.
+    saving: Arc<tokio::sync::Mutex<Option<String>>>,
+    /// Held while code runs.
+    pub(super) kernel: tokio::sync::Mutex<Option<WaitingKernel>>,
+    /// Set once the session's `start` commands have begun.
+    pub(super) started: tokio::sync::OnceCell<()>,
+    /// Processes of the commands that are under way.
+    pub(super) pids: watch::Sender<BTreeMap<JobId, i32>>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    last: Checkpoint,
+    /// Checkpoint that the machine began with, until a client has learned of the restore.
+    pub(super) restored: Option<Checkpoint>,
+    pub(super) inexact: bool,
+    /// Highest number of a run that has begun here.
+    pub(super) last_run: Option<u32>,
+    /// Reason why the node has ended it.
+    pub(super) ended: Option<String>,
+    network: Option<Network>,
+    hosts: Vec<String>,
+    /// Ends the connections to these hosts.
+    connections: CancellationToken,
+}
+
+/// Gives a call to the warden a time limit.
+pub(super) async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    let _step = Step::begin(limit);
+    let late = |_| {
+        io::Error::other(format!(
+            "the session's machine has not answered within {limit:?}"
+        ))
+    };
+    tokio::time::timeout(limit, call).await.map_err(late)?
+}
+
+impl Machine {
+    pub(super) fn new(
+        mut container: Container,
+        base: Checkpoint,
+        files: JobFiles,
+        output_room: Arc<Semaphore>,
+        (disk_bytes, file_bytes): (u64, u64),
+    ) -> Arc<Self> {
+        let upcalls = container.upcalls.take();
+        let state = State {
+            last: Checkpoint {
+                version: (RandomState::new().hash_one(()) | 1, 0),
+                base: base.version,
+                ..base.clone()
+            },
+            inexact: base.inexact,
+            restored: (base != Checkpoint::default()).then_some(base),
+            ..State::default()
+        };
+        let machine = Arc::new(Self {
+            container,
+            files,
+            output_room,
+            disk_bytes,
+            segment_bytes: file_bytes.min(SEGMENT_BYTES),
+            state: Mutex::new(state),
+            saving: Arc::default(),
+            kernel: tokio::sync::Mutex::default(),
+            started: tokio::sync::OnceCell::new(),
+            pids: watch::Sender::default(),
+        });
+        let weak = Arc::downgrade(&machine);
+        tokio::spawn(async move {
+            let mut upcalls = upcalls?;
+            loop {
+                let (channel, machine) = (upcalls.recv().await?, weak.upgrade());
+                let Some(machine) = machine else {
+                    return Some(());
+                };
+                tokio::spawn(async move {
+                    machine
+                        .container
+                        .end
+                        .run_until_cancelled(machine.answer(channel))
+                        .await
+                });
+            }
+        });
+        machine
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn answer(&self, mut channel: Channel) -> io::Result<()> {
+        match channel.receiver.receive().await? {
+            Upcall::ImageFolder(path) => {
+                channel
+                    .sender
+                    .send_bytes(
+                        self.container
+                            .listing
+                            .get(&path)
+                            .cloned()
+                            .unwrap_or_default(),
+                    )
+                    .await
+            }
+            Upcall::Segment(id, offset) => {
+                let segment = self
+                    .state()
+                    .last
+                    .segments
+                    .iter()
+                    .find(|segment| segment.id == id)
+                    .cloned();
+                let mut pieces = self.files.pieces(
+                    segment.map(|segment| segment.content).unwrap_or_default(),
+                    offset,
+                );
+                while let Some(piece) = pieces.next().await? {
+                    channel.sender.send_bytes(piece).await?;
+                }
+                Ok(())
+            }
+            Upcall::Proxy => {
+                let (network, connections) = {
+                    let state = self.state();
+                    (state.network.clone(), state.connections.clone())
+                };
+                let Some(network) = network else {
+                    return Ok(());
+                };
+                let (own, proxy) = tokio::io::duplex(PIECE);
+                let serving = async {
+                    network.serve(proxy).await;
+                    std::future::pending().await
+                };
+                tokio::select! {
+                    ended = channel.carry(own) => ended,
+                    never = serving => never,
+                    () = connections.cancelled() => Ok(()),
+                }
+            }
+        }
+    }
+
+    /// Sets the network of further connections. If its hosts are other ones, all connections end.
+    pub fn set_network(&self, hosts: &[String], network: Option<Network>) {
+        let mut state = self.state();
+        if state.hosts != hosts {
+            std::mem::take(&mut state.connections).cancel();
+        }
+        (state.hosts, state.network) = (hosts.to_vec(), network);
+    }
+
+    /// Returns whether its network has these hosts.
+    #[must_use]
+    pub fn reaches(&self, hosts: &[String]) -> bool {
+        self.state().hosts == hosts
+    }
+
+    /// Makes a call to the warden, and returns the channel of its replies.
+    ///
+    /// # Errors
+    /// Returns an error if the machine has ended.
+    pub async fn call(&self, call: &Call) -> io::Result<Channel> {
+        self.container.connection.open(call).await
+    }
+
+    /// Returns its processes and what it uses.
+    ///
+    /// # Errors
+    /// Returns an error if the machine does not answer.
+    pub async fn status(&self) -> io::Result<Status> {
+        within(CALL_TIMEOUT, async {
+            self.call(&Call::Status).await?.receiver.reply().await
+        })
+        .await
+    }
+
+    /// Returns the processes of the commands that are under way, and all further changes.
+    #[must_use]
+    pub fn pids(&self) -> watch::Receiver<BTreeMap<JobId, i32>> {
+        self.pids.subscribe()
+    }
+
+    /// Removes the container. Runs that are under way end with this reason.
+    pub fn end(&self, reason: &str) {
+        if !self.container.end.is_cancelled() {
+            self.state().ended = Some(reason.to_owned());
+        }
+        self.container.end.cancel();
+    }
+
+    /// Returns a token that is cancelled when the machine has ended.
+    #[must_use]
+    pub const fn ended(&self) -> &CancellationToken {
+        &self.container.end
+    }
+
+    /// Changes the limits of the container. Beside other programs they only grow.
+    pub(super) async fn resize(&self, mut wanted: MachineSize) -> io::Result<()> {
+        let mut size = self.container.size.lock().await;
+        if *size == wanted {
+            return Ok(());
+        }
+        let (status, kernel) = (self.status().await?, self.kernel.try_lock());
+        match kernel {
+            Ok(mut kernel) if status.processes.is_empty() => {
+                if status.memory_bytes > wanted.memory_kb << 10
+                    && let Some(kernel) = kernel.take()
+                {
+                    within(CALL_TIMEOUT, kernel.end()).await?;
+                }
+            }
+            _ => {
+                wanted = MachineSize {
+                    memory_kb: wanted.memory_kb.max(size.memory_kb),
+                    processes: wanted.processes.max(size.processes),
+                }
+            }
+        }
+        if let (Backend::Docker(docker), true) = (self.container.pool.backend(), *size != wanted) {
+            docker
+                .resize(&self.container.id, wanted)
+                .await
+                .map_err(io::Error::other)?;
+        }
+        *size = wanted;
+        Ok(())
+    }
+
+    pub(super) async fn restore(&self, may_be_root: bool) -> io::Result<()> {
+        let info = |segment: &Segment| SegmentInfo {
+            id: segment.id,
+            size: segment.content.size(),
+            records_at: segment.records_at,
+            is_inline: segment.content.stored().is_none(),
+        };
+        let setup = Setup {
+            segments: self.state().last.segments.iter().map(info).collect(),
+            disk_bytes: self.disk_bytes,
+            may_be_root,
+        };
+        let restored = within(DISK_TIMEOUT, async {
+            self.call(&Call::Restore(setup))
+                .await?
+                .receiver
+                .reply()
+                .await
+        })
+        .await;
+        restored
+            .map_err(|error| io::Error::other(format!("the session cannot be restored: {error}")))
+    }
+
+    /// Makes a checkpoint. Its new segments are on this
+    /// node's disk. If nothing has changed, it has the version of the last one.
+    ///
+    /// # Errors
+    /// Returns an error if the machine has ended, its disk is full, or a segment cannot be stored. It makes
+    /// no further checkpoints then.
+    pub async fn save(self: &Arc<Self>) -> io::Result<Checkpoint> {
+        let _step = Step::begin(2 * DISK_TIMEOUT);
+        let (machine, mut failure) = (
+            Arc::clone(self),
+            Arc::clone(&self.saving).lock_owned().await,
+        );
+        // In a task, because the warden builds on a checkpoint even if its caller has given up.
+        let saving = tokio::spawn(async move {
+            if let Some(reason) = &*failure {
+                return Err(io::Error::other(reason.clone()));
+            }
+            let received = within(DISK_TIMEOUT, machine.receive_segments()).await;
+            let (segments, processes) =
+                received.inspect_err(|error| *failure = Some(error.to_string()))?;
+            Ok(machine.describe(segments, &processes))
+        });
+        saving.await?
+    }
+
+    fn describe(&self, segments: Vec<Segment>, running: &[Process]) -> Checkpoint {
+        let mut state = self.state();
+        let unreported = state.restored.as_ref();
+        let mut processes = unreported
+            .map(|base| base.processes.clone())
+            .unwrap_or_default();
+        processes.extend(
+            running
+                .iter()
+                .map(|process| process.command.chars().take(200).collect()),
+        );
+        processes.sort();
+        processes.dedup();
+        if processes.len() > NAMED + 1 {
+            let more = processes.drain(NAMED..).len();
+            processes.push(format!("and {more} more"));
+        }
+        let mut new = Checkpoint {
+            version: state.last.version,
+            base: state.last.base,
+            run: state.last_run.unwrap_or(state.last.run),
+            image: unreported
+                .map_or(&self.container.image, |base| &base.image)
+                .clone(),
+            stopped: unreported.and_then(|base| base.stopped.clone()),
+            inexact: state.inexact,
+            segments,
+            processes,
+        };
+        new.version.1 += u64::from(new != state.last);
+        state.last.clone_from(&new);
+        new
+    }
+
+    async fn receive_segments(&self) -> io::Result<(Vec<Segment>, Vec<Process>)> {
+        let mut channel = self.call(&Call::Save(self.segment_bytes)).await?;
+        let (mut segments, mut inline) = (self.state().last.segments.clone(), 0);
+        let (mut bytes, mut file, mut size, mut total) =
+            (Vec::new(), None::<Box<dyn NewFile>>, 0, 0);
+        // The warden enforces the limits, and the node does not rely on it.
+        while total <= 2 * self.disk_bytes + 2 * SEGMENT_BYTES
+            && size <= self.segment_bytes
+            && segments.len() <= MAX_SEGMENTS
+            && inline <= 2
+        {
+            match channel.receiver.reply().await? {
+                Saving::Data(data) => {
+                    (size, total) = (size + data.len() as u64, total + data.len() as u64);
+                    bytes.extend(data);
+                    if size > INLINE {
+                        let file = match &mut file {
+                            Some(file) => file,
+                            none => none
+                                .insert(self.files.create(size).await.map_err(io::Error::other)?),
+                        };
+                        file.write(std::mem::take(&mut bytes).into())
+                            .await
+                            .map_err(io::Error::other)?;
+                    }
+                }
+                Saving::Segment(SegmentInfo { id, records_at, .. }) => {
+                    let size = std::mem::take(&mut size);
+                    inline += u32::from(file.is_none());
+                    let content = match file.take() {
+                        Some(file) => Content::Stored(StoredContent {
+                            hash: file.finish().await.map_err(io::Error::other)?,
+                            size,
+                        }),
+                        None => Content::Inline(std::mem::take(&mut bytes).into()),
+                    };
+                    segments.push(Segment {
+                        id,
+                        records_at,
+                        content,
+                    });
+                }
+                Saving::Done(kept, processes) => {
+                    segments.retain(|segment| kept.contains(&segment.id));
+                    return Ok((segments, processes));
+                }
+            }
+        }
+        Err(io::Error::other(
+            "the checkpoint is larger than the session's disk allows",
+        ))
+    }
+}

@@ -1,0 +1,25 @@
+//! Machines of sessions: containers with a writable root, each of which serves one session.
+//!
+//! `supply` makes them ahead. A [`Machine`] begins with a checkpoint and makes further ones (`machine`).
+//! It carries out any number of runs at once (`run`), whose processes it holds to their limits
+//! (`process`). Code runs in the kernel, a process that stays (`cells`). The caller decides which
+//! session has a machine, and commits the checkpoints.
+
+mod cells;
+mod image_cache;
+mod machine;
+mod printed;
+mod process;
+mod request;
+mod run;
+mod supply;
+
+pub use quorun_warden::checkpoint;
+pub use quorun_warden::protocol::machine as protocol;
+pub use quorun_warden::protocol::{Decoder, VERSION, channels};
+
+pub use self::machine::Machine;
+pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
+pub use self::request::{Request, content_name};
+pub use self::run::Ran;
+pub use self::supply::{MachineSupply, Order};

@@ -1,0 +1,276 @@
+//! Unused machines. Starting a container takes half a second, so a few of the kinds that sessions
+//! have asked for wait.
+
+use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures::future::BoxFuture;
+use quorun_ledger::Limits;
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_warden::protocol::channels::{Connection, Side};
+use quorun_warden::protocol::machine::{Call, ImageFolder};
+use tokio::sync::{OnceCell, Semaphore};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::image_cache::ImageCache;
+use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, within};
+use crate::backend::Backend;
+use crate::backend_types::MachineSize;
+use crate::files::JobFiles;
+use crate::options::Options;
+use crate::pool::Pool;
+
+/// Maximum number of machines that wait, and the time for which each does.
+const SPARES: usize = 4;
+const SPARE_FOR: Duration = Duration::from_mins(10);
+/// Number of images whose listings are kept beyond their machines.
+const LISTINGS: usize = 8;
+/// Maximum size of a listing, in bytes.
+const MAX_LISTING: usize = 256 << 20;
+/// Memory for the output of all runs beyond their `output_kb`, in bytes.
+const OUTPUT_BYTES: usize = 512 << 20;
+
+/// Description of the machine that a session needs.
+#[derive(Debug)]
+pub struct Order {
+    /// Name of its image.
+    pub image: String,
+    /// True if the node may pull that image.
+    pub may_pull: bool,
+    /// Limits of its first run.
+    pub limits: Limits,
+    /// Space for its changes to the image, in bytes.
+    pub disk_bytes: u64,
+    /// True if its programs may be root.
+    pub may_be_root: bool,
+    /// State to begin with.
+    pub checkpoint: Checkpoint,
+    /// Source of its segments, and place for new ones.
+    pub files: JobFiles,
+    /// Maximum size of a stored file, in bytes.
+    pub file_bytes: u64,
+}
+
+/// Source of a node's machines. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct MachineSupply(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    pool: Pool,
+    images: ImageCache,
+    spares: Mutex<VecDeque<Spare>>,
+    listings: Mutex<VecDeque<(String, SharedListing)>>,
+    makers: Semaphore,
+    output_room: Arc<Semaphore>,
+    closing: CancellationToken,
+}
+
+type SharedListing = Arc<OnceCell<Arc<Listing>>>;
+
+#[derive(Debug)]
+struct Spare {
+    /// ID of its image, and its size.
+    kind: (String, MachineSize),
+    since: Instant,
+    container: JoinHandle<io::Result<Container>>,
+}
+
+impl MachineSupply {
+    pub(crate) fn new(pool: Pool, options: &Options) -> Self {
+        Self(Arc::new(Inner {
+            pool,
+            images: ImageCache::open(
+                options.data_dir.join("pulled-images.json"),
+                options.session_image_bytes,
+            ),
+            spares: Mutex::default(),
+            listings: Mutex::default(),
+            makers: Semaphore::new(Options::MAKERS),
+            output_room: Arc::new(Semaphore::new(OUTPUT_BYTES)),
+            closing: CancellationToken::new(),
+        }))
+    }
+
+    /// Returns a machine with the files of a checkpoint.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such image, no container can be made, or the restore fails.
+    pub fn start(&self, order: Order) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
+        Box::pin(async move {
+            let image = match self.0.pool.backend() {
+                Backend::Docker(docker) => self
+                    .0
+                    .images
+                    .provide(docker, &order.image, order.may_pull)
+                    .await
+                    .map_err(io::Error::other)?,
+                _ => String::new(),
+            };
+
+            let kind = (image, MachineSize::of(&order.limits));
+            let spare = {
+                let mut spares = self.spares();
+                spares
+                    .iter()
+                    .position(|spare| spare.kind == kind)
+                    .and_then(|index| spares.remove(index))
+            };
+            let waiting = match spare {
+                Some(spare) => spare
+                    .container
+                    .await?
+                    .ok()
+                    .filter(|container| !container.connection.has_ended()),
+                None => None,
+            };
+            // A kind that is asked for again gets a second spare.
+            let (container, wanted) = match waiting {
+                Some(container) => (container, 2),
+                None => (self.make(kind.clone()).await??, 1),
+            };
+            let Order {
+                checkpoint,
+                files,
+                disk_bytes,
+                may_be_root,
+                file_bytes,
+                ..
+            } = order;
+            let machine = Machine::new(
+                container,
+                checkpoint,
+                files,
+                Arc::clone(&self.0.output_room),
+                (disk_bytes, file_bytes),
+            );
+            machine.restore(may_be_root).await?;
+            let mut spares = self.spares();
+            for _ in spares.iter().filter(|spare| spare.kind == kind).count()..wanted {
+                spares.push_back(Spare {
+                    kind: kind.clone(),
+                    since: Instant::now(),
+                    container: self.make(kind.clone()),
+                });
+            }
+            let surplus = spares.len().saturating_sub(SPARES);
+            spares.drain(..surplus);
+            Ok(machine)
+        })
+    }
+
+    fn spares(&self) -> std::sync::MutexGuard<'_, VecDeque<Spare>> {
+        self.0.spares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the number of machines that have a session.
+    pub(crate) fn count(&self) -> usize {
+        // Each of them holds it.
+        Arc::strong_count(&self.0.output_room) - 1
+    }
+
+    /// Removes old spares and surplus images. Never returns.
+    pub(crate) async fn tidy(&self) {
+        loop {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            self.spares()
+                .retain(|spare| spare.since.elapsed() < SPARE_FOR);
+            if let Backend::Docker(docker) = self.0.pool.backend() {
+                self.0.images.trim(docker).await;
+            }
+        }
+    }
+
+    /// Ends all machines, and waits for the containers that are being made.
+    pub(crate) async fn close(&self) {
+        self.0.closing.cancel();
+        let _ = tokio::time::timeout(
+            Duration::from_secs(5),
+            self.0.makers.acquire_many(Options::MAKERS as u32),
+        )
+        .await;
+    }
+
+    /// Makes a container in a task, so that a caller who gives up leaves none behind.
+    fn make(&self, (image, size): (String, MachineSize)) -> JoinHandle<io::Result<Container>> {
+        let inner = Arc::clone(&self.0);
+        tokio::spawn(async move {
+            let turn = inner
+                .closing
+                .run_until_cancelled(inner.makers.acquire())
+                .await;
+            let _turn = turn.ok_or_else(|| io::Error::other("the node is shutting down"))?;
+            let mut handle = inner
+                .pool
+                .backend()
+                .create_machine(&image, size)
+                .await
+                .map_err(io::Error::other)?;
+            let (reader, writer) = handle.link.take_streams();
+            let (connection, upcalls, moving) = Connection::new(reader, writer, Side::Client);
+            let (id, end, pool) = (
+                handle.id.clone(),
+                inner.closing.child_token(),
+                inner.pool.clone(),
+            );
+            let guard = end.clone().drop_guard();
+            let (ended, backend) = (end.clone(), pool.clone());
+            tokio::spawn(async move {
+                ended.run_until_cancelled(moving).await;
+                ended.cancel();
+                backend.backend().remove(handle).await;
+            });
+            let listing = inner.listing(&image);
+            let listing = Arc::clone(
+                listing
+                    .get_or_try_init(|| within(DISK_TIMEOUT, list(&connection)))
+                    .await?,
+            );
+            Ok(Container {
+                id,
+                image,
+                size: size.into(),
+                pool,
+                connection,
+                upcalls: Some(upcalls),
+                listing,
+                end,
+                _guard: guard,
+            })
+        })
+    }
+}
+
+impl Inner {
+    fn listing(&self, image: &str) -> SharedListing {
+        let mut listings = self.listings.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = listings
+            .iter()
+            .position(|(other, _)| other == image)
+            .and_then(|index| listings.remove(index));
+        let listing = known.map(|(_, listing)| listing).unwrap_or_default();
+        listings.push_front((image.to_owned(), Arc::clone(&listing)));
+        listings.truncate(LISTINGS);
+        listing
+    }
+}
+
+/// Lists an image. A machine that is in use cannot tell any more which files its programs have removed.
+async fn list(unused: &Connection) -> io::Result<Arc<Listing>> {
+    let (mut channel, mut listing, mut size) =
+        (unused.open(&Call::ListImage).await?, HashMap::new(), 0);
+    while size < MAX_LISTING {
+        let folders: Vec<ImageFolder> = channel.receiver.reply().await?;
+        if folders.is_empty() {
+            return Ok(Arc::new(listing));
+        }
+        for ImageFolder { path, names } in folders {
+            size += path.len() + names.len() + 64;
+            listing.insert(path, names);
+        }
+    }
+    Err(io::Error::other("the image has too many files"))
+}

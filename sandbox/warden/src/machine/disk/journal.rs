@@ -1,0 +1,404 @@
+//! The last checkpoint, and how the next one follows from it.
+//!
+//! A checkpoint adds the changed paths as new segments. It also *retires* old ones, whose records and
+//! chunks it writes again as far as they are in use:
+//!
+//! - the inline segment, so that small changes collect there and need no stored file;
+//! - segments of which less than half is in use;
+//! - small segments, when there are [`MERGED`] of about the same size. So a checkpoint has few segments,
+//!   and a byte is written again at most a few times.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fs::File;
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, Read};
+use std::os::fd::AsFd;
+use std::time::{Duration, Instant};
+
+use quorun_warden::checkpoint::{
+    self, ChunkHash, Extent, FIFO, FOLDER, Inode, LINK, Place, REGULAR, Record, SegmentInfo, State,
+    TYPE,
+};
+use quorun_warden::protocol::channels::Sender;
+use rustix::fs::{OFlags, SeekFrom, seek};
+use rustix::io::Errno;
+
+use super::node::Node;
+use super::paths::{self, Root, if_there};
+use super::segments::{Reader, Writer};
+use super::tracker::{Seen, Tracker};
+use crate::machine::attributes;
+
+const MERGED: usize = 8;
+const MEASURE_EVERY: Duration = Duration::from_secs(2);
+/// Time in which Linux takes a lease away from a program that does not give it up.
+const LEASE_TIMEOUT: Duration = Duration::from_secs(50);
+/// Number of replaced bytes after which all segments are reviewed.
+const REVIEW_AFTER: u64 = 256 << 10;
+
+/// A record, and where the checkpoint has it.
+pub(super) struct Held {
+    pub(super) state: State,
+    since: u32,
+    segment: u32,
+    length: u32,
+}
+
+pub(super) struct Journal {
+    pub(super) node: Node,
+    pub(super) records: BTreeMap<Vec<u8>, Held>,
+    /// Numbers of the restored files with hard links, by their inodes.
+    pub(super) links: HashMap<u64, u64>,
+    /// Gives the numbers of all others.
+    new_links: RandomState,
+    segments: BTreeMap<u32, SegmentInfo>,
+    next_id: u32,
+    /// Places of chunks. Some may be in segments that are retired.
+    chunks: HashMap<ChunkHash, Place>,
+    /// Paths and bytes of the last checkpoint's only new segment, if that is inline.
+    recent: Option<(BTreeSet<Vec<u8>>, Vec<u8>)>,
+    /// Bytes that were replaced since the last review.
+    replaced: u64,
+}
+
+impl Journal {
+    pub(super) fn load(node: Node, segments: &[SegmentInfo]) -> io::Result<Self> {
+        let (mut reader, mut records) = (Reader::new(node.clone(), 0, Vec::new()), BTreeMap::new());
+        for segment in segments {
+            let length = u32::try_from(segment.size.saturating_sub(segment.records_at))
+                .map_err(io::Error::other)?;
+            let mut bytes = reader.read(Place {
+                segment: segment.id,
+                offset: segment.records_at,
+                length,
+            })?;
+            while !bytes.is_empty() {
+                let before = bytes.len();
+                let Record { path, since, state } = Record::take(&mut bytes)?;
+                records.insert(
+                    path,
+                    Held {
+                        state,
+                        since,
+                        segment: segment.id,
+                        length: (before - bytes.len()) as u32,
+                    },
+                );
+            }
+        }
+        let mut journal = Self {
+            node,
+            records,
+            links: HashMap::new(),
+            new_links: RandomState::new(),
+            segments: segments
+                .iter()
+                .map(|segment| (segment.id, *segment))
+                .collect(),
+            next_id: segments.last().map_or(0, |last| last.id + 1),
+            chunks: HashMap::new(),
+            recent: None,
+            replaced: 0,
+        };
+        journal.index_chunks();
+        Ok(journal)
+    }
+
+    fn index_chunks(&mut self) {
+        self.chunks.clear();
+        self.chunks.extend(
+            self.records
+                .values()
+                .flat_map(|held| held.state.extents())
+                .map(|extent| (extent.hash, extent.place)),
+        );
+    }
+
+    /// Sends the new segments of the next checkpoint, and returns the IDs of all.
+    pub(super) fn save(
+        &mut self,
+        tracker: &mut Tracker,
+        segment_bytes: u64,
+        replies: &Sender,
+    ) -> io::Result<Vec<u32>> {
+        let mut writer = Writer::new(self.node.clone(), replies, self.next_id, segment_bytes);
+        let mut paths = BTreeSet::new();
+        let mut measured = Instant::now();
+        for path in tracker.take_changed() {
+            // Programs go on writing meanwhile, and must not fill the disk.
+            if measured.elapsed() > MEASURE_EVERY {
+                tracker.refresh()?;
+                measured = Instant::now();
+            }
+            let state = match tracker.seen(&path) {
+                None => State::Reverted,
+                Some(Seen::Removed { is_folder }) => State::Removed { is_folder },
+                Some(Seen::Present(stamp)) => match self
+                    .read(&mut tracker.root, &path, &mut writer)
+                    .map_err(|error| paths::named(&path, &error))?
+                {
+                    Some(inode) => State::Present(Inode {
+                        in_image: stamp.in_image,
+                        ..inode
+                    }),
+                    None => {
+                        tracker.postpone(path);
+                        continue;
+                    }
+                },
+            };
+            let old = self.records.get(&path);
+            if *old.map_or(&State::Reverted, |old| &old.state) != state {
+                let extents = old.iter().flat_map(|old| old.state.extents());
+                self.replaced += extents
+                    .map(|extent| u64::from(extent.place.length))
+                    .sum::<u64>()
+                    + 64;
+                let since = old.map_or(self.next_id, |old| old.since);
+                self.records.insert(
+                    path.clone(),
+                    Held {
+                        state,
+                        since,
+                        segment: self.next_id,
+                        length: 0,
+                    },
+                );
+                paths.insert(path);
+            }
+        }
+        if !paths.is_empty() {
+            self.retire(&mut paths, &mut writer)?;
+            self.write_records(&mut paths, &mut writer)?;
+        }
+        let (new, inline) = writer.finish()?;
+        if let Some(last) = new.last() {
+            self.next_id = last.id + 1;
+            self.recent =
+                (new.len() == 1 && last.is_inline && !paths.is_empty()).then_some((paths, inline));
+        }
+        self.segments
+            .extend(new.into_iter().map(|segment| (segment.id, segment)));
+        Ok(self.segments.keys().copied().collect())
+    }
+
+    /// Describes a path and stores its new chunks. Returns `None` if a program has just removed it.
+    fn read(
+        &mut self,
+        root: &mut Root,
+        path: &[u8],
+        writer: &mut Writer<'_>,
+    ) -> io::Result<Option<Inode>> {
+        let Some(mut found) = root.stat(path)? else {
+            return Ok(None);
+        };
+        let mut inode = Inode::default();
+        match found.st_mode & TYPE {
+            FIFO => {}
+            LINK => {
+                let Ok(target) = root.at(path, |folder, name| {
+                    rustix::fs::readlinkat(folder, name, Vec::new())
+                }) else {
+                    return Ok(None);
+                };
+                inode.target = target.into_bytes().into();
+                inode.size = inode.target.len() as u64;
+            }
+            REGULAR | FOLDER => {
+                let began = Instant::now();
+                let opened = loop {
+                    match if_there(root.open(path, OFlags::RDONLY)) {
+                        Err(Errno::AGAIN) if began.elapsed() < LEASE_TIMEOUT => {
+                            std::thread::sleep(Duration::from_millis(20))
+                        }
+                        opened => break opened?,
+                    }
+                };
+                let Some(file) = opened.map(File::from) else {
+                    return Ok(None);
+                };
+                found = rustix::fs::fstat(&file)?;
+                inode.attributes = attributes::read(file.as_fd()).into();
+                if found.st_mode & TYPE == REGULAR {
+                    inode.size = found.st_size as u64;
+                    inode.extents = self.read_content(&file, inode.size, writer)?.into();
+                }
+            }
+            _ => return Ok(None),
+        }
+        if found.st_nlink > 1 && found.st_mode & TYPE != FOLDER {
+            inode.links = self
+                .links
+                .get(&found.st_ino)
+                .copied()
+                .unwrap_or_else(|| self.new_links.hash_one((found.st_dev, found.st_ino)) | 1);
+        }
+        Ok(Some(Inode {
+            mode: found.st_mode,
+            owner: (found.st_uid, found.st_gid),
+            modified: (found.st_mtime, found.st_mtime_nsec as u32),
+            ..inode
+        }))
+    }
+
+    fn read_content(
+        &mut self,
+        file: &File,
+        size: u64,
+        writer: &mut Writer<'_>,
+    ) -> io::Result<Vec<Extent>> {
+        let (mut extents, mut end) = (Vec::new(), 0);
+        while end < size
+            && let Some(start) =
+                if_there(seek(file, SeekFrom::Data(end)))?.filter(|start| *start < size)
+        {
+            end = if_there(seek(file, SeekFrom::Hole(start)))?
+                .map_or(size, |hole| hole.clamp(start + 1, size));
+            seek(file, SeekFrom::Start(start))?;
+            checkpoint::cut(file.take(end - start), |at, hash, bytes| {
+                let place = match self
+                    .chunks
+                    .get(&hash)
+                    .filter(|place| self.has(place.segment))
+                {
+                    Some(place) => *place,
+                    None => *self
+                        .chunks
+                        .entry(hash)
+                        .insert_entry(writer.chunk(bytes)?)
+                        .get(),
+                };
+                extents.push(Extent {
+                    at: start + at,
+                    hash,
+                    place,
+                });
+                Ok(())
+            })?;
+        }
+        Ok(extents)
+    }
+
+    /// Returns whether a segment belongs to the checkpoint that is being made.
+    fn has(&self, segment: u32) -> bool {
+        segment >= self.next_id || self.segments.contains_key(&segment)
+    }
+
+    /// Retires segments. Writes their chunks again, and adds the paths whose records must follow.
+    fn retire(&mut self, paths: &mut BTreeSet<Vec<u8>>, writer: &mut Writer<'_>) -> io::Result<()> {
+        self.segments.retain(|_, segment| !segment.is_inline);
+        let mut at_hand = Vec::new();
+        if let Some((recent, bytes)) = self.recent.take().filter(|_| self.replaced < REVIEW_AFTER) {
+            paths.extend(recent);
+            at_hand = bytes;
+        } else {
+            self.review();
+            let stays = |held: &Held| {
+                self.has(held.segment)
+                    && held
+                        .state
+                        .extents()
+                        .iter()
+                        .all(|extent| self.has(extent.place.segment))
+            };
+            paths.extend(
+                self.records
+                    .iter()
+                    .filter(|(_, held)| !stays(held))
+                    .map(|(path, _)| path.clone()),
+            );
+        }
+        let extents = paths
+            .iter()
+            .filter_map(|path| self.records.get(path))
+            .flat_map(|held| held.state.extents());
+        let mut moved: BTreeMap<Place, Place> = extents
+            .filter(|extent| !self.has(extent.place.segment))
+            .map(|extent| (extent.place, extent.place))
+            .collect();
+        let mut reader = Reader::new(self.node.clone(), self.next_id.saturating_sub(1), at_hand);
+        for place in moved.values_mut() {
+            *place = writer.chunk(reader.read(*place)?)?;
+        }
+        for path in paths.iter() {
+            if let Some(Held {
+                state: State::Present(inode),
+                ..
+            }) = self.records.get_mut(path)
+            {
+                for extent in &mut inode.extents {
+                    extent.place = *moved.get(&extent.place).unwrap_or(&extent.place);
+                    self.chunks.insert(extent.hash, extent.place);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Retires the segments that are mostly unused, or too many.
+    fn review(&mut self) {
+        self.replaced = 0;
+        self.index_chunks();
+        let mut used: HashMap<u32, u64> = HashMap::new();
+        let chunks = self
+            .chunks
+            .values()
+            .map(|place| (place.segment, place.length));
+        for (segment, length) in chunks.chain(
+            self.records
+                .values()
+                .map(|held| (held.segment, held.length)),
+        ) {
+            *used.entry(segment).or_default() += u64::from(length);
+        }
+        self.segments
+            .retain(|id, segment| used.get(id).is_some_and(|used| 2 * used >= segment.size));
+        // Up to 64 KiB, 512 KiB and 4 MiB.
+        let class = |segment: &SegmentInfo| {
+            (segment.size / checkpoint::INLINE)
+                .max(1)
+                .ilog(MERGED as u64)
+        };
+        for small in 0..3 {
+            if self
+                .segments
+                .values()
+                .filter(|segment| class(segment) == small)
+                .count()
+                >= MERGED
+            {
+                self.segments.retain(|_, segment| class(segment) != small);
+            }
+        }
+    }
+
+    /// Writes the records of some paths. Leaves out those that would only revert what no segment has.
+    fn write_records(
+        &mut self,
+        paths: &mut BTreeSet<Vec<u8>>,
+        writer: &mut Writer<'_>,
+    ) -> io::Result<()> {
+        for path in std::mem::take(paths) {
+            let Some(Held { state, since, .. }) = self.records.remove(&path) else {
+                continue;
+            };
+            if state != State::Reverted || self.segments.range(since..).next().is_some() {
+                let record = Record { path, since, state };
+                let Place {
+                    segment, length, ..
+                } = writer.append(&record.encode()?)?;
+                self.records.insert(
+                    record.path.clone(),
+                    Held {
+                        state: record.state,
+                        since,
+                        segment,
+                        length,
+                    },
+                );
+                paths.insert(record.path);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,144 @@
+//! The disk of a machine: what differs from the image, and its [checkpoints](quorun_warden::checkpoint).
+//!
+//! `tracker` finds the paths that have changed, `journal` turns them into segments, and `restore`
+//! applies segments to an unused machine. All of it runs on one thread, and so counts towards the
+//! session's own processor time and memory. The node only stores the bytes.
+
+mod journal;
+mod node;
+mod paths;
+mod restore;
+mod segments;
+mod tracker;
+
+use std::io;
+use std::path::Path;
+use std::sync::mpsc;
+
+use quorun_warden::protocol::channels::{Connection, PIECE, Sender};
+use quorun_warden::protocol::machine::{ImageFolder, Saving, Setup};
+use tokio::sync::oneshot;
+
+use self::journal::Journal;
+use self::node::Node;
+use self::tracker::Tracker;
+use super::table;
+
+/// Work for the disk's thread, with the channel of its replies.
+pub(super) enum Work {
+    ListImage(Sender),
+    Restore(Setup, Sender),
+    Save(u64, Sender),
+    Measure(oneshot::Sender<Option<u64>>),
+}
+
+#[derive(Clone)]
+pub(super) struct DiskThread(mpsc::Sender<Work>);
+
+struct Disk {
+    node: Node,
+    tracker: Tracker,
+    /// `None` until the machine has a session.
+    journal: Option<Journal>,
+}
+
+impl DiskThread {
+    pub(super) fn start(root: &Path, node: Connection) -> io::Result<Self> {
+        let node = Node::new(node);
+        let mut disk = Disk {
+            tracker: Tracker::new(root, node.clone())?,
+            node,
+            journal: None,
+        };
+        let (sender, work) = mpsc::channel();
+        std::thread::Builder::new()
+            .spawn(move || work.into_iter().for_each(|work| disk.serve(work)))?;
+        Ok(Self(sender))
+    }
+
+    pub(super) fn send(&self, work: Work) -> io::Result<()> {
+        self.0
+            .send(work)
+            .map_err(|_| io::Error::other("the thread of the disk has ended"))
+    }
+
+    /// Returns the space that the changes take, or `None` if they exceed a limit.
+    pub(super) async fn measure(&self) -> io::Result<Option<u64>> {
+        let (reply, measured) = oneshot::channel();
+        self.send(Work::Measure(reply))?;
+        measured.await.map_err(io::Error::other)
+    }
+}
+
+impl Disk {
+    fn serve(&mut self, work: Work) {
+        let (done, replies) = match work {
+            Work::ListImage(replies) => (self.list_image(&replies), replies),
+            Work::Restore(setup, replies) => (self.restore(&setup, &replies), replies),
+            Work::Save(segment_bytes, replies) => (self.save(segment_bytes, &replies), replies),
+            Work::Measure(reply) => {
+                let _ = reply.send(if self.journal.is_some() {
+                    self.tracker.refresh().ok()
+                } else {
+                    Some(0)
+                });
+                return;
+            }
+        };
+        if let Err(error) = done {
+            // The node may have given up.
+            let _ = self
+                .node
+                .wait(replies.send(&Err::<(), _>(error.to_string())));
+        }
+    }
+
+    fn list_image(&mut self, replies: &Sender) -> io::Result<()> {
+        let mut waiting = vec![Vec::new()];
+        loop {
+            let (mut folders, mut size) = (Vec::new(), 0);
+            while size < PIECE
+                && let Some(path) = waiting.pop()
+            {
+                let mut names = Vec::new();
+                for (name, is_folder) in self.tracker.root.list(&path)? {
+                    waiting.extend(is_folder.then(|| paths::join(&path, &name)));
+                    names.extend(name.into_iter().chain([if is_folder { b'/' } else { 0 }]));
+                }
+                size += path.len() + names.len();
+                folders.push(ImageFolder { path, names });
+            }
+            self.node.reply(replies, &folders)?;
+            if folders.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn restore(&mut self, setup: &Setup, replies: &Sender) -> io::Result<()> {
+        let mut journal = Journal::load(self.node.clone(), &setup.segments)?;
+        let orphans = restore::apply(&mut journal, &mut self.tracker.root)?;
+        // Another file system can need more space for the same files. The session must be able to remove some.
+        let bytes = self.tracker.refresh()?;
+        self.tracker.max_bytes = setup.disk_bytes.max(bytes);
+        self.tracker.take_changed();
+        orphans
+            .into_iter()
+            .for_each(|path| self.tracker.postpone(path));
+        self.journal = Some(journal);
+        self.node.reply(replies, &())
+    }
+
+    fn save(&mut self, segment_bytes: u64, replies: &Sender) -> io::Result<()> {
+        // After an error, the journal no longer describes what the node has.
+        let mut journal = self
+            .journal
+            .take()
+            .ok_or_else(|| io::Error::other("an earlier checkpoint has failed"))?;
+        self.tracker.refresh()?;
+        let segments = journal.save(&mut self.tracker, segment_bytes, replies)?;
+        self.journal = Some(journal);
+        self.node
+            .reply(replies, &Saving::Done(segments, table::of_programs()))
+    }
+}

@@ -1,0 +1,143 @@
+//! Access to paths without following any link.
+//!
+//! A path is its bytes. That of the root is empty, and all others begin with a slash. So a folder sorts
+//! before what is in it.
+
+use std::io;
+use std::ops::Range;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::path::Path;
+
+use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, openat, statat};
+use rustix::io::{Errno, Result};
+
+/// Names in the root that are not part of the disk.
+const FOREIGN: [&[u8]; 4] = [b"proc", b"sys", b"dev", b".quorun"];
+const SAFELY: OFlags = OFlags::NOFOLLOW
+    .union(OFlags::CLOEXEC)
+    .union(OFlags::NONBLOCK)
+    .union(OFlags::NOCTTY);
+
+pub(super) fn join(folder: &[u8], name: &[u8]) -> Vec<u8> {
+    [folder, b"/", name].concat()
+}
+
+/// Returns the folder and the name of a path.
+pub(super) fn split(path: &[u8]) -> (&[u8], &[u8]) {
+    path.iter()
+        .rposition(|byte| *byte == b'/')
+        .map_or((b"", b"."), |slash| (&path[..slash], &path[slash + 1..]))
+}
+
+/// Returns the range of all paths within a folder.
+pub(super) fn below(folder: &[u8]) -> Range<Vec<u8>> {
+    [folder, b"/"].concat()..[folder, b"0"].concat()
+}
+
+pub(super) fn is_foreign(path: &[u8]) -> bool {
+    path.strip_prefix(b"/")
+        .is_some_and(|name| FOREIGN.contains(&name))
+}
+
+/// Turns the errors of a path that is gone, or has become something else, into `None`.
+pub(super) fn if_there<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP | Errno::NXIO) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Adds its path to an error.
+pub(super) fn named(path: &[u8], error: &io::Error) -> io::Error {
+    io::Error::other(format!(
+        "{}: {error}",
+        String::from_utf8_lossy(&path[..path.len().min(200)])
+    ))
+}
+
+/// The root folder.
+pub(super) struct Root {
+    root: OwnedFd,
+    /// Names and descriptors of the folders down to the one that was used last.
+    trail: Vec<(Vec<u8>, OwnedFd)>,
+}
+
+impl Root {
+    pub(super) fn new(root: &Path) -> io::Result<Self> {
+        Ok(Self {
+            root: std::fs::File::open(root)?.into(),
+            trail: Vec::new(),
+        })
+    }
+
+    /// Closes the open folders, which may have been moved.
+    pub(super) fn forget(&mut self) {
+        self.trail.clear();
+    }
+
+    pub(super) fn folder(&mut self, path: &[u8]) -> Result<BorrowedFd<'_>> {
+        let names = || path.split(|byte| *byte == b'/').skip(1);
+        let same = names()
+            .zip(&self.trail)
+            .take_while(|(name, (open, _))| name == open)
+            .count();
+        self.trail.truncate(same);
+        for name in names().skip(same) {
+            let folder = openat(self.last(), name, SAFELY | OFlags::DIRECTORY, Mode::empty())?;
+            self.trail.push((name.to_vec(), folder));
+        }
+        Ok(self.last())
+    }
+
+    fn last(&self) -> BorrowedFd<'_> {
+        self.trail
+            .last()
+            .map_or(&self.root, |(_, folder)| folder)
+            .as_fd()
+    }
+
+    /// Calls a function with the folder and the name of a path.
+    pub(super) fn at<T>(
+        &mut self,
+        path: &[u8],
+        act: impl FnOnce(BorrowedFd<'_>, &[u8]) -> Result<T>,
+    ) -> Result<T> {
+        let (folder, name) = split(path);
+        act(self.folder(folder)?, name)
+    }
+
+    pub(super) fn stat(&mut self, path: &[u8]) -> Result<Option<Stat>> {
+        if_there(self.at(path, |folder, name| {
+            statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)
+        }))
+    }
+
+    pub(super) fn open(&mut self, path: &[u8], flags: OFlags) -> Result<OwnedFd> {
+        self.at(path, |folder, name| {
+            openat(folder, name, SAFELY | flags, Mode::from_raw_mode(0o600))
+        })
+    }
+
+    /// Returns the names in a folder, each with whether it is a folder.
+    pub(super) fn list(&mut self, path: &[u8]) -> Result<Vec<(Vec<u8>, bool)>> {
+        let mut names = Vec::new();
+        for entry in if_there(self.open(path, OFlags::DIRECTORY).and_then(Dir::new))?
+            .into_iter()
+            .flatten()
+        {
+            let Some(entry) = if_there(entry)? else { break };
+            let name = entry.file_name().to_bytes();
+            if matches!(name, b"." | b"..") || path.is_empty() && FOREIGN.contains(&name) {
+                continue;
+            }
+            let kind = match entry.file_type() {
+                FileType::Unknown => self
+                    .stat(&join(path, name))?
+                    .map(|found| FileType::from_raw_mode(found.st_mode)),
+                kind => Some(kind),
+            };
+            names.push((name.to_vec(), kind == Some(FileType::Directory)));
+        }
+        Ok(names)
+    }
+}

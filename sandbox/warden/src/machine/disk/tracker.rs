@@ -1,0 +1,480 @@
+//! Finds the paths that differ from the image, at a cost that follows the last change.
+//!
+//! Overlayfs copies a file's folders to the writable layer before the file can change, and each copy has
+//! a new ctime. A folder that is older than the machine therefore holds no change. All other folders are
+//! *watched* with inotify. The old ones directly within them are the *frontier*, and get one `stat` each
+//! time. On other file systems every folder is watched.
+//!
+//! Events miss three kinds of change:
+//!
+//! - Writes through a mapping. `/proc` names the files that are mapped or can be.
+//! - Writes through another hard link. All watched folders are walked if a changed file has several
+//!   names, or if a name can have come and gone unseen.
+//! - Everything, when the queue has overflowed or a folder has no watch. They are walked then, too.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::mem::MaybeUninit;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime};
+
+use quorun_warden::checkpoint::{FIFO, FOLDER, LINK, MAX_PATH, MAX_PATHS, REGULAR, TYPE};
+use quorun_warden::protocol::machine::{STATE, Upcall};
+use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+use rustix::fs::{Mode, Stat, Uid};
+
+use super::node::Node;
+use super::paths::{self, Root, below, join, split};
+use crate::machine::prepare::WRITTEN;
+use crate::machine::table::{self, OpenFiles};
+
+/// Time within which a second change of a file can leave its ctime as it is, in nanoseconds.
+const TICK_NS: i64 = 20_000_000;
+const OVERLAYFS: i64 = 0x794c_7630;
+const EVENTS: WatchFlags = WatchFlags::ALL_EVENTS.difference(
+    WatchFlags::ACCESS
+        .union(WatchFlags::OPEN)
+        .union(WatchFlags::CLOSE_NOWRITE),
+);
+
+/// Difference between a path and the image.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Seen {
+    Removed { is_folder: bool },
+    Present(Stamp),
+}
+
+/// What `stat` has shown of a path.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Stamp {
+    pub(super) in_image: bool,
+    inode: u64,
+    changed_ns: i64,
+    bytes: u64,
+    has_other_names: bool,
+    /// True if it had only just changed, so that an equal stamp proves nothing.
+    is_fresh: bool,
+}
+
+struct Watched {
+    watch: Option<i32>,
+    /// Names that the image has in the folder, each with whether it is a folder.
+    image: BTreeMap<Box<[u8]>, bool>,
+}
+
+pub(super) struct Tracker {
+    pub(super) root: Root,
+    pub(super) max_bytes: u64,
+    node: Node,
+    /// Path of the root, as `/proc` names it.
+    prefix: Vec<u8>,
+    /// Device of the root, if it is an overlay.
+    overlay: Option<u64>,
+    /// Paths whose folders never belong to the frontier.
+    exposed: Vec<Vec<u8>>,
+    /// Lowest ctime that a change can have.
+    start_ns: i64,
+    started: Instant,
+    inotify: Option<OwnedFd>,
+    watches: HashMap<i32, Vec<u8>>,
+    watched: BTreeMap<Vec<u8>, Watched>,
+    frontier: BTreeSet<Vec<u8>>,
+    seen: BTreeMap<Vec<u8>, Seen>,
+    bytes: u64,
+    open: OpenFiles,
+    /// Paths to look at.
+    suspects: BTreeSet<Vec<u8>>,
+    /// Paths that have changed since the last checkpoint.
+    changed: BTreeSet<Vec<u8>>,
+    needs_walk: bool,
+    lacks_watches: bool,
+    /// Reason why changes cannot be followed any more.
+    failure: Option<String>,
+}
+
+fn changed_ns(found: &Stat) -> i64 {
+    found
+        .st_ctime
+        .saturating_mul(1_000_000_000)
+        .saturating_add(found.st_ctime_nsec as i64)
+}
+
+fn now_ns() -> i64 {
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .map_or(0, |time| time.as_nanos() as i64)
+}
+
+/// Returns a ctime that all later changes have at least, and no earlier one.
+fn next_tick(folder: &Path) -> io::Result<i64> {
+    let touch = || {
+        rustix::fs::chmod(
+            folder,
+            Mode::from_raw_mode(rustix::fs::stat(folder)?.st_mode),
+        )?;
+        io::Result::Ok(changed_ns(&rustix::fs::stat(folder)?))
+    };
+    let first = touch()?;
+    for _ in 0..200 {
+        std::thread::sleep(Duration::from_millis(11));
+        if touch()? > first {
+            return Ok(first + 1);
+        }
+    }
+    Err(io::Error::other(
+        "the file system does not keep the times of changes",
+    ))
+}
+
+/// Creates an inotify instance that counts towards an unused user. Root has only 128 on the whole host.
+fn own_inotify() -> io::Result<Option<OwnedFd>> {
+    let unused = Uid::from_raw(20_000 + (RandomState::new().hash_one(()) % 40_000) as u32);
+    let is_other = std::process::id() == 1
+        && rustix::thread::set_thread_res_uid(Uid::ROOT, unused, Uid::ROOT).is_ok();
+    let instance = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok();
+    if is_other {
+        rustix::thread::set_thread_res_uid(Uid::ROOT, Uid::ROOT, Uid::ROOT)?;
+        // A change of the user resets this to the host's default.
+        rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
+    }
+    Ok(instance)
+}
+
+impl Tracker {
+    pub(super) fn new(root: &Path, node: Node) -> io::Result<Self> {
+        let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+        let mounts = mounts
+            .lines()
+            .filter_map(|line| Some(line.split(' ').nth(1)?.replace("\\040", " ").into_bytes()));
+        let written = WRITTEN.iter().filter_map(|folder| {
+            Some(
+                std::fs::canonicalize(folder)
+                    .ok()?
+                    .into_os_string()
+                    .into_vec(),
+            )
+        });
+        // gVisor calls its file system an overlay too, but has no such module.
+        let is_overlay = root == Path::new("/")
+            && rustix::fs::statfs(root)?.f_type == OVERLAYFS
+            && Path::new("/sys/module/overlay").exists();
+        Ok(Self {
+            root: Root::new(root)?,
+            max_bytes: u64::MAX,
+            node,
+            prefix: root
+                .as_os_str()
+                .as_bytes()
+                .strip_suffix(b"/")
+                .unwrap_or(root.as_os_str().as_bytes())
+                .to_vec(),
+            overlay: is_overlay.then_some(rustix::fs::stat(root)?.st_dev),
+            exposed: mounts.chain(written).map(|path| join(&path, b"")).collect(),
+            start_ns: next_tick(&root.join(&STATE[1..]))?,
+            started: Instant::now(),
+            inotify: own_inotify()?,
+            watches: HashMap::new(),
+            watched: BTreeMap::new(),
+            frontier: BTreeSet::new(),
+            seen: BTreeMap::new(),
+            bytes: 0,
+            open: OpenFiles::default(),
+            suspects: BTreeSet::from([Vec::new()]),
+            changed: BTreeSet::new(),
+            needs_walk: false,
+            lacks_watches: false,
+            failure: None,
+        })
+    }
+
+    /// Returns the paths that have changed since the last call.
+    pub(super) fn take_changed(&mut self) -> BTreeSet<Vec<u8>> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Notes that a changed path has not been saved.
+    pub(super) fn postpone(&mut self, path: Vec<u8>) {
+        self.suspects.insert(path.clone());
+        self.changed.insert(path);
+    }
+
+    pub(super) fn seen(&self, path: &[u8]) -> Option<Seen> {
+        self.seen.get(path).copied()
+    }
+
+    /// Finds what has changed. Returns the space that all changes take, or an error if they exceed a limit.
+    pub(super) fn refresh(&mut self) -> io::Result<u64> {
+        if self.failure.is_none() {
+            self.failure = self.find_changes().err().map(|error| error.to_string());
+        }
+        let bytes = self.bytes + self.open.nameless.values().sum::<u64>();
+        if bytes > self.max_bytes {
+            self.failure = Some(format!(
+                "the session's files take more than {} MiB (limits.disk_mb)",
+                self.max_bytes >> 20
+            ));
+        }
+        self.failure
+            .clone()
+            .map_or(Ok(bytes), |reason| Err(io::Error::other(reason)))
+    }
+
+    fn find_changes(&mut self) -> io::Result<()> {
+        self.root.forget();
+        // The host's clock may have been set back.
+        self.start_ns = self
+            .start_ns
+            .min(now_ns() - self.started.elapsed().as_nanos() as i64 + 50 * TICK_NS);
+        let before = std::mem::replace(&mut self.open, table::open_files());
+        for open in [&before, &self.open] {
+            let own = |path: &Vec<u8>| path.strip_prefix(&self.prefix[..]).map(<[u8]>::to_vec);
+            self.suspects
+                .extend(open.written.union(&open.mapped).filter_map(own));
+            self.changed.extend(open.mapped.iter().filter_map(own));
+            self.needs_walk |= open.has_other_name;
+        }
+        // A mounted file, such as `/etc/hostname`, has its events in a folder of the host.
+        self.suspects.extend(
+            self.exposed
+                .iter()
+                .map(|path| split(path).0.to_vec())
+                .filter(|path| path.starts_with(b"/etc/")),
+        );
+        let is_first = self.watched.is_empty();
+        self.read_events();
+        for path in &self.frontier {
+            if self
+                .root
+                .stat(path)?
+                .is_none_or(|found| changed_ns(&found) >= self.start_ns)
+            {
+                self.suspects.insert(path.clone());
+            }
+        }
+        self.examine_suspects()?;
+        if (self.needs_walk || self.lacks_watches) && !is_first {
+            self.suspects.extend(self.seen.keys().cloned());
+            for path in Vec::from_iter(self.watched.keys().cloned()) {
+                self.walk(&path)?;
+            }
+            self.examine_suspects()?;
+        }
+        self.needs_walk = false;
+        Ok(())
+    }
+
+    fn read_events(&mut self) {
+        let Some(instance) = &self.inotify else {
+            return;
+        };
+        let mut buffer = [MaybeUninit::uninit(); 16 << 10];
+        let mut events = inotify::Reader::new(instance, &mut buffer);
+        let (mut created, mut replaced) = (BTreeSet::new(), BTreeSet::new());
+        // Programs may cause events as fast as they are read. The queue holds fewer than this.
+        for _ in 0..100_000 {
+            let Ok(event) = events.next() else { break };
+            let kind = event.events();
+            self.needs_walk |= kind.contains(ReadFlags::QUEUE_OVERFLOW);
+            let Some(folder) = self.watches.get(&event.wd()) else {
+                continue;
+            };
+            self.suspects.insert(folder.clone());
+            let Some(name) = event.file_name() else {
+                continue;
+            };
+            let path = join(folder, name.to_bytes());
+            self.needs_walk |= kind.intersects(ReadFlags::DELETE | ReadFlags::MOVED_TO)
+                && created.contains(&path)
+                && !path.starts_with(STATE.as_bytes());
+            if kind.intersects(ReadFlags::CREATE | ReadFlags::MOVED_TO) {
+                created.insert(path.clone());
+            }
+            if kind.contains(ReadFlags::ISDIR)
+                && kind.intersects(ReadFlags::DELETE | ReadFlags::MOVED_FROM | ReadFlags::MOVED_TO)
+            {
+                replaced.insert(path.clone());
+            }
+            self.suspects.insert(path);
+        }
+        replaced
+            .iter()
+            .for_each(|folder| self.forget_content(folder));
+    }
+
+    fn examine_suspects(&mut self) -> io::Result<()> {
+        while let Some(path) = self.suspects.pop_first() {
+            self.examine(&path)
+                .map_err(|error| paths::named(&path, &error))?;
+            if self.seen.len() > MAX_PATHS {
+                return Err(io::Error::other(format!(
+                    "the session has changed more than {MAX_PATHS} files and folders"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn examine(&mut self, path: &[u8]) -> io::Result<()> {
+        let (folder, name) = split(path);
+        let image_folder = match self.watched.get(folder) {
+            _ if path.is_empty() => Some(true),
+            Some(folder) if !paths::is_foreign(path) => folder.image.get(name).copied(),
+            _ => return Ok(()),
+        };
+        let fresh_ns = now_ns() - TICK_NS;
+        let found = self.root.stat(path)?;
+        let is_old =
+            image_folder.is_some() && found.is_some_and(|found| changed_ns(&found) < self.start_ns);
+        let is_folder = found.is_some_and(|found| found.st_mode & TYPE == FOLDER);
+        if !is_folder {
+            self.forget_content(path);
+        } else if !self.watched.contains_key(path) {
+            let within = join(path, b"");
+            if is_old
+                && found.map(|found| found.st_dev) == self.overlay
+                && !self
+                    .exposed
+                    .iter()
+                    .any(|exposed| exposed.starts_with(&within))
+            {
+                self.frontier.insert(path.to_vec());
+            } else {
+                self.watch(path, image_folder == Some(true))?;
+            }
+        }
+        // A socket is of no use without its process.
+        let seen = match found
+            .filter(|found| [REGULAR, FOLDER, LINK, FIFO].contains(&(found.st_mode & TYPE)))
+        {
+            _ if is_old => None,
+            None => image_folder.map(|is_folder| Seen::Removed { is_folder }),
+            Some(_) if path.len() > MAX_PATH => {
+                return Err(io::Error::other(format!(
+                    "a path may have {MAX_PATH} bytes"
+                )));
+            }
+            Some(found) => Some(Seen::Present(Stamp {
+                in_image: image_folder.is_some(),
+                inode: if is_folder { 0 } else { found.st_ino },
+                changed_ns: changed_ns(&found),
+                bytes: found.st_blocks as u64 * 512
+                    / if is_folder {
+                        1
+                    } else {
+                        u64::from(found.st_nlink as u32).max(1)
+                    },
+                has_other_names: !is_folder && found.st_nlink > 1,
+                is_fresh: changed_ns(&found) >= fresh_ns,
+            })),
+        };
+        self.note(path, seen);
+        Ok(())
+    }
+
+    fn note(&mut self, path: &[u8], new: Option<Seen>) {
+        let old = self.seen(path);
+        let stamp = |seen| {
+            if let Some(Seen::Present(stamp)) = seen {
+                Some(stamp)
+            } else {
+                None
+            }
+        };
+        if old == new && !stamp(old).is_some_and(|old: Stamp| old.is_fresh) {
+            return;
+        }
+        self.needs_walk |= stamp(old)
+            .into_iter()
+            .chain(stamp(new))
+            .any(|stamp| stamp.has_other_names);
+        self.bytes = self.bytes + stamp(new).map_or(0, |new| new.bytes)
+            - stamp(old).map_or(0, |old| old.bytes);
+        self.changed.insert(path.to_vec());
+        match new {
+            Some(new) => self.seen.insert(path.to_vec(), new),
+            None => self.seen.remove(path),
+        };
+    }
+
+    /// Begins to watch a folder.
+    fn watch(&mut self, path: &[u8], is_in_image: bool) -> io::Result<()> {
+        let names = match is_in_image {
+            true => self
+                .node
+                .next(&mut self.node.ask(&Upcall::ImageFolder(path.to_vec()))?)?,
+            false => Vec::new(),
+        };
+        let names = names
+            .split_inclusive(|byte| matches!(byte, 0 | b'/'))
+            .filter_map(<[u8]>::split_last);
+        let image = names
+            .map(|(end, name)| (name.into(), *end == b'/'))
+            .collect();
+        self.frontier.remove(path);
+        self.watched
+            .insert(path.to_vec(), Watched { watch: None, image });
+        self.needs_walk = true;
+        self.walk(path)
+    }
+
+    /// Makes sure that a folder has a watch, and then suspects everything in it.
+    fn walk(&mut self, path: &[u8]) -> io::Result<()> {
+        let (Some(watched), Some(folder)) = (
+            self.watched.get_mut(path),
+            paths::if_there(self.root.folder(path))?,
+        ) else {
+            return Ok(());
+        };
+        let add = |instance| {
+            inotify::add_watch(
+                instance,
+                format!("/proc/self/fd/{}", folder.as_raw_fd()),
+                EVENTS,
+            )
+            .ok()
+        };
+        watched.watch = self.inotify.as_ref().and_then(add);
+        self.lacks_watches |= watched.watch.is_none();
+        self.watches
+            .extend(watched.watch.map(|watch| (watch, path.to_vec())));
+        self.suspects
+            .extend(watched.image.keys().map(|name| join(path, name)));
+        self.suspects.extend(
+            self.root
+                .list(path)?
+                .iter()
+                .map(|(name, _)| join(path, name)),
+        );
+        Ok(())
+    }
+
+    /// Forgets all that was in a folder.
+    fn forget_content(&mut self, path: &[u8]) {
+        self.frontier.remove(path);
+        let Some(own) = self.watched.remove_entry(path) else {
+            return;
+        };
+        for (folder, watched) in self
+            .watched
+            .extract_if(below(path), |_, _| true)
+            .chain([own])
+        {
+            if let (Some(watch), Some(instance)) = (watched.watch, &self.inotify)
+                && self.watches.get(&watch) == Some(&folder)
+            {
+                self.watches.remove(&watch);
+                // The watch of a removed folder is gone already.
+                let _ = inotify::remove_watch(instance, watch);
+            }
+        }
+        self.frontier
+            .extract_if(below(path), |_| true)
+            .for_each(drop);
+        for path in Vec::from_iter(self.seen.range(below(path)).map(|(path, _)| path.clone())) {
+            self.note(&path, None);
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Calls about files. They run in a process of the caller's user, and so need no tool of the image.
+
+use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::io::{self, BufWriter, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use quorun_warden::protocol::encode;
+use quorun_warden::protocol::machine::{FileAction, FileCall, FileInfo, HOME};
+use rustix::io::Errno;
+
+use super::accounts::Accounts;
+use super::attributes;
+
+/// Returns where a path of the session is. Only in a container is `root` that of the file system.
+pub(super) fn resolve(root: &Path, path: &str) -> PathBuf {
+    let path = Path::new(HOME).join(path);
+    root.join(
+        path.strip_prefix(root)
+            .or_else(|_| path.strip_prefix("/"))
+            .unwrap_or(&path),
+    )
+    .components()
+    .collect()
+}
+
+/// Carries out a call, and returns the exit code.
+pub(super) fn main(root: &Path, call: &FileCall) -> u8 {
+    let Err(error) = act(root, &resolve(root, &call.path), &call.action) else {
+        return 0;
+    };
+    eprint!("{}: {error}", call.path);
+    error.raw_os_error().unwrap_or(libc::EINVAL) as u8
+}
+
+fn act(root: &Path, path: &Path, action: &FileAction) -> io::Result<()> {
+    let make_parents = |path: &Path| match path.parent().map_or(Ok(()), fs::create_dir_all) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Err(Errno::NOTDIR.into()),
+        made => made,
+    };
+    let mut printer = Printer {
+        root,
+        users: Accounts::users(),
+        groups: Accounts::groups(),
+        out: BufWriter::with_capacity(64 << 10, io::stdout().as_fd().try_clone_to_owned()?.into()),
+    };
+    match action {
+        FileAction::Stat => printer.describe(path, &fs::symlink_metadata(path)?)?,
+        FileAction::List(depth) => printer.list(path, *depth)?,
+        FileAction::Read => {
+            let mut file = regular(OpenOptions::new().read(true), path)?;
+            printer.describe(path, &file.metadata()?)?;
+            io::copy(&mut file, &mut printer.out)?;
+        }
+        FileAction::Write { mode, attributes } => {
+            make_parents(path)?;
+            let mut file = regular(
+                OpenOptions::new().write(true).create(true).truncate(true),
+                path,
+            )?;
+            io::copy(&mut io::stdin(), &mut file)?;
+            if let Some(new) = attributes {
+                let new: Vec<_> = new
+                    .iter()
+                    .map(|(name, value)| {
+                        (
+                            format!("{}{name}", attributes::USER).into(),
+                            value.clone().into(),
+                        )
+                    })
+                    .collect();
+                attributes::replace(file.as_fd(), attributes::USER, &new)?;
+            }
+            mode.map(|mode| file.set_permissions(Permissions::from_mode(mode)))
+                .transpose()?;
+        }
+        FileAction::Replace => {
+            let closed = fs::metadata(path)
+                .ok()
+                .filter(|file| file.is_file() && file.mode() & 0o200 == 0);
+            let mode = closed.map(|file| file.mode());
+            mode.map(|mode| fs::set_permissions(path, Permissions::from_mode(mode | 0o200)))
+                .transpose()?;
+            act(
+                root,
+                path,
+                &FileAction::Write {
+                    mode,
+                    attributes: None,
+                },
+            )?;
+        }
+        FileAction::MakeFolder => make_parents(path).and_then(|()| fs::create_dir(path))?,
+        FileAction::Link(target) => {
+            make_parents(path)?;
+            // If something stays in the way, creating the link says so.
+            let _ = fs::remove_file(path);
+            symlink(target, path)?;
+        }
+        FileAction::Move(to) => {
+            fs::symlink_metadata(path)?;
+            make_parents(&resolve(root, to))?;
+            rename(path, &resolve(root, to))?;
+        }
+        FileAction::Remove => remove(path)?,
+    }
+    printer.out.flush()
+}
+
+/// Opens a regular file. Opening a named pipe would wait for its other end.
+fn regular(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
+    let file = options
+        .custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY)
+        .open(path)?;
+    match file.metadata()? {
+        found if found.is_file() => Ok(file),
+        found if found.is_dir() => Err(Errno::ISDIR.into()),
+        _ => Err(io::Error::other("it is not a regular file")),
+    }
+}
+
+/// Renames a path. Overlayfs refuses that for a folder of the image, but not for the files in it.
+fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::rename(from, to) {
+        Err(error)
+            if error.kind() == io::ErrorKind::CrossesDevices
+                && fs::symlink_metadata(from)?.is_dir() =>
+        {
+            fs::create_dir(to)?;
+            for entry in fs::read_dir(from)? {
+                let name = entry?.file_name();
+                rename(&from.join(&name), &to.join(&name))?;
+            }
+            fs::set_permissions(to, fs::metadata(from)?.permissions())?;
+            fs::remove_dir(from)
+        }
+        renamed => renamed,
+    }
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    match fs::symlink_metadata(path) {
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) =>
+        {
+            Ok(())
+        }
+        Ok(folder) if folder.is_dir() => {
+            // Its owner can remove a folder that is closed.
+            let _ = fs::set_permissions(path, Permissions::from_mode(folder.mode() | 0o700));
+            fs::read_dir(path)?.try_for_each(|entry| remove(&entry?.path()))?;
+            fs::remove_dir(path)
+        }
+        _ => fs::remove_file(path),
+    }
+}
+
+struct Printer<'a> {
+    root: &'a Path,
+    users: Accounts,
+    groups: Accounts,
+    out: BufWriter<File>,
+}
+
+impl Printer<'_> {
+    fn describe(&mut self, path: &Path, found: &Metadata) -> io::Result<()> {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let file = found
+            .is_file()
+            .then(|| regular(OpenOptions::new().read(true), path).ok())
+            .flatten();
+        let attributes = file.iter().flat_map(|file| attributes::read(file.as_fd()));
+        let info = FileInfo {
+            path: Path::new("/")
+                .join(path.strip_prefix(self.root).unwrap_or(path))
+                .display()
+                .to_string(),
+            mode: found.mode(),
+            size: found.size(),
+            modified_ms: u64::try_from(
+                found
+                    .mtime()
+                    .saturating_mul(1000)
+                    .saturating_add(found.mtime_nsec() / 1_000_000),
+            )
+            .unwrap_or(0),
+            owner: self.users.name(found.uid()),
+            group: self.groups.name(found.gid()),
+            target: found.is_symlink().then(|| {
+                fs::read_link(path)
+                    .unwrap_or_default()
+                    .display()
+                    .to_string()
+            }),
+            attributes: attributes
+                .filter_map(|(name, value)| {
+                    Some((
+                        text(name.strip_prefix(attributes::USER.as_bytes())?),
+                        text(&value),
+                    ))
+                })
+                .collect(),
+        };
+        let mut frame = Vec::new();
+        encode(&info, &mut frame).map_err(io::Error::other)?;
+        self.out.write_all(&frame)
+    }
+
+    fn list(&mut self, folder: &Path, depth: u32) -> io::Result<()> {
+        let mut paths = fs::read_dir(folder)?
+            .map(|entry| Ok(entry?.path()))
+            .collect::<io::Result<Vec<_>>>()?;
+        paths.sort();
+        for path in paths {
+            let found = match fs::symlink_metadata(&path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                found => found?,
+            };
+            self.describe(&path, &found)?;
+            // The mode of a folder that the user cannot read shows why nothing is listed in it.
+            if found.is_dir() && depth > 1 && fs::read_dir(&path).is_ok() {
+                self.list(&path, depth - 1)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,321 @@
+//! The launcher: a new process of the warden's program that becomes a process of the session.
+//!
+//! Its stdin is a socket. There it receives the three streams of the process and its [`Launch`], and
+//! answers with a line, which is empty unless the process cannot start.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File};
+use std::io::{self, Read, Seek, Write};
+use std::os::fd::{AsFd, IntoRawFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use quorun_warden::protocol::machine::{HOME, KERNEL_MARK, Launch, Program, STATE, USER};
+use quorun_warden::protocol::{MAX_FRAME, handover};
+use rustix::fs::{Access, Gid, MemfdFlags, Uid};
+use rustix::process::{Resource, Rlimit, Signal};
+
+use super::accounts::Account;
+use super::file_calls;
+use crate::options::DEFAULT_PATH;
+
+/// Size up to which a command is an argument of the shell, in bytes. Linux allows 128 KiB.
+const MAX_ARGUMENT: usize = 100 << 10;
+
+/// What a launcher may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// It can become any user but root.
+    User,
+    /// It can become any user.
+    Root,
+    /// It stays beside the process, and reports its exit code to `sudo`.
+    Sudo,
+}
+
+impl Mode {
+    pub(super) const fn option(self) -> &'static str {
+        match self {
+            Self::User => "--launch",
+            Self::Root => "--launch-root",
+            Self::Sudo => "--launch-sudo",
+        }
+    }
+
+    pub(super) fn of(option: &str) -> Option<Self> {
+        [Self::User, Self::Root, Self::Sudo]
+            .into_iter()
+            .find(|mode| mode.option() == option)
+    }
+}
+
+pub(super) fn main(mode: Mode, root: &Path) -> io::Result<u8> {
+    // It is the first free descriptor, and so the one that the kernel expects.
+    let mut socket = File::from(io::stdin().as_fd().try_clone_to_owned()?);
+    rustix::stdio::dup2_stdin(handover::receive(&socket)?)?;
+    rustix::stdio::dup2_stdout(handover::receive(&socket)?)?;
+    rustix::stdio::dup2_stderr(handover::receive(&socket)?)?;
+    let mut length = [0; 4];
+    socket.read_exact(&mut length)?;
+    let mut bytes = vec![0; (u32::from_be_bytes(length) as usize).min(MAX_FRAME)];
+    socket.read_exact(&mut bytes)?;
+    let launch: Launch = postcard::from_bytes(&bytes).map_err(io::Error::other)?;
+    let entered = enter(&launch, mode, root);
+    if let (Program::File(call), Ok(_)) = (&launch.program, &entered) {
+        socket.write_all(b"\n")?;
+        return Ok(file_calls::main(root, call));
+    }
+    let mut command = match entered.and_then(|account| command(&launch, &account, root)) {
+        Ok(command) => command,
+        Err(error) => {
+            return writeln!(socket, "{}", error.to_string().replace('\n', " ")).map(|()| 1);
+        }
+    };
+    socket.write_all(b"\n")?;
+    if mode == Mode::Sudo {
+        return accompany(command, socket);
+    }
+    if matches!(launch.program, Program::Kernel) {
+        rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::empty())?;
+    }
+    let error = command.exec();
+    eprintln!("{}: {error}", command.get_program().display());
+    Ok(126)
+}
+
+/// Takes on the terminal, the limits and the user of the process.
+fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
+    rustix::process::setsid()?;
+    if launch.terminal.is_some() {
+        rustix::process::ioctl_tiocsctty(io::stdin())?;
+    }
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    let limits = launch.limits;
+    for (resource, limit) in [
+        (Resource::Nofile, limits.open_files),
+        (Resource::Fsize, limits.file_bytes),
+        (Resource::Stack, limits.stack_bytes),
+        (Resource::Core, Some(0)),
+    ] {
+        let Some(limit) = limit else { continue };
+        let most = rustix::process::getrlimit(resource).maximum;
+        let current = Some(limit.min(most.unwrap_or(u64::MAX)));
+        // The memory limit bounds the stack, so a program may raise it.
+        let maximum = if resource == Resource::Stack {
+            most
+        } else {
+            current
+        };
+        rustix::process::setrlimit(resource, Rlimit { current, maximum })?;
+    }
+    let name = &launch.user;
+    if root != Path::new("/") {
+        if name != USER {
+            return Err(io::Error::other(format!(
+                "user: the process executor cannot run anything as {name:?}"
+            )));
+        }
+        let home = file_calls::resolve(root, HOME).display().to_string();
+        return Ok(Account {
+            name: name.clone(),
+            uid: 0,
+            gid: 0,
+            groups: Vec::new(),
+            home,
+        });
+    }
+    // When memory runs out, the kernel then prefers any program to the warden. gVisor has no such choice.
+    let _ = fs::write("/proc/self/oom_score_adj", "1000");
+    let account = Account::find(name)
+        .ok_or_else(|| io::Error::other(format!("user: the session has no user {name:?}")))?;
+    if account.uid == 0 && mode == Mode::User {
+        return Err(io::Error::other(format!(
+            "user: {name:?} is root, which this session may not be"
+        )));
+    }
+    let (uid, gid) = (Uid::from_raw(account.uid), Gid::from_raw(account.gid));
+    if mode != Mode::Sudo {
+        // Otherwise the process could not open `/dev/stdout`.
+        for stream in [
+            io::stdin().as_fd(),
+            io::stdout().as_fd(),
+            io::stderr().as_fd(),
+        ] {
+            let _ = rustix::fs::fchown(stream, Some(uid), None);
+        }
+    }
+    let groups: Vec<Gid> = account
+        .groups
+        .iter()
+        .map(|id| Gid::from_raw(*id))
+        .chain([gid])
+        .collect();
+    rustix::thread::set_thread_groups(&groups)?;
+    rustix::thread::set_thread_res_gid(gid, gid, gid)?;
+    rustix::thread::set_thread_res_uid(uid, uid, uid)?;
+    Ok(account)
+}
+
+fn environment(launch: &Launch, account: &Account, root: &Path) -> BTreeMap<OsString, OsString> {
+    let mut env: BTreeMap<_, _> = std::env::vars_os().collect();
+    let pair = |(name, value): &(String, String)| (OsString::from(name), OsString::from(value));
+    let path = std::env::var("PATH").unwrap_or_else(|_| DEFAULT_PATH.to_owned());
+    let path = format!("{path}:{}/.local/bin", account.home);
+    let own = [
+        ("PATH", &path),
+        ("HOME", &account.home),
+        ("USER", &account.name),
+        ("LOGNAME", &account.name),
+    ];
+    env.extend(own.map(|(name, value)| (name.into(), value.into())));
+    env.entry("LANG".into()).or_insert_with(|| "C.UTF-8".into());
+    env.entry("TMPDIR".into())
+        .or_insert_with(|| file_calls::resolve(root, "/tmp").into());
+    env.extend(
+        launch
+            .terminal
+            .map(|_| ("TERM".into(), "xterm-256color".into())),
+    );
+    env.extend(launch.env.iter().map(pair));
+    if launch.follows_cells
+        && let Ok(changes) = fs::read(file_calls::resolve(root, STATE).join("environ"))
+    {
+        for change in changes.split(|byte| *byte == 0) {
+            let mut parts = change
+                .splitn(2, |byte| *byte == b'=')
+                .map(|part| OsStr::from_bytes(part).to_owned());
+            match (parts.next().unwrap_or_default(), parts.next()) {
+                (name, Some(value)) => env.insert(name, value),
+                (name, None) => env.remove(&name),
+            };
+        }
+    }
+    env.extend(launch.own_env.iter().map(pair));
+    env.extend(
+        env.get(OsStr::new("PATH"))
+            .cloned()
+            .map(|path| ("QUORUN_PATH".into(), path)),
+    );
+    env
+}
+
+/// Enters the working folder, and finds the program.
+fn command(launch: &Launch, account: &Account, root: &Path) -> io::Result<Command> {
+    let cwd = &launch.cwd;
+    // A session that has removed its home folder must still be able to make it again.
+    let other = if cwd.is_empty() { root } else { Path::new(cwd) };
+    let entered = std::env::set_current_dir(file_calls::resolve(root, cwd));
+    let entered = entered.or_else(|error| {
+        if other.is_absolute() {
+            std::env::set_current_dir(other)
+        } else {
+            Err(error)
+        }
+    });
+    entered.map_err(|error| io::Error::other(format!("cwd: {cwd:?}: {error}")))?;
+    let env = environment(launch, account, root);
+    let find = |name: &str| {
+        let own = env
+            .get(OsStr::new("PATH"))
+            .into_iter()
+            .flat_map(std::env::split_paths);
+        let mut paths = own
+            .chain(std::env::split_paths(DEFAULT_PATH))
+            .map(|folder| {
+                if name.contains('/') {
+                    PathBuf::from(name)
+                } else {
+                    folder.join(name)
+                }
+            });
+        paths
+            .find(|path| path.is_file() && rustix::fs::access(path, Access::EXEC_OK).is_ok())
+            .map(|path| {
+                let mut command = Command::new(path);
+                command.arg0(name).env_clear().envs(&env);
+                command
+            })
+    };
+    let shell = || {
+        find("bash").or_else(|| find("sh")).ok_or_else(|| {
+            io::Error::other("the session's image has no shell: neither bash nor sh")
+        })
+    };
+    let (mut command, arguments): (_, Vec<OsString>) = match &launch.program {
+        Program::Shell(text) => (shell()?, vec!["-c".into(), as_argument(text)?]),
+        Program::Argv(argv) => {
+            let (name, rest) = argv
+                .split_first()
+                .ok_or_else(|| io::Error::other("no program is named"))?;
+            let mut arguments: Vec<OsString> = rest.iter().map(OsString::from).collect();
+            // Clients of other systems take Bash for granted.
+            if name == "/bin/bash" {
+                if let ([.., option, text], Some(last)) = (rest, arguments.last_mut())
+                    && option == "-c"
+                {
+                    *last = as_argument(text)?;
+                }
+                (find(name).map_or_else(shell, Ok)?, arguments)
+            } else {
+                (
+                    find(name)
+                        .ok_or_else(|| io::Error::other(format!("{name}: command not found")))?,
+                    arguments,
+                )
+            }
+        }
+        Program::Kernel | Program::File(_) => {
+            let python = find("python3").ok_or_else(|| io::Error::other("code needs Python 3.11 or newer, and the session has no python3; send a command instead"))?;
+            let kernel = std::env::current_exe()?
+                .with_file_name(KERNEL_MARK)
+                .join("kernel.py");
+            (
+                python,
+                vec![
+                    "-Bu".into(),
+                    kernel.into(),
+                    file_calls::resolve(root, STATE).into(),
+                ],
+            )
+        }
+    };
+    command.args(arguments);
+    Ok(command)
+}
+
+/// Returns a command as the argument of a shell's `-c`. The shell reads a long one from descriptor 9.
+fn as_argument(text: &str) -> io::Result<OsString> {
+    if text.len() <= MAX_ARGUMENT {
+        return Ok(text.into());
+    }
+    let mut file = File::from(rustix::fs::memfd_create("command", MemfdFlags::CLOEXEC)?);
+    file.write_all(text.as_bytes())?;
+    file.rewind()?;
+    let inherited: OwnedFd = rustix::io::fcntl_dupfd_cloexec(&file, 9)?;
+    rustix::io::fcntl_setfd(&inherited, rustix::io::FdFlags::empty())?;
+    Ok(format!("eval \"$(cat <&{})\"", inherited.into_raw_fd()).into())
+}
+
+/// Runs a command for `sudo`, and ends it when that ends.
+fn accompany(mut command: Command, mut socket: File) -> io::Result<u8> {
+    let (mut child, mut watched) = (command.spawn()?, socket.try_clone()?);
+    let has_ended = std::sync::Arc::new(std::sync::OnceLock::new());
+    let is_over = std::sync::Arc::clone(&has_ended);
+    std::thread::Builder::new().spawn(move || {
+        let _ = watched.read(&mut [0]);
+        is_over
+            .get()
+            .is_none()
+            .then(|| rustix::process::kill_current_process_group(Signal::KILL))
+    })?;
+    let status = child.wait()?;
+    let _ = has_ended.set(());
+    let code = status
+        .code()
+        .or(status.signal().map(|signal| 128 + signal))
+        .unwrap_or(1);
+    socket.write_all(&[code as u8]).map(|()| 0)
+}

@@ -1,0 +1,53 @@
+//! The warden of a session's machine.
+//!
+//! Unlike a job's sandbox, a machine has a writable root, runs many programs at once, and can let them
+//! be root. It serves one session and is never cleaned. The warden therefore protects only itself:
+//!
+//! - As PID 1 it gets no signal from within that it does not handle, and its program is on a read-only
+//!   volume.
+//! - It is not dumpable and has capabilities that no program gets, so root can neither trace it nor
+//!   open its memory or its descriptors. These are the only way to the node.
+//! - It opens no path for a client. `launch` and `file_calls` run in processes of their own.
+//! - It starts its two threads at once, so it still works when programs have used up the processes.
+//!
+//! One thread serves the [calls](quorun_warden::protocol::machine). The other one has the `disk`.
+
+mod accounts;
+mod attributes;
+mod descriptor;
+mod disk;
+mod file_calls;
+mod launch;
+mod prepare;
+mod process;
+mod server;
+mod state;
+mod sudo;
+mod table;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use quorun_warden::protocol::machine::MACHINE_OPTION;
+
+/// Runs the part of a machine that the command line names, if it names one.
+pub(crate) fn main() -> Option<ExitCode> {
+    let mut arguments = std::env::args_os();
+    let ended: io::Result<u8> = if Path::new(&arguments.next()?).ends_with("sudo") {
+        sudo::main(arguments)
+    } else {
+        let (option, root) = (arguments.next()?, PathBuf::from(arguments.next()?));
+        match option.to_str()? {
+            MACHINE_OPTION => server::main(root).map(|()| 0),
+            option => launch::main(launch::Mode::of(option)?, &root),
+        }
+    };
+    Some(ended.map_or_else(
+        |error| {
+            eprintln!("{error}");
+            ExitCode::FAILURE
+        },
+        ExitCode::from,
+    ))
+}

@@ -1,0 +1,287 @@
+//! Start of a machine's warden, and its answers to the node.
+
+use std::io::{self, Write};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorun_warden::protocol::channels::{Channel, Connection, Side};
+use quorun_warden::protocol::machine::{Call, MAX_TERMINALS, MachineLimit, Status, Upcall};
+use quorun_warden::protocol::network::{MAX_CONNECTIONS, MAX_SOCKETS};
+use quorun_warden::protocol::{Event, Ready, VERSION, encode};
+use rustix::process::{DumpableBehavior, Signal};
+use rustix::thread::CapabilitySet;
+use tokio::net::{TcpListener, TcpStream, UnixListener};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::Semaphore;
+use tokio::task::{LocalSet, spawn_local};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::descriptor::Descriptor;
+use super::disk::{DiskThread, Work};
+use super::launch::Mode;
+use super::state::Machine;
+use super::{prepare, process, sudo, table};
+use crate::cgroup::Cgroup;
+use crate::filter::Filter;
+use crate::processes;
+
+/// Port of the proxy in a container. It is always the same, because programs write it into their settings.
+const PROXY_PORT: u16 = 49980;
+/// Interval at which limits are checked while programs work, and while they do not.
+const CHECK_EVERY: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
+/// Time in which a server must accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) fn main(root: PathBuf) -> io::Result<()> {
+    let (is_contained, program) = (root == Path::new("/"), std::env::current_exe()?);
+    if is_contained && std::process::id() != 1 {
+        return Err(io::Error::other(
+            "only the first process of a container can be its warden",
+        ));
+    }
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    if is_contained {
+        prepare::container(&program)?;
+        protect()?;
+    } else {
+        prepare::folder(&root)?;
+        rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
+    }
+    let cgroup = if is_contained {
+        Cgroup::open()
+    } else {
+        Cgroup::default()
+    };
+    let machine = Machine {
+        root,
+        program,
+        is_contained,
+        cgroup,
+        ..Machine::default()
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let served = LocalSet::new().block_on(&runtime, serve(machine));
+    processes::kill_all(is_contained);
+    served
+}
+
+/// Puts the warden out of reach of programs that are root.
+fn protect() -> io::Result<()> {
+    // The warden keeps these. It needs the first one to see the open files of other users.
+    for capability in [CapabilitySet::SYS_PTRACE, CapabilitySet::SETPCAP] {
+        rustix::thread::remove_capability_from_bounding_set(capability)?;
+    }
+    let mut own = rustix::thread::capabilities(None)?;
+    own.inheritable = CapabilitySet::empty();
+    rustix::thread::set_capabilities(None, own)?;
+    rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
+    Ok(Filter::of_machine().map_err(io::Error::other)?.install()?)
+}
+
+async fn serve(mut machine: Machine) -> io::Result<()> {
+    let proxy = TcpListener::bind((
+        Ipv4Addr::LOCALHOST,
+        if machine.is_contained { PROXY_PORT } else { 0 },
+    ))
+    .await?;
+    machine.proxy_port = proxy.local_addr()?.port();
+    let mut ended = signal(SignalKind::child())?;
+    let (stdin, stdout) = (
+        Descriptor::new(io::stdin().as_fd().try_clone_to_owned()?)?,
+        Descriptor::new(io::stdout().as_fd().try_clone_to_owned()?)?,
+    );
+    let (node, mut calls, moving) = Connection::new(&stdin, &stdout, Side::Server);
+    let disk = DiskThread::start(&machine.root, node.clone())?;
+    let ready = Ready {
+        version: VERSION,
+        pid: std::process::id(),
+        contained: machine.is_contained,
+        cgroup_cpu: machine.cgroup.cpu_us().is_some(),
+        cgroup_memory: machine.cgroup.oom_kills().is_some(),
+    };
+    let mut frame = Vec::new();
+    encode(&Event::Ready(ready), &mut frame).map_err(io::Error::other)?;
+    io::stdout()
+        .write_all(&frame)
+        .and_then(|()| io::stdout().flush())?;
+    let machine = Rc::new(machine);
+    spawn_local(serve_proxy(proxy, node));
+    let answering = async {
+        loop {
+            tokio::select! {
+                Some(channel) = calls.recv() => drop(spawn_local(answer(Rc::clone(&machine), disk.clone(), channel))),
+                _ = ended.recv() => machine.reap()?,
+            }
+        }
+    };
+    tokio::select! {
+        ended = moving => ended,
+        failed = answering => failed,
+        failed = guard(&machine, &disk) => failed,
+    }
+}
+
+async fn answer(machine: Rc<Machine>, disk: DiskThread, mut channel: Channel) -> io::Result<()> {
+    match channel.receiver.receive().await? {
+        Call::ListImage => disk.send(Work::ListImage(channel.sender)),
+        Call::Restore(setup) => {
+            machine.may_be_root.set(setup.may_be_root);
+            if setup.may_be_root && machine.is_contained {
+                let listener = std::os::unix::net::UnixListener::bind_addr(&sudo::address()?)?;
+                listener.set_nonblocking(true)?;
+                spawn_local(serve_sudo(UnixListener::from_std(listener)?, machine));
+            }
+            disk.send(Work::Restore(setup, channel.sender))
+        }
+        Call::Save(segment_bytes) => disk.send(Work::Save(segment_bytes, channel.sender)),
+        Call::Start(launch) => process::serve(&machine, *launch, channel).await,
+        Call::Signal {
+            pid,
+            signal,
+            with_children,
+        } => {
+            let known = Signal::from_named_raw(signal)
+                .ok_or_else(|| format!("there is no signal {signal}"));
+            channel
+                .sender
+                .send(&known.map(|signal| table::signal(pid, signal, with_children)))
+                .await
+        }
+        Call::Connect(port) => {
+            let addresses = [
+                IpAddr::from(Ipv4Addr::LOCALHOST),
+                Ipv6Addr::LOCALHOST.into(),
+            ]
+            .map(|address| std::net::SocketAddr::new(address, port));
+            let connected = match port == machine.proxy_port {
+                true => None,
+                false => timeout(CONNECT_TIMEOUT, TcpStream::connect(&addresses[..]))
+                    .await
+                    .ok()
+                    .and_then(Result::ok),
+            };
+            channel
+                .sender
+                .send(
+                    &connected
+                        .as_ref()
+                        .map(|_| ())
+                        .ok_or_else(|| format!("nothing listens on port {port} of the session")),
+                )
+                .await?;
+            let Some(stream) = connected else {
+                return Ok(());
+            };
+            stream.set_nodelay(true)?;
+            channel.carry(stream).await
+        }
+        Call::Status => {
+            let status = Status {
+                processes: table::of_programs(),
+                cpu_us: machine.cgroup.cpu_us().unwrap_or(0),
+                memory_bytes: machine.cgroup.memory_bytes().unwrap_or(0),
+                disk_bytes: machine.disk_bytes.get(),
+            };
+            channel.sender.send(&Ok::<_, String>(status)).await
+        }
+    }
+}
+
+/// Carries the connections of programs to the node's proxy.
+async fn serve_proxy(listener: TcpListener, node: Connection) {
+    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    while let Ok(place) = Arc::clone(&places).acquire_owned().await {
+        let Ok((stream, _)) = listener.accept().await else {
+            sleep(CHECK_EVERY[0]).await;
+            continue;
+        };
+        let node = node.clone();
+        spawn_local(async move {
+            let _place = place;
+            stream.set_nodelay(true)?;
+            node.open(&Upcall::Proxy).await?.carry(stream).await
+        });
+    }
+}
+
+async fn serve_sudo(listener: UnixListener, machine: Rc<Machine>) {
+    loop {
+        let started = listener.accept().await.and_then(|(stream, _)| {
+            let stream = stream.into_std()?;
+            stream.set_nonblocking(false)?;
+            machine.spawn(Mode::Sudo, stream.into())
+        });
+        // The caller has lost its connection, and says so.
+        if started.is_err() {
+            sleep(CHECK_EVERY[0]).await;
+        }
+    }
+}
+
+/// Enforces the limits that control groups lack. If it cannot check them, the machine ends.
+async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
+    let has_worked = tokio::sync::Notify::new();
+    let counting = async {
+        let mut seen = None;
+        loop {
+            sleep(CHECK_EVERY[0]).await;
+            let used = machine
+                .cgroup
+                .cpu_us()
+                .map(|all| all.saturating_sub(processes::own_cpu_us()));
+            // The two counters are not read at the same moment.
+            if used
+                .zip(seen)
+                .is_some_and(|(used, seen)| used < seen + 2000)
+            {
+                let _ = timeout(CHECK_EVERY[1], machine.activity.notified()).await;
+                continue;
+            }
+            seen = used;
+            has_worked.notify_one();
+            if !machine.is_contained {
+                sleep(CHECK_EVERY[1]).await;
+            } else if sockets()? > MAX_SOCKETS {
+                machine.stop(MachineLimit::Sockets);
+            } else if std::fs::read_dir("/dev/pts")?.count() > MAX_TERMINALS + 1 {
+                machine.stop(MachineLimit::Terminals);
+            }
+        }
+    };
+    let measuring = async {
+        loop {
+            has_worked.notified().await;
+            let began = Instant::now();
+            match disk.measure().await? {
+                Some(bytes) => machine.disk_bytes.set(bytes),
+                None => machine.stop(MachineLimit::Disk),
+            }
+            sleep((10 * began.elapsed()).min(2 * CHECK_EVERY[1])).await;
+        }
+    };
+    tokio::select! {
+        failed = counting => failed,
+        failed = measuring => failed,
+    }
+}
+
+/// Returns the number of TCP and UDP sockets. A kernel without IPv6 lacks the second file.
+fn sockets() -> io::Result<u64> {
+    let text = std::fs::read_to_string("/proc/net/sockstat")?
+        + &std::fs::read_to_string("/proc/net/sockstat6").unwrap_or_default();
+    let counts = text.lines().filter_map(|line| {
+        line.split_once(": inuse ")?
+            .1
+            .split(' ')
+            .next()?
+            .parse::<u64>()
+            .ok()
+    });
+    Ok(counts.sum())
+}

@@ -1,0 +1,98 @@
+//! State that the tasks of a machine's warden share.
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use quorun_warden::protocol::machine::{Exit, MachineLimit, Usage};
+use tokio::sync::{Notify, oneshot};
+
+use super::launch::Mode;
+use crate::cgroup::Cgroup;
+use crate::processes::{self, Reap};
+
+#[derive(Debug, Default)]
+pub(super) struct Machine {
+    pub(super) root: PathBuf,
+    /// Path of the warden's program.
+    pub(super) program: PathBuf,
+    pub(super) is_contained: bool,
+    pub(super) cgroup: Cgroup,
+    pub(super) proxy_port: u16,
+    pub(super) may_be_root: Cell<bool>,
+    pub(super) disk_bytes: Cell<u64>,
+    /// Notified when a process starts or gets work.
+    pub(super) activity: Notify,
+    /// Limit for which all processes were killed, until a client has learned of it.
+    pub(super) unreported: Cell<Option<MachineLimit>>,
+    pub(super) children: RefCell<HashMap<i32, Child>>,
+}
+
+/// A process whose end a task waits for.
+#[derive(Debug)]
+pub(super) struct Child {
+    ended: oneshot::Sender<(Exit, Usage)>,
+    limit: Option<MachineLimit>,
+}
+
+impl Machine {
+    /// Starts a launcher on a socket. Returns its ID and its future end.
+    pub(super) fn spawn(
+        &self,
+        mode: Mode,
+        socket: OwnedFd,
+    ) -> io::Result<(i32, oneshot::Receiver<(Exit, Usage)>)> {
+        let mut command = Command::new(&self.program);
+        command
+            .arg(mode.option())
+            .arg(&self.root)
+            .stdout(Stdio::from(socket.try_clone()?))
+            .stderr(Stdio::from(socket.try_clone()?))
+            .stdin(socket);
+        let pid = command.spawn()?.id().cast_signed();
+        let (ended, end) = oneshot::channel();
+        self.children
+            .borrow_mut()
+            .insert(pid, Child { ended, limit: None });
+        self.activity.notify_one();
+        Ok((pid, end))
+    }
+
+    /// Collects the processes that have ended, orphans included.
+    pub(super) fn reap(&self) -> io::Result<()> {
+        loop {
+            let reaped = match processes::reap()? {
+                Reap::One(reaped) => reaped,
+                Reap::Later | Reap::Nobody => return Ok(()),
+            };
+            if let Some(Child { ended, limit }) = self.children.borrow_mut().remove(&reaped.pid) {
+                let exit = Exit {
+                    code: reaped.exit_code,
+                    signal: reaped.signal,
+                    limit,
+                };
+                let _ = ended.send((
+                    exit,
+                    Usage {
+                        cpu_us: reaped.cpu_us,
+                        memory_kb: reaped.memory_kb,
+                        oom_kills: 0,
+                    },
+                ));
+            }
+        }
+    }
+
+    /// Kills all processes.
+    pub(super) fn stop(&self, limit: MachineLimit) {
+        self.children
+            .borrow_mut()
+            .values_mut()
+            .for_each(|child| child.limit = Some(limit));
+        self.unreported.set(Some(limit));
+        processes::kill_all(self.is_contained);
+    }
+}
