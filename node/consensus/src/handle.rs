@@ -132,22 +132,7 @@ impl Handle {
         command: Command,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Reply, ProposeError>> {
-        Box::pin(async move {
-            let replies = self.shared.proposer.propose(vec![command], deadline).await;
-            replies?.pop().ok_or(ProposeError::Unknown)
-        })
-    }
-
-    /// Proposes commands as [`Self::propose`] does. They are applied in one batch, in their order.
-    ///
-    /// # Errors
-    /// Returns an error if there were no replies by the deadline.
-    pub fn propose_all(
-        &self,
-        commands: Vec<Command>,
-        deadline: Instant,
-    ) -> BoxFuture<'_, Result<Vec<Reply>, ProposeError>> {
-        Box::pin(self.shared.proposer.propose(commands, deadline))
+        Box::pin(async move { self.shared.proposer.propose(command, deadline).await })
     }
 
     /// On the leader, requests a batch soon, even an empty one, so that queued jobs are assigned to

@@ -108,3 +108,8 @@ pub trait Record: Sized {
 pub(crate) const fn is_false(value: &bool) -> bool {
     !*value
 }
+
+/// Returns whether a field can be left out.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::callback::DeliveryAttempt;
+use crate::checkpoint::Saved;
+use crate::environment::Environment;
 use crate::file::FileHash;
 pub use crate::job::IdempotencyKey;
 use crate::job::{JobId, JobResult, JobSpec};
@@ -394,7 +396,7 @@ pub enum Command {
         until_ms: u64,
     },
     /// Creates a session together with its first run, or joins the one that has the run's idempotency
-    /// key. This command and the next three need the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
+    /// key. This command and all further ones need the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
     CreateSession {
         /// Run 0. It names the session and the owner.
         first: Box<Submission>,
@@ -436,6 +438,38 @@ pub enum Command {
         max_bytes: u64,
         /// Maximum number of runs to convert.
         limit: u32,
+    },
+    /// Commits what a session's machine has saved between runs, which can park the session. The reply
+    /// has `more` if the machine stays.
+    SaveSession {
+        /// The session.
+        id: Uuid,
+        /// Epoch of the machine.
+        epoch: u64,
+        /// The checkpoint, or the reason why there is none.
+        saved: Box<Saved>,
+        /// Its files that have no record yet. A majority of the voters must have stored them.
+        new: Vec<FileHash>,
+        /// Quota of the owner, in bytes.
+        max_bytes: u64,
+    },
+    /// Says what a node offers to sessions. See [`Hosting`](crate::node::Hosting).
+    OfferMachines {
+        /// The node.
+        node: NodeId,
+        /// Its memory for them, in MiB.
+        memory_mb: u64,
+        /// Keys of its images and environments.
+        cached: BTreeSet<u32>,
+    },
+    /// Creates or replaces an environment, or removes it if it has no builds.
+    SetEnvironment {
+        /// The record, with a new revision. Its owner must have all of its files.
+        environment: Box<Environment>,
+        /// Revision of the record that it replaces; nil if there is none.
+        expected: Uuid,
+        /// Maximum number of the owner's environments.
+        limit: u64,
     },
 }
 
@@ -499,6 +533,9 @@ impl Command {
             Self::ChangeSession { .. } => "change_session",
             Self::RemoveSession { .. } => "remove_session",
             Self::AdoptSession { .. } => "adopt_session",
+            Self::SaveSession { .. } => "save_session",
+            Self::SetEnvironment { .. } => "set_environment",
+            Self::OfferMachines { .. } => "offer_machines",
         }
     }
 }

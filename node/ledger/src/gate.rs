@@ -10,8 +10,10 @@
 //! compile until it is named here: with `_` if all released versions know it, otherwise with its rules.
 
 use crate::callback::{Callback, CallbackFormat};
+use crate::checkpoint::{Checkpoint, Saved, Segment};
 use crate::command::{Command, Submission};
 use crate::content::Content;
+use crate::environment::{Build, BuildState, Environment};
 use crate::job::{
     Calls, Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged,
     Outcome, Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup,
@@ -22,7 +24,7 @@ use crate::owner::Owner;
 use crate::problem::ProblemContent;
 use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::rejudging::{NewJob, Selection};
-use crate::session::{InSession, Recorded, SessionLimits, SessionSettings};
+use crate::session::{InMachine, InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
 use crate::versions::{RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_TEMPLATES};
 
@@ -95,7 +97,11 @@ unchanged_since! { RULES_FILES:
 unchanged_since! { RULES_KEEPING:
     Calls { function, setup, tolerance, any_order, share_process }
     Recorded { id, max_bytes }
-    SessionLimits { cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
+    Checkpoint { version, base, run, image, segments, processes, inexact, stopped }
+    InMachine { ordered, awaited_ms, from, rewinds, instant }
+    Saved { checkpoint, failure, parks }
+    Segment { id, records_at, content }
+    SessionLimits { disk_mb, cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
 }
 
 impl Command {
@@ -150,9 +156,12 @@ impl Command {
             Self::Defer { job: _, attempt: _, node: _, reason: _ }
             | Self::ForgetFiles { files: _, until_ms: _ }
             | Self::Identify { identity: _ }
+            | Self::OfferMachines { node: _, memory_mb: _, cached: _ }
             | Self::RemoveSession { id: _, limit: _ }
             | Self::Resume { limit: _ }
             | Self::Vacate { job: _, attempt: _, node: _, reason: _ } => RULES_KEEPING,
+            Self::SetEnvironment { environment, expected: _, limit: _ } => environment.rules(),
+            Self::SaveSession { id: _, epoch: _, saved, new: _, max_bytes: _ } => saved.rules(),
             Self::AdoptSession { id: _, owner: _, settings, max_bytes: _, limit: _ }
             | Self::ChangeSession { id: _, expected: _, settings, max_bytes: _ } => settings.rules(),
             Self::CreateSession { first, settings, max_sessions: _ } => {
@@ -344,8 +353,9 @@ impl Gated for InSession {
             interpreter: _,
             key: _,
             recorded,
+            machine,
         } = self;
-        recorded.rules().max(RULES_FILES)
+        newest([recorded.rules(), machine.rules(), RULES_FILES])
     }
 }
 
@@ -361,9 +371,29 @@ impl Gated for SessionSettings {
             retention_ms: _,
             idle_s: _,
             paused: _,
+            environment: _,
+            user: _,
+            cwd: _,
+            start: _,
+            root: _,
+            until_ms: _,
             data: _,
         } = self;
         limits.rules().max(RULES_KEEPING)
+    }
+}
+
+impl Gated for Environment {
+    #[rustfmt::skip] // lists of fields
+    fn rules(&self) -> u32 {
+        let Self { owner: _, name: _, revision: _, tags: _, builds } = self;
+        for Build { state, changed_ms: _, tags: _, taken_of: _, log: _, files: _ } in builds.values() {
+            let (BuildState::Waiting { memory_kb: _ }
+                | BuildState::Building { node: _, session: _, job: _ }
+                | BuildState::Ready(_)
+                | BuildState::Failed { step: _, reason: _ }) = state;
+        }
+        RULES_KEEPING
     }
 }
 
@@ -435,7 +465,7 @@ impl JobResult {
         let Self { outcome, output } = self;
         let Output {
             stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
-            groups: _, files, attempt_us: _, order: _, network: _,
+            groups: _, files, attempt_us: _, order: _, network: _, saved: _,
         } = output;
         restrict(outcome, rules);
         if let Some(compile) = compile {

@@ -27,7 +27,7 @@ pub use self::references::{
     IdempotencyKey, JobProblem, Judgement, Rejudge, RejudgingId, Replacement,
 };
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
-use self::run::{Run, RunId};
+use self::run::{MachineRun, Run, RunId};
 pub use self::spec::{JobSpec, Terminal};
 use crate::codec::is_false;
 use crate::language;
@@ -38,6 +38,8 @@ use crate::requirement::with_requirements;
 
 /// [Needs](Job::needs) of a deferred job. No language can have this name, so no node meets them.
 pub const STORAGE: &str = "(storage)";
+/// Needs of a run in a session's machine. Such runs have a placement of their own.
+pub const MACHINE: &str = "(session)";
 
 /// Permanent ID of a job. It is a UUID of version 7, so that IDs sort by the time of submission.
 /// The node that accepts the job generates it.
@@ -212,6 +214,21 @@ impl Job {
         if self.state == JobState::Queued && self.storage_wait.is_some() {
             return Cow::Borrowed(STORAGE);
         }
+        match self.in_machine() {
+            Some(_) => Cow::Borrowed(MACHINE),
+            None => self.needs_of_language(),
+        }
+    }
+
+    /// Returns the record of a run in a session's machine.
+    #[must_use]
+    pub fn in_machine(&self) -> Option<MachineRun> {
+        self.run.as_ref()?.machine
+    }
+
+    /// Returns the needs that follow from the job's language and its requirements.
+    #[must_use]
+    pub fn needs_of_language(&self) -> Cow<'_, str> {
         let language = language::needed(&self.language, self.definition);
         with_requirements(language, &self.requires)
     }

@@ -33,6 +33,7 @@
 //! | `s` | job | [`JobSpec`] |
 //! | `t` | file hash, owner, 0, job | empty; unfinished jobs and runs that refer to a file |
 //! | `t` | file hash, owner, 0, problem | empty; problems that refer to a file |
+//! | `t` | file hash, owner, 0, `~`, name | empty; environments that refer to a file |
 //! | `t` | file hash, owner, 1, job | empty; finished jobs that refer to a file |
 //! | `t` | file hash, owner, 2, manifest | empty; earlier versions of problems that refer to a file |
 //! | `u` | owner, 0, job | empty; jobs by owner |
@@ -48,6 +49,9 @@
 //! | `T` | session | [`Session`] |
 //! | `U` | owner, 0, session | empty; sessions by owner |
 //! | `V` | session, number | job ID; runs of a session |
+//! | `W` | session | current [`Checkpoint`](crate::checkpoint::Checkpoint) of the session |
+//! | `X` | owner, 0, name | [`Environment`](crate::environment::Environment) |
+//! | `Y` | owner | number of the owner's environments |
 //!
 //! The requirement of a queued job is what a node must meet to run it, see [`Job::needs`]. The queue
 //! key determines the job's position within the queue and contains its level, see [`Priority`]. The
@@ -639,6 +643,42 @@ pub fn file_totals(owner: &str) -> Vec<u8> {
 #[must_use]
 pub fn session(id: Uuid) -> Vec<u8> {
     key(b'T', &[id.as_bytes()])
+}
+
+/// Key of a session's current checkpoint.
+#[must_use]
+pub fn checkpoint(session: Uuid) -> Vec<u8> {
+    key(b'W', &[session.as_bytes()])
+}
+
+/// Key of an environment.
+#[must_use]
+pub fn environment(owner: &str, name: &str) -> Vec<u8> {
+    key(b'X', &[owner.as_bytes(), &[0], name.as_bytes()])
+}
+
+/// Range of the environments of an owner, or of all owners.
+#[must_use]
+pub fn environments(owner: Option<&str>) -> Range {
+    match owner.map(str::as_bytes) {
+        Some(owner) => (key(b'X', &[owner, &[0]]), key(b'X', &[owner, &[1]])),
+        None => table(b'X'),
+    }
+}
+
+/// Key of the number of an owner's environments.
+#[must_use]
+pub fn environment_count(owner: &str) -> Vec<u8> {
+    key(b'Y', &[owner.as_bytes()])
+}
+
+/// Key of an environment that refers to an owner's file. No problem and no job begins with its `~`.
+#[must_use]
+pub fn file_of_environment(hash: FileHash, owner: &str, name: &str) -> Vec<u8> {
+    key(
+        b't',
+        &[hash.as_bytes(), owner.as_bytes(), b"\0~", name.as_bytes()],
+    )
 }
 
 /// Key of a session in the index by owner.

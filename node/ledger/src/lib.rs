@@ -27,7 +27,8 @@
 //!
 //! - [`job`], [`program`], [`callback`], [`file`], [`problem`], [`node`], [`owner`], [`language`] and
 //!   [`settings`] define the data types.
-//! - [`session`] defines the records of sessions.
+//! - [`session`] defines the records of sessions, and [`checkpoint`] their saved state.
+//! - [`environment`] defines named starting points for sessions.
 //! - [`rejudging`] defines what is known of jobs that are judged again.
 //! - [`requirement`] defines the labels of nodes, and what jobs require of them.
 //! - [`priority`] and [`fair_queue`] define the order of the queue. [`counters`] holds their state.
@@ -46,10 +47,12 @@
 #[cfg(feature = "bugs")]
 pub mod bugs;
 pub mod callback;
+pub mod checkpoint;
 pub mod codec;
 pub mod command;
 pub mod content;
 pub mod counters;
+pub mod environment;
 pub mod event;
 pub mod fair_queue;
 pub mod file;

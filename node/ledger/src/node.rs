@@ -50,6 +50,34 @@ pub struct Node {
     /// Jobs whose attempts have [vacated](crate::Command::Vacate) their slots. `busy` excludes them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub storing: BTreeSet<JobId>,
+    /// Its sessions.
+    #[serde(default, skip_serializing_if = "crate::codec::is_default")]
+    pub hosting: Hosting,
+}
+
+/// What the placement of sessions knows of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Hosting {
+    /// Memory that it offers, in MiB.
+    pub memory_mb: u64,
+    /// Sum of the memory limits of its live sessions, in MiB. Most use far less, so it can be higher.
+    pub reserved_mb: u64,
+    /// Number of times that it has lost all its sessions.
+    pub generation: u64,
+    /// [Keys](Self::key) of the images and environments that it has used last.
+    pub cached: BTreeSet<u32>,
+    /// Jobs that run in its machines. They take no slots.
+    pub runs: BTreeSet<JobId>,
+}
+
+impl Hosting {
+    /// Returns a short key for the name of an image or an environment.
+    #[must_use]
+    pub fn key(name: &str) -> u32 {
+        let hash = blake3::hash(name.as_bytes());
+        u32::from_be_bytes(std::array::from_fn(|n| hash.as_bytes()[n]))
+    }
 }
 
 impl Node {

@@ -3,8 +3,10 @@
 use uuid::Uuid;
 
 use crate::callback::Delivery;
+use crate::checkpoint::Checkpoint;
 use crate::codec::{DecodeError, Record, decode, encode};
-use crate::command::{Batch, Command, Reply, Submission};
+use crate::command::{Batch, Command, Reply};
+use crate::environment::Environment;
 use crate::event::Event;
 use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::job::{Job, JobId, JobSpec, Output};
@@ -40,8 +42,10 @@ records! {
     JobId,
     Admission,
     Batch,
+    Checkpoint,
     Command,
     Delivery,
+    Environment,
     Event,
     FileHash,
     FileTotals,
@@ -60,5 +64,4 @@ records! {
     Session,
     Settings,
     StoredFile,
-    Submission,
 }

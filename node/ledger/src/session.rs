@@ -7,22 +7,27 @@
 //! of jobs whose idempotency keys number them. [`Command::AdoptSession`](crate::Command::AdoptSession)
 //! gives such a chain its record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::codec::is_false;
+use crate::codec::{is_default, is_false};
 use crate::job::JobId;
-pub use crate::job::run::{InSession, Interpreter, RUNS_PER_SLOT, Recorded, Run, RunId};
+pub use crate::job::run::{
+    InMachine, InSession, Interpreter, MachineRun, RUNS_PER_SLOT, Recorded, Run, RunId,
+};
+use crate::node::{Node, NodeId};
+
+/// Maximum number of runs of a session that are under way at once.
+pub const MAX_ACTIVE: usize = 128;
 
 /// Record of a session. It has the following invariants:
 ///
 /// - The job `last_job` exists, and is the only run of the session that is marked as
 ///   [last](Run::last).
 /// - The record is removed together with that job, so the job's expiry is that of the session.
-/// - A run is accepted only as the successor of that job. Two clients therefore cannot continue from
-///   the same checkpoint.
+/// - An [ordered](InMachine::ordered) run is accepted only as the successor of `last_ordered`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     /// ID of the session. It is a UUID of version 7, and so contains the time of its creation.
@@ -38,9 +43,71 @@ pub struct Session {
     pub last_run: u32,
     /// Job of the last run.
     pub last_job: JobId,
+    /// Job of the last ordered run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_ordered: Option<JobId>,
+    /// Runs that have not finished. One that a client waits for has the time by which it ends.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub active: BTreeMap<JobId, Option<u64>>,
+    /// Place of its machine, unless it is parked. See [`is_live_on`](Self::is_live_on).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub live: Option<Live>,
+    /// Number of times that it has become live.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub epoch: u64,
+    /// Nodes on which attempts have failed since its last checkpoint.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failed_on: BTreeSet<NodeId>,
+    /// Time of its last run or change, in Unix milliseconds.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub used_ms: u64,
+}
+
+/// Place of a session's machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Live {
+    /// The node.
+    pub node: NodeId,
+    /// Its [generation](crate::node::Hosting::generation) when it got the session.
+    pub generation: u64,
+    /// Memory with which the session counts there, in MiB.
+    pub memory_mb: u64,
 }
 
 impl Session {
+    /// Returns the record of a parked session whose last run is `job`.
+    #[must_use]
+    pub const fn new(
+        owner: Option<String>,
+        settings: SessionSettings,
+        run: RunId,
+        job: JobId,
+    ) -> Self {
+        Self {
+            id: run.session,
+            owner,
+            settings,
+            version: 1,
+            last_run: run.number,
+            last_job: job,
+            last_ordered: None,
+            active: BTreeMap::new(),
+            live: None,
+            epoch: 0,
+            failed_on: BTreeSet::new(),
+            used_ms: 0,
+        }
+    }
+
+    /// Returns whether a node has its machine.
+    #[must_use]
+    pub fn is_live_on(&self, node: &Node) -> bool {
+        !node.lost
+            && self.live.is_some_and(|live| {
+                (live.node, live.generation) == (node.id, node.hosting.generation)
+            })
+    }
+
     /// Returns the time at which the session was created, in Unix milliseconds.
     #[must_use]
     pub fn created_ms(&self) -> u64 {
@@ -68,6 +135,24 @@ pub struct SessionSettings {
     /// Image of the sandbox, if the client has chosen one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// Name of the environment that it began with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
+    /// User of the runs that name none, if it is not `user`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Folder in which runs begin, if it is not the home folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cwd: Option<String>,
+    /// Commands that start in the background whenever it gets a machine.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub start: Vec<String>,
+    /// True if its programs may be root.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub root: bool,
+    /// Time at which it is parked, whatever runs in it, in Unix milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<u64>,
     /// Limits of each run.
     pub limits: SessionLimits,
     /// Environment variables of each run.
@@ -81,7 +166,7 @@ pub struct SessionSettings {
     pub labels: Vec<String>,
     /// Time for which the session is kept after its last run or change, in milliseconds.
     pub retention_ms: u64,
-    /// Time for which an interpreter stays in memory, in seconds.
+    /// Time for which a machine without processes stays, in seconds.
     pub idle_s: u32,
     /// True if a client has paused the session.
     #[serde(skip_serializing_if = "is_false")]
@@ -113,4 +198,7 @@ pub struct SessionLimits {
     pub file_kb: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stack_kb: Option<u64>,
+    /// Space for the changes to the image, in MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_mb: Option<u64>,
 }

@@ -1,6 +1,7 @@
 //! Queries on the ledger.
 
 mod chains;
+mod environments;
 mod expired;
 mod file_users;
 mod files;

@@ -13,11 +13,11 @@ use tonic::{Response, Status, Streaming};
 
 /// Size in bytes from which a request should not use a stream that is kept, because that would keep
 /// buffers of this size.
-pub const LARGE_REQUEST: usize = 64 << 10;
+pub(crate) const LARGE_REQUEST: usize = 64 << 10;
 
 /// Reason why a request has no reply.
 #[derive(Debug)]
-pub enum NoReply {
+pub(crate) enum NoReply {
     /// The peer has not received it.
     NotSent,
     /// The peer may have received it.
@@ -26,7 +26,7 @@ pub enum NoReply {
 
 /// Stream of requests `Q` to a peer, which answers each with an `A`.
 #[derive(Debug)]
-pub struct Exchange<Q, A> {
+pub(crate) struct Exchange<Q, A> {
     peer: NodeId,
     requests: mpsc::Sender<Q>,
     replies: Streaming<A>,
@@ -37,7 +37,7 @@ impl<Q, A> Exchange<Q, A> {
     ///
     /// # Errors
     /// Returns the error of the call. No request has been sent then.
-    pub async fn open<F>(
+    pub(crate) async fn open<F>(
         peer: NodeId,
         call: impl FnOnce(ReceiverStream<Q>) -> F,
     ) -> Result<Self, Status>
@@ -58,7 +58,7 @@ impl<Q, A> Exchange<Q, A> {
     ///
     /// # Errors
     /// Returns an error if the stream ends.
-    pub async fn ask(mut self, request: Q) -> Result<(A, Self), NoReply> {
+    pub(crate) async fn ask(mut self, request: Q) -> Result<(A, Self), NoReply> {
         let sent = self.requests.send(request).await;
         sent.map_err(|_| NoReply::NotSent)?;
         let reply = self.replies.message().await.map_err(NoReply::Broken)?;
@@ -75,7 +75,7 @@ impl<Q, A> Exchange<Q, A> {
 
 /// Streams on which no reply is due. The `MOST` that were used last are kept.
 #[derive(Debug)]
-pub struct IdleExchanges<Q, A, const MOST: usize>(Mutex<VecDeque<Exchange<Q, A>>>);
+pub(crate) struct IdleExchanges<Q, A, const MOST: usize>(Mutex<VecDeque<Exchange<Q, A>>>);
 
 impl<Q, A, const MOST: usize> Default for IdleExchanges<Q, A, MOST> {
     fn default() -> Self {
@@ -85,7 +85,7 @@ impl<Q, A, const MOST: usize> Default for IdleExchanges<Q, A, MOST> {
 
 impl<Q, A, const MOST: usize> IdleExchanges<Q, A, MOST> {
     /// Returns a stream to a peer that is not known to have ended.
-    pub fn take(&self, peer: NodeId) -> Option<Exchange<Q, A>> {
+    pub(crate) fn take(&self, peer: NodeId) -> Option<Exchange<Q, A>> {
         let mut idle = self.0.lock();
         loop {
             let index = idle.iter().position(|stream| stream.peer == peer)?;
@@ -97,7 +97,7 @@ impl<Q, A, const MOST: usize> IdleExchanges<Q, A, MOST> {
     }
 
     /// Keeps a stream for another request.
-    pub fn keep(&self, stream: Exchange<Q, A>) {
+    pub(crate) fn keep(&self, stream: Exchange<Q, A>) {
         let mut idle = self.0.lock();
         idle.push_front(stream);
         idle.truncate(MOST);

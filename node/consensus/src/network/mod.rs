@@ -13,7 +13,7 @@ mod tests;
 pub use self::check::Identity;
 pub(crate) use self::client::{Connections, ConsensusClient, Peers, never_sent};
 pub use self::client::{FilesClient, PeerClient, PeerTransport};
-pub use self::exchange::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply};
+pub(crate) use self::exchange::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply};
 pub(crate) use self::server::PeerServer;
 #[cfg(test)]
 pub(crate) use self::server::server_builder;

@@ -104,17 +104,18 @@ pub(crate) struct Proposer {
 }
 
 impl Proposer {
-    /// Proposes commands to the current leader, which puts them into one batch.
+    /// Proposes a command to the current leader.
     pub(crate) async fn propose(
         &self,
-        commands: Vec<Command>,
+        command: Command,
         deadline: Instant,
-    ) -> Result<Vec<Reply>, ProposeError> {
+    ) -> Result<Reply, ProposeError> {
         let exposed = Arc::new(AtomicBool::new(false));
-        let commands = commands.into_iter().map(|c| c.to_record().into()).collect();
+        let commands = vec![command.to_record().into()];
+        drop(command);
         let outcome = self.submit(commands, deadline, false, &exposed).await;
         match outcome {
-            Some(Ok(replies)) => Ok(replies),
+            Some(Ok(replies)) => replies.into_iter().next().ok_or(ProposeError::Unknown),
             Some(Err(Refusal::Stopped)) => Err(ProposeError::Stopped),
             _ if exposed.load(Ordering::Acquire) => Err(ProposeError::Unknown),
             _ => Err(ProposeError::Unavailable),

@@ -158,13 +158,13 @@ impl Peer for Hello {
         Err(tonic::Status::unimplemented("languages"))
     }
 
-    type SubmitRunsStream = tokio_stream::Empty<Result<v1::SubmitRunReply, tonic::Status>>;
+    type MachineStream = tokio_stream::Empty<Result<v1::MachineBytes, tonic::Status>>;
 
-    async fn submit_runs(
+    async fn machine(
         &self,
-        _: Request<tonic::Streaming<v1::SubmitRunRequest>>,
-    ) -> Result<Response<Self::SubmitRunsStream>, tonic::Status> {
-        Err(tonic::Status::unimplemented("submit_runs"))
+        _: Request<tonic::Streaming<v1::MachineBytes>>,
+    ) -> Result<Response<Self::MachineStream>, tonic::Status> {
+        Err(tonic::Status::unimplemented("machine"))
     }
 
     type WatchStream = tokio_stream::Empty<Result<v1::WatchReply, tonic::Status>>;

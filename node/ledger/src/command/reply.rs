@@ -107,6 +107,8 @@ pub enum Reply {
         /// True if the command has not dealt with all runs yet, and should be repeated.
         more: bool,
     },
+    /// The environment is as the command wants it.
+    EnvironmentSet,
 }
 
 /// Result of a report about an attempt.
@@ -276,6 +278,15 @@ pub enum Rejection {
     /// The session's settings do not have the expected version.
     #[error("the session has been changed meanwhile")]
     SessionChanged,
+    /// The environment does not have the expected revision.
+    #[error("the environment has been changed meanwhile")]
+    EnvironmentChanged,
+    /// The owner has the maximum number of environments.
+    #[error("the owner has {limit} environments, which is the most")]
+    TooManyEnvironments {
+        /// Maximum number of environments.
+        limit: u64,
+    },
 }
 
 /// Result of one of several submissions.

@@ -7,6 +7,7 @@ use super::cause::{Cause, Party, Reason};
 use super::groups::GroupResult;
 use super::judging::{Judged, OutputFile, TestResult};
 use super::network::Connections;
+use crate::checkpoint::Saved;
 use crate::codec::is_false;
 
 /// Classification of how an attempt ended.
@@ -234,6 +235,9 @@ pub struct Output {
     /// Connections to the network, at most [`MAX_CONNECTIONS`](super::network::MAX_CONNECTIONS).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub network: Vec<Connections>,
+    /// State of the session after a run in its machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved: Option<Box<Saved>>,
 }
 
 impl Output {

@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{IdempotencyKey, JobId};
+use crate::checkpoint::Checkpoint;
+use crate::codec::is_default;
 use crate::node_id::NodeId;
 
 /// Number of runs for each slot that a node executes at once. Runs are short, and moving a session
@@ -45,7 +47,7 @@ impl RunId {
 pub struct InSession {
     /// ID of the session.
     pub id: Uuid,
-    /// The run before this one.
+    /// The run before this one. In a machine, only ordered runs name one another.
     pub after: Option<JobId>,
     /// Interpreter that may still wait after that run.
     pub interpreter: Option<Interpreter>,
@@ -56,6 +58,39 @@ pub struct InSession {
     /// [`RULES_KEEPING`](crate::RULES_KEEPING).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Recorded>,
+    /// Set if the run executes in the session's machine. The ledger then gives it its number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<InMachine>,
+}
+
+/// What the ledger needs to know of a run in a machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InMachine {
+    /// True if it follows the last run of this kind, as code does. Other runs execute side by side.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ordered: bool,
+    /// Longest time that it takes, in milliseconds, unless it runs in the background.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited_ms: Option<u64>,
+    /// Checkpoint of a session that has none yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<Checkpoint>,
+    /// True if `from` replaces the session's checkpoint and its machine.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rewinds: bool,
+    /// True if it has nothing to execute. It then ends in the ledger.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub instant: bool,
+}
+
+/// Part of a job's record that only runs in a machine have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MachineRun {
+    /// Epoch of the session when the run was assigned.
+    pub epoch: u64,
+    /// See [`InMachine::instant`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub instant: bool,
 }
 
 /// Part of a run that only sessions with a record have.
@@ -89,4 +124,7 @@ pub struct Run {
     /// See [`InSession::recorded`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Recorded>,
+    /// See [`InSession::machine`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<MachineRun>,
 }

@@ -36,12 +36,7 @@ pub(super) fn complete<S: Store>(
         Some(job) if is_repeated(&job, attempt, node, &result) => Completion::Committed,
         _ => fenced(tx),
     };
-    // The objects of files that get no record would otherwise stay in the storage.
-    for hash in uploaded {
-        if !tx.view().has_file(hash)? {
-            identity::file_gone(tx, hash)?;
-        }
-    }
+    identity::discard_unrecorded(tx, &uploaded)?;
     Ok(Reply::Completed(completion))
 }
 

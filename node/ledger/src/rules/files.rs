@@ -53,6 +53,12 @@ pub(super) fn release_for_job<S: Store>(
     let files: BTreeSet<FileHash> = spec
         .iter()
         .flat_map(JobSpec::stored_files)
+        .chain(
+            output
+                .saved
+                .iter()
+                .flat_map(|saved| saved.checkpoint.stored_files()),
+        )
         .map(|stored| stored.hash)
         .chain(output.files.iter().filter_map(|file| file.stored))
         .collect();

@@ -33,6 +33,19 @@ pub(super) fn file_gone<S: Store>(
     tx.put(keys::gone_file(hash), &now)
 }
 
+/// Marks the uploaded files that have got no record. Their objects would otherwise stay in the storage.
+pub(super) fn discard_unrecorded<S: Store>(
+    tx: &mut Transaction<S>,
+    uploaded: &[FileHash],
+) -> Result<(), StoreError> {
+    for hash in uploaded {
+        if !tx.view().has_file(*hash)? {
+            file_gone(tx, *hash)?;
+        }
+    }
+    Ok(())
+}
+
 /// Removes the markers of these files, unless they are from after `until_ms`.
 pub(super) fn forget_files<S: Store>(
     tx: &mut Transaction<S>,

@@ -9,7 +9,7 @@ use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
 
-use super::{callback, expire, files, owners, rejudge, released};
+use super::{callback, checkpoints, expire, files, owners, rejudge, released};
 
 /// Queues a new job after all other jobs of its owner in its level.
 pub(super) fn enqueue_back<S: Store>(tx: &mut Transaction<S>, job: Job) -> Result<(), StoreError> {
@@ -88,7 +88,9 @@ pub(super) fn start<S: Store>(
     node: NodeId,
 ) -> Result<u32, StoreError> {
     dequeue(tx, &mut job)?;
-    tx.counters.served(job.priority);
+    if job.in_machine().is_none() {
+        tx.counters.served(job.priority);
+    }
     job.state = JobState::Running;
     job.attempt += 1;
     job.node = Some(node);
@@ -97,7 +99,11 @@ pub(super) fn start<S: Store>(
     tx.counters.turn = node;
     let incarnation = match tx.node_mut(node) {
         Some(record) => {
-            record.busy += 1;
+            if job.in_machine().is_some() {
+                record.hosting.runs.insert(job.id);
+            } else {
+                record.busy += 1;
+            }
             record.incarnation
         }
         None => return Err(StoreError::Inconsistent(format!("no node {node}"))),
@@ -124,6 +130,7 @@ pub(super) fn free_slot<S: Store>(
     tx.remove(keys::attempt(node, job))?;
     if let Some(record) = tx.node_mut(node)
         && !record.storing.remove(&job)
+        && !record.hosting.runs.remove(&job)
     {
         record.busy = record.busy.saturating_sub(1);
     }
@@ -148,6 +155,7 @@ pub(super) fn finish<S: Store>(
         }
     }
     owners::finished(tx, &job)?;
+    checkpoints::finish(tx, &job, &mut result.output)?;
     if job.run.is_none() {
         files::release_for_job(tx, &job)?;
     }
@@ -179,6 +187,7 @@ pub(super) fn retry<S: Store>(
     job: Job,
     why: &str,
 ) -> Result<(), StoreError> {
+    checkpoints::attempt_failed(tx, &job)?;
     if job.used_attempts() >= job.max_attempts {
         let message = format!(
             "gave up after {} of {} attempts; the last one: {why}",

@@ -6,12 +6,15 @@ mod begin;
 mod callback;
 mod cancel;
 mod chains;
+mod checkpoints;
 mod complete;
+mod environments;
 mod expire;
 mod files;
 mod identity;
 mod jobs;
 mod languages;
+mod machines;
 mod nodes;
 mod owners;
 mod placement;
@@ -50,6 +53,9 @@ impl<S: Store> Transaction<S> {
         let mut replies = Vec::with_capacity(batch.commands.len());
         for command in batch.commands {
             replies.push(apply(self, command, batch.queue)?);
+        }
+        if self.counters.queued > 0 {
+            machines::place(self, &batch.eligible)?;
         }
         placement::place(self, &batch.eligible)?;
         Ok(Applied {
@@ -221,6 +227,23 @@ fn apply<S: Store>(
             settings,
             max_bytes,
         } => sessions::change(tx, id, expected, *settings, max_bytes),
+        Command::SaveSession {
+            id,
+            epoch,
+            saved,
+            new,
+            max_bytes,
+        } => checkpoints::save(tx, id, epoch, *saved, &new, max_bytes),
+        Command::OfferMachines {
+            node,
+            memory_mb,
+            cached,
+        } => Ok(machines::offer(tx, node, memory_mb, cached)),
+        Command::SetEnvironment {
+            environment,
+            expected,
+            limit,
+        } => environments::set(tx, &environment, expected, limit),
         Command::RemoveSession { id, limit } => sessions::remove(tx, id, limit),
         Command::AdoptSession {
             id,

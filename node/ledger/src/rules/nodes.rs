@@ -51,7 +51,9 @@ pub(super) fn up<S: Store>(
     }
     let known = tx.nodes.get(&id);
     let (busy, storing) = known.map_or_else(Default::default, |n| (n.busy, n.storing.clone()));
+    let hosting = known.map(|node| node.hosting.clone()).unwrap_or_default();
     tx.set_node(Node {
+        hosting,
         id,
         incarnation: announcement.incarnation,
         http: announcement.http,
@@ -160,6 +162,16 @@ fn requeue_all<S: Store>(
     node: NodeId,
     why: &str,
 ) -> Result<u32, StoreError> {
+    if tx
+        .nodes
+        .get(&node)
+        .is_some_and(|node| node.hosting.reserved_mb > 0)
+        && let Some(record) = tx.node_mut(node)
+    {
+        // This parks all its sessions at once.
+        record.hosting.generation += 1;
+        record.hosting.reserved_mb = 0;
+    }
     let mut requeued = 0;
     for (id, attempt) in tx.view().attempts(node)?.into_iter().rev() {
         jobs::free_slot(tx, node, id)?;

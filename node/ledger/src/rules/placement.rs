@@ -6,8 +6,8 @@
 //! can run does not delay the others.
 //!
 //! The job goes to the least busy node that can run it, measured as attempts divided by slots. Ties
-//! are broken round-robin, starting after the node that was assigned a job last. Only a run of a
-//! session goes back to the node of its interpreter, see [`runs::home`].
+//! are broken round-robin, starting after the node that was assigned a job last. Runs of sessions
+//! go back to their node, see [`machines`](super::machines) and [`runs::home`].
 //!
 //! Placement does not read the whole queue, but the first job of each distinct
 //! [`Job::needs`](crate::Job::needs) in each level, and one more for each assignment. The number of

@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{expire, files, jobs, purge};
+use super::{expire, files, jobs, machines, purge};
 
 impl<S: Store> Transaction<S> {
     /// Removes all nodes, including the markers of removed ones, and returns the jobs that they
@@ -41,6 +41,7 @@ impl<S: Store> Transaction<S> {
         for node in nodes {
             self.forget_node(node)?;
         }
+        machines::park_all(self)?;
         for (node, _) in self.view().admissions()? {
             self.remove(keys::admission(node))?;
         }

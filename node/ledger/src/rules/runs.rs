@@ -7,11 +7,11 @@ use crate::command::Rejection;
 use crate::job::{Job, JobId, JobSpec, JobState, Output};
 use crate::keys;
 use crate::node::{Node, NodeId};
-use crate::session::{InSession, RUNS_PER_SLOT, Run};
+use crate::session::{InSession, MAX_ACTIVE, MachineRun, RUNS_PER_SLOT, Run};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::{chains, expire, files, sessions};
+use super::{chains, checkpoints, expire, files, sessions};
 
 /// Age from which an attempt holds up the runs behind it, in milliseconds.
 const HELD_UP_MS: u64 = 500;
@@ -30,7 +30,23 @@ pub(super) fn refuses<S: Store>(
     let Some(session) = &spec.session else {
         return Ok(None);
     };
-    let before = match session.after {
+    let mut after = session.after;
+    if let (Some(run), Some(recorded)) = (&session.machine, session.recorded) {
+        let record = tx.view().session(session.id)?;
+        let has_place = record.as_ref().map_or(recorded.id.number == 0, |record| {
+            record.active.len() < MAX_ACTIVE && (!run.ordered || record.last_ordered == after)
+        });
+        if !has_place {
+            return Ok(Some(Rejection::KeyConflict { job: id }));
+        }
+        if let Some(from) = &run.from
+            && !checkpoints::is_stored(tx, spec.owner_name(), from)?
+        {
+            return Ok(Some(Rejection::UnknownFile));
+        }
+        after = record.map(|record| record.last_job);
+    }
+    let before = match after {
         Some(after) => match tx.view().job(after)?.filter(Job::is_last_run) {
             // The session has been removed, or has continued with another run.
             None => return Ok(Some(Rejection::KeyConflict { job: after })),
@@ -57,17 +73,27 @@ pub(super) fn accepted<S: Store>(
     job: &mut Job,
     session: &InSession,
 ) -> Result<(), StoreError> {
+    let (mut after, mut recorded) = (session.after, session.recorded);
+    if let (Some(_), Some(recorded)) = (&session.machine, &mut recorded)
+        && let Some(record) = tx.view().session(session.id)?
+    {
+        (after, recorded.id.number) = (Some(record.last_job), record.last_run + 1);
+    }
     job.run = Some(Box::new(Run {
         interpreter: session.interpreter,
         key: session.key.as_ref().map(|key| key.key.clone()),
         last: true,
-        recorded: session.recorded,
+        recorded,
+        machine: session.machine.as_ref().map(|run| MachineRun {
+            epoch: 0,
+            instant: run.instant,
+        }),
     }));
-    match session.recorded {
-        Some(recorded) => sessions::append(tx, job, recorded.id)?,
+    match recorded {
+        Some(recorded) => sessions::append(tx, job, recorded.id, session.machine.as_ref())?,
         None => chains::append(tx, job, session)?,
     }
-    if let Some(after) = session.after
+    if let Some(after) = after
         && let Some(mut before) = tx.view().job(after)?
         && before.is_last_run()
     {
@@ -132,6 +158,9 @@ pub(super) fn limit_output<S: Store>(
     output.stdout_truncated |= !std::mem::take(&mut output.stdout).is_empty();
     output.stderr_truncated |= !std::mem::take(&mut output.stderr).is_empty();
     output.order.clear();
+    if let Some(saved) = &mut output.saved {
+        saved.failure = Some(OVER_QUOTA.to_owned());
+    }
     for file in &mut output.files {
         file.content = Bytes::new();
         file.truncated = true;

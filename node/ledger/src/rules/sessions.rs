@@ -5,13 +5,13 @@ use uuid::Uuid;
 use crate::command::{QueueBound, Rejection, Reply, Submission};
 use crate::job::{Job, JobId};
 use crate::keys;
-use crate::session::{RunId, Session, SessionSettings};
+use crate::session::{InMachine, RunId, Session, SessionSettings};
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{cancel, expire, purge, submit};
+use super::{cancel, checkpoints, expire, purge, submit};
 
 /// Creates a session with its first run. A repeated command or request joins that run, as with any
 /// job.
@@ -45,6 +45,15 @@ pub(super) fn create<S: Store>(
     let reply = submit::submit(tx, id, &spec, key, queue)?;
     if matches!(reply, Reply::Submitted { joined: false, .. }) {
         insert(tx, owner, settings, recorded.id, id)?;
+        if let Some(run) = spec
+            .session
+            .as_ref()
+            .and_then(|session| session.machine.as_ref())
+            && let Some(mut session) = tx.view().session(recorded.id.session)?
+        {
+            checkpoints::begin(tx, &mut session, id, run)?;
+            tx.put(keys::session(session.id), &session)?;
+        }
     }
     Ok(reply)
 }
@@ -58,14 +67,7 @@ pub(super) fn insert<S: Store>(
     job: JobId,
 ) -> Result<(), StoreError> {
     change_bytes(tx, owner, 0, stored_size::of_session(&settings))?;
-    let session = Session {
-        id: run.session,
-        owner: owner.map(ToOwned::to_owned),
-        settings,
-        version: 1,
-        last_run: run.number,
-        last_job: job,
-    };
+    let session = Session::new(owner.map(ToOwned::to_owned), settings, run, job);
     tx.put(
         keys::owned_session(owner.unwrap_or_default(), session.id),
         &(),
@@ -75,9 +77,11 @@ pub(super) fn insert<S: Store>(
 
 /// Reverts [`insert`].
 pub(super) fn forget<S: Store>(tx: &mut Transaction<S>, id: Uuid) -> Result<(), StoreError> {
-    let Some(session) = tx.view().session(id)? else {
+    let Some(mut session) = tx.view().session(id)? else {
         return Ok(());
     };
+    checkpoints::park(tx, &mut session);
+    checkpoints::replace(tx, &session, None)?;
     let owner = session.owner.as_deref();
     change_bytes(tx, owner, stored_size::of_session(&session.settings), 0)?;
     tx.remove(keys::owned_session(owner.unwrap_or_default(), id))?;
@@ -89,6 +93,7 @@ pub(super) fn append<S: Store>(
     tx: &mut Transaction<S>,
     job: &mut Job,
     run: RunId,
+    machine: Option<&InMachine>,
 ) -> Result<(), StoreError> {
     tx.put(keys::run(run), &job.id)?;
     let Some(mut session) = tx.view().session(run.session)? else {
@@ -96,6 +101,12 @@ pub(super) fn append<S: Store>(
     };
     // The settings may have changed since the run was made.
     job.retention_ms = job.retention_ms.max(session.settings.retention_ms);
+    if let Some(machine) = machine {
+        // The session expires with this run, which may end before those that clients wait for.
+        let busy_until = session.active.values().flatten().max();
+        job.retention_ms += busy_until.map_or(0, |until| until.saturating_sub(tx.counters.time_ms));
+        checkpoints::begin(tx, &mut session, job.id, machine)?;
+    }
     session.last_run = run.number;
     session.last_job = job.id;
     tx.put(keys::session(session.id), &session)
@@ -139,6 +150,10 @@ pub(super) fn change<S: Store>(
         last.retention_ms = last.retention_ms.max(settings.retention_ms);
         tx.put(keys::job(last.id), &last)?;
     }
+    if settings.paused && !session.settings.paused {
+        checkpoints::park(tx, &mut session);
+    }
+    session.used_ms = tx.counters.time_ms;
     session.settings = settings;
     session.version += 1;
     tx.put(keys::session(id), &session)?;

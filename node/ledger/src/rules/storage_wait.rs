@@ -61,6 +61,7 @@ pub(super) fn vacate<S: Store>(
         return Ok(Reply::Completed(Completion::Fenced));
     }
     if let Some(record) = tx.node_mut(node)
+        && !record.hosting.runs.contains(&id)
         && record.storing.insert(id)
     {
         record.busy = record.busy.saturating_sub(1);

@@ -16,6 +16,8 @@ const MAX_COMPARED: usize = 1_000;
 /// Something that needs a stored file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileUser {
+    /// The environment with this name.
+    Environment(String),
     /// The problem with this name.
     Problem(String),
     /// A job that has not finished. It refers to the file, or is judged by an earlier version of a
@@ -30,7 +32,7 @@ pub enum FileUser {
 /// Users of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileUsers {
-    /// At most [`MAX_FILE_USERS`]: problems first, then the newest jobs and runs.
+    /// At most [`MAX_FILE_USERS`]: environments and problems first, then the newest jobs and runs.
     pub found: Vec<FileUser>,
     /// True if there are more.
     pub more: bool,
@@ -71,7 +73,12 @@ impl<S: Store> View<S> {
         {
             let user = user_of(&key[from.len()..]);
             let run = match user {
-                FileUser::Job(id) => self.job(id)?.filter(|job| job.run.is_some()),
+                FileUser::Job(id) => {
+                    // A session holds its checkpoint for as long as it has its last run.
+                    let session = self.session(uuid::Uuid::from_bytes(*id.as_bytes()))?;
+                    self.job(session.map_or(id, |session| session.last_job))?
+                        .filter(|job| job.run.is_some())
+                }
                 _ => None,
             };
             users.add(run.map_or(user, |run| FileUser::Run(Box::new(run))));
@@ -192,6 +199,9 @@ impl<S: Store> View<S> {
 
 /// Parses the end of a key in [`keys::file_users`].
 fn user_of(name: &[u8]) -> FileUser {
+    if let [b'~', name @ ..] = name {
+        return FileUser::Environment(String::from_utf8_lossy(name).into_owned());
+    }
     match JobId::from_slice(name) {
         Some(id) if !name[0].is_ascii_alphanumeric() => FileUser::Job(id),
         _ => FileUser::Problem(String::from_utf8_lossy(name).into_owned()),

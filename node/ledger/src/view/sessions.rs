@@ -5,8 +5,10 @@ use std::cmp::Reverse;
 use uuid::Uuid;
 
 use super::{View, malformed};
+use crate::checkpoint::Checkpoint;
 use crate::job::JobId;
 use crate::keys;
+use crate::node::NodeId;
 use crate::session::{RunId, Session};
 use crate::store::{Store, StoreError};
 
@@ -17,6 +19,29 @@ impl<S: Store> View<S> {
     /// Returns an error if the store cannot be read.
     pub fn session(&self, id: Uuid) -> Result<Option<Session>, StoreError> {
         self.read(&keys::session(id))
+    }
+
+    /// Returns the current checkpoint of a session. One that an older version has run last has none.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn checkpoint(&self, session: Uuid) -> Result<Option<Checkpoint>, StoreError> {
+        self.read(&keys::checkpoint(session))
+    }
+
+    /// Returns the node that has a session's machine, unless it is parked.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn home(&self, session: &Session) -> Result<Option<NodeId>, StoreError> {
+        let node = session
+            .live
+            .map(|live| self.node(live.node))
+            .transpose()?
+            .flatten();
+        Ok(node
+            .filter(|node| session.is_live_on(node))
+            .map(|node| node.id))
     }
 
     /// Returns the number of an owner's sessions.

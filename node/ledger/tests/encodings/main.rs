@@ -166,6 +166,7 @@ fn all_keys() -> String {
         ("admission", keys::admission(258)),
         ("age", keys::age(1 << 40, id(3))),
         ("attempt", keys::attempt(258, id(3))),
+        ("checkpoint", keys::checkpoint(uuid::Uuid::from_u128(7))),
         ("counters", keys::COUNTERS.to_vec()),
         ("delivery", keys::delivery(id(3))),
         ("due", keys::due(1 << 40, id(3))),

@@ -1,13 +1,18 @@
 //! Samples of sessions.
 
+use quorun_ledger::checkpoint::{Checkpoint, Saved, Segment};
 use quorun_ledger::codec::encode;
+use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{
-    InSession, Interpreter, Recorded, RunId, Session, SessionLimits, SessionSettings,
+    InMachine, InSession, Interpreter, Live, MachineRun, Recorded, Run, RunId, Session,
+    SessionLimits, SessionSettings,
 };
-use quorun_ledger::{Command, IdempotencyKey, JobSpec, Rejection, Reply, Submission};
+use quorun_ledger::{
+    Command, Content, IdempotencyKey, JobSpec, Rejection, Reply, StoredContent, Submission,
+};
 use uuid::Uuid;
 
-use crate::common::{id, spec};
+use crate::common::{file, id, spec};
 
 const SESSION: Uuid = Uuid::from_u128(7);
 
@@ -26,6 +31,7 @@ fn settings() -> SessionSettings {
         idle_s: 600,
         paused: true,
         data: Some("{}".to_owned()),
+        ..SessionSettings::default()
     }
 }
 
@@ -42,6 +48,7 @@ fn link() -> InSession {
             fingerprint: [3; 16],
         }),
         recorded: None,
+        machine: None,
     }
 }
 
@@ -59,6 +66,7 @@ fn first() -> Submission {
             id: id_of_run,
             max_bytes: 1 << 30,
         }),
+        machine: None,
     };
     let spec = JobSpec {
         session: Some(Box::new(session)),
@@ -71,17 +79,118 @@ fn first() -> Submission {
     }
 }
 
+fn session() -> Session {
+    let last = RunId {
+        session: SESSION,
+        number: 3,
+    };
+    Session {
+        version: 2,
+        ..Session::new(Some("a".to_owned()), settings(), last, id(4))
+    }
+}
+
+fn live_session() -> Session {
+    let settings = SessionSettings {
+        environment: Some("tools".to_owned()),
+        user: Some("root".to_owned()),
+        cwd: Some("/".to_owned()),
+        start: vec!["serve".to_owned()],
+        root: true,
+        until_ms: Some(9),
+        limits: SessionLimits {
+            disk_mb: Some(64),
+            ..SessionLimits::default()
+        },
+        ..SessionSettings::default()
+    };
+    Session {
+        settings,
+        last_ordered: Some(id(3)),
+        active: [(id(3), Some(8)), (id(4), None)].into(),
+        live: Some(Live {
+            node: 2,
+            generation: 1,
+            memory_mb: 256,
+        }),
+        epoch: 2,
+        failed_on: [1].into(),
+        used_ms: 7,
+        ..session()
+    }
+}
+
+fn saved() -> Saved {
+    let stored = Content::Stored(StoredContent {
+        hash: file(7),
+        size: 9000,
+    });
+    let segments = [(0, stored), (1, "bytes".into())].map(|(id, content)| Segment {
+        id,
+        records_at: 2,
+        content,
+    });
+    let checkpoint = Checkpoint {
+        version: (5, 1),
+        base: (3, 2),
+        run: 3,
+        image: "id".to_owned(),
+        segments: segments.into(),
+        processes: vec!["serve".to_owned()],
+        inexact: true,
+        stopped: Some("full".to_owned()),
+    };
+    Saved {
+        checkpoint,
+        failure: Some("late".to_owned()),
+        parks: true,
+    }
+}
+
 pub fn sample(name: &str) -> Option<Vec<u8>> {
     let settings = Box::new(settings());
     Some(match name {
         "run-of-chain" => encode(&link()),
-        "session" => encode(&Session {
+        "session" => encode(&session()),
+        "live-session" => encode(&live_session()),
+        "run-in-machine" => encode(&InSession {
+            machine: Some(InMachine {
+                ordered: true,
+                awaited_ms: Some(5),
+                from: Some(Checkpoint::default()),
+                rewinds: true,
+                instant: true,
+            }),
+            ..link()
+        }),
+        "record-of-run" => encode(&Run {
+            interpreter: None,
+            key: None,
+            last: true,
+            recorded: None,
+            machine: Some(MachineRun {
+                epoch: 2,
+                instant: true,
+            }),
+        }),
+        "save-session" => encode(&Command::SaveSession {
             id: SESSION,
-            owner: Some("a".to_owned()),
-            settings: *settings,
-            version: 2,
-            last_run: 3,
-            last_job: id(4),
+            epoch: 2,
+            saved: Box::new(saved()),
+            new: vec![file(7)],
+            max_bytes: 1 << 30,
+        }),
+        "offer-machines" => encode(&Command::OfferMachines {
+            node: 2,
+            memory_mb: 1024,
+            cached: [Hosting::key("image")].into(),
+        }),
+        "hosting" => encode(&Hosting {
+            memory_mb: 1024,
+            reserved_mb: 256,
+            generation: 1,
+            cached: [5].into(),
+            runs: [id(4)].into(),
         }),
         "create-session" => encode(&Command::CreateSession {
             first: Box::new(first()),

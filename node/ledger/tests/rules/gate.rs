@@ -118,3 +118,23 @@ fn command_needs_rules_of_its_newest_field() {
     }
     assert_eq!(Command::Resume { limit: 1 }.needed_rules(), RULES_KEEPING);
 }
+
+#[test]
+fn machines_need_the_newest_rules() {
+    let offer = Command::OfferMachines {
+        node: 1,
+        memory_mb: 1,
+        cached: [].into(),
+    };
+    let save = Command::SaveSession {
+        id: uuid::Uuid::nil(),
+        epoch: 1,
+        saved: Box::default(),
+        new: Vec::new(),
+        max_bytes: 1,
+    };
+    assert_eq!(
+        [offer.needed_rules(), save.needed_rules()],
+        [RULES_KEEPING; 2]
+    );
+}

@@ -10,6 +10,7 @@ mod callbacks;
 mod gate;
 mod identity;
 mod lists;
+mod machines;
 mod members;
 mod needed_files;
 mod problems;

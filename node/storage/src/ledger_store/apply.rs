@@ -61,7 +61,6 @@ impl LedgerStore {
                 Command::Submit { .. }
                     | Command::SubmitAll { .. }
                     | Command::SubmitCompiled { .. }
-                    | Command::Assign { .. }
                     | Command::Complete { .. }
             )
         };

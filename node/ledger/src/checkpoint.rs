@@ -1,0 +1,65 @@
+//! Checkpoints of sessions, as far as the ledger knows them. Only a machine and its node read segments.
+
+use serde::{Deserialize, Serialize};
+
+use crate::codec::is_false;
+use crate::content::{Content, StoredContent};
+
+/// Saved state of a session: the changes to its image, which include the variables.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Checkpoint {
+    /// Random number of the machine that has made it, and its place among those of that machine.
+    pub version: (u64, u64),
+    /// Version of the checkpoint that this machine began with.
+    pub base: (u64, u64),
+    /// Number of the last run that it includes.
+    pub run: u32,
+    /// ID of the image, or empty if it is unknown.
+    pub image: String,
+    /// Its segments, oldest first.
+    pub segments: Vec<Segment>,
+    /// Command lines of the processes that a restore does not bring back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub processes: Vec<String>,
+    /// True if a restore loses or changes variables.
+    #[serde(skip_serializing_if = "is_false")]
+    pub inexact: bool,
+    /// Reason why the machine was stopped after this checkpoint, if it could not save another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<String>,
+}
+
+impl Checkpoint {
+    /// Returns the segments that are stored files.
+    pub fn stored_files(&self) -> impl Iterator<Item = &StoredContent> {
+        self.segments
+            .iter()
+            .filter_map(|segment| segment.content.stored())
+    }
+}
+
+/// Part of a checkpoint.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Segment {
+    /// Number by which other segments refer to it.
+    pub id: u32,
+    /// Offset of its records, which follow the contents of files.
+    pub records_at: u64,
+    /// Its bytes.
+    pub content: Content,
+}
+
+/// What has become of a session's state at the end of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Saved {
+    /// The state after the run. If the run has saved none, the ledger puts in that of its session.
+    pub checkpoint: Checkpoint,
+    /// Reason why the run has saved none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+    /// True if the session is to be parked, unless another run is under way.
+    #[serde(skip_serializing_if = "is_false")]
+    pub parks: bool,
+}

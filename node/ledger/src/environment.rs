@@ -1,0 +1,98 @@
+//! Environments: named starting points for sessions.
+//!
+//! The ledger knows their builds and holds their files. The checkpoint, the settings and the log of a
+//! build are in these files, and so count towards the owner's quota.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::content::StoredContent;
+use crate::file::FileHash;
+use crate::job::JobId;
+use crate::node::NodeId;
+
+/// Record of an environment. It does not expire.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Environment {
+    /// Its owner. The name is empty without tokens.
+    pub owner: String,
+    /// Its name among those of the owner.
+    pub name: String,
+    /// Random number that each change replaces. It is nil before the first one.
+    pub revision: Uuid,
+    /// Builds that are ready, by tag.
+    pub tags: BTreeMap<String, Uuid>,
+    /// Its builds, by IDs that begin with their time.
+    pub builds: BTreeMap<Uuid, Build>,
+}
+
+impl Environment {
+    /// Returns the stored files that it needs.
+    #[must_use]
+    pub fn files(&self) -> BTreeSet<FileHash> {
+        let mut files = BTreeSet::new();
+        for build in self.builds.values() {
+            files.extend(&build.files);
+            files.extend(build.log.iter().map(|piece| piece.hash));
+            if let BuildState::Ready(result) = &build.state {
+                files.insert(result.hash);
+            }
+        }
+        files
+    }
+}
+
+/// An attempt to make a version of an environment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Build {
+    /// How far it is.
+    pub state: BuildState,
+    /// Time of its last change, in Unix milliseconds.
+    pub changed_ms: u64,
+    /// Tags that it gets when it is ready.
+    pub tags: BTreeSet<String>,
+    /// Session whose state it has taken, if it has no steps.
+    pub taken_of: Option<Uuid>,
+    /// Pieces of its log.
+    pub log: Vec<StoredContent>,
+    /// Files with the states after its steps.
+    pub files: BTreeSet<FileHash>,
+}
+
+/// Progress of a [`Build`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BuildState {
+    /// A client has announced it, and has yet to send its steps.
+    Waiting {
+        /// Memory of its sessions, in KiB.
+        memory_kb: Option<u64>,
+    },
+    /// A node submits its steps.
+    Building {
+        /// The node and its incarnation.
+        node: (NodeId, u64),
+        /// Session in which they run.
+        session: Option<Uuid>,
+        /// Job of the current one.
+        job: Option<JobId>,
+    },
+    /// Sessions can begin with what this file describes.
+    Ready(StoredContent),
+    /// It has ended without a result.
+    Failed {
+        /// Number of the step from 1, if one is the cause.
+        step: Option<u32>,
+        /// The cause, for people.
+        reason: String,
+    },
+}
+
+impl BuildState {
+    /// Returns whether the state is final.
+    #[must_use]
+    pub const fn has_ended(&self) -> bool {
+        matches!(self, Self::Ready(_) | Self::Failed { .. })
+    }
+}

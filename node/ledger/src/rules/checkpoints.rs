@@ -1,0 +1,265 @@
+//! The checkpoint of a session, and how its runs and its machine replace it.
+//!
+//! Runs end in any order, and each brings the whole state of the machine. The session keeps the newest.
+//! If a checkpoint cannot be kept, the session is parked, so that its next run sees what is committed.
+
+use uuid::Uuid;
+
+use crate::checkpoint::{Checkpoint, Saved};
+use crate::command::{Rejection, Reply};
+use crate::file::FileHash;
+use crate::job::{Job, JobId, Output};
+use crate::keys;
+use crate::session::{InMachine, Session};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+
+use super::{files, identity};
+
+/// Retention of a segment that is saved between runs, in milliseconds. It is short, because a process that
+/// keeps writing replaces such segments every few seconds. Those in use stay.
+const SEGMENT_RETENTION_MS: u64 = 120_000;
+
+// Reasons for a run without a checkpoint. They are part of the ledger, so all versions must use the same texts.
+const ENDED: &str = "the run was ended before it could save them";
+const GIVEN_UP: &str = "the session was rewound, paused or moved during the run";
+const NOT_STORED: &str = "the files of the session's owner have no room for them";
+
+/// Returns the session of a run in a machine.
+pub(super) fn session_of<S: Store>(
+    tx: &Transaction<S>,
+    job: &Job,
+) -> Result<Option<Session>, StoreError> {
+    job.in_machine()
+        .and(job.run_id())
+        .map_or(Ok(None), |run| tx.view().session(run.session))
+}
+
+/// Gives up the machine of a session. The caller must write the record.
+pub(super) fn park<S: Store>(tx: &mut Transaction<S>, session: &mut Session) {
+    if let Some(live) = session.live.take()
+        && let Some(node) = tx
+            .node_mut(live.node)
+            .filter(|node| node.hosting.generation == live.generation)
+    {
+        node.hosting.reserved_mb = node.hosting.reserved_mb.saturating_sub(live.memory_mb);
+    }
+}
+
+/// Returns whether an owner has all files of a checkpoint.
+pub(super) fn is_stored<S: Store>(
+    tx: &Transaction<S>,
+    owner: Option<&str>,
+    checkpoint: &Checkpoint,
+) -> Result<bool, StoreError> {
+    for stored in checkpoint.stored_files() {
+        if tx
+            .view()
+            .file(owner.unwrap_or_default(), stored.hash)?
+            .is_none()
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Replaces or removes the checkpoint of a session, which holds its files like a job with the session's ID.
+pub(super) fn replace<S: Store>(
+    tx: &mut Transaction<S>,
+    session: &Session,
+    new: Option<&Checkpoint>,
+) -> Result<(), StoreError> {
+    let old = tx.view().checkpoint(session.id)?;
+    let [old, kept] =
+        [old.as_ref(), new].map(|checkpoint| -> std::collections::BTreeSet<FileHash> {
+            checkpoint
+                .iter()
+                .flat_map(|checkpoint| checkpoint.stored_files())
+                .map(|stored| stored.hash)
+                .collect()
+        });
+    let key = |hash: &FileHash| {
+        keys::file_user(
+            *hash,
+            session.owner.as_deref().unwrap_or_default(),
+            JobId::new(session.id),
+        )
+    };
+    old.difference(&kept)
+        .try_for_each(|hash| tx.remove(key(hash)))?;
+    kept.difference(&old)
+        .try_for_each(|hash| tx.put(key(hash), &()))?;
+    match new {
+        Some(new) => tx.put(keys::checkpoint(session.id), new),
+        None => tx.remove(keys::checkpoint(session.id)),
+    }
+}
+
+/// Adds a new run to those that are under way. The caller must write the record.
+pub(super) fn begin<S: Store>(
+    tx: &mut Transaction<S>,
+    session: &mut Session,
+    job: JobId,
+    run: &InMachine,
+) -> Result<(), StoreError> {
+    session.used_ms = tx.counters.time_ms;
+    session.active.insert(
+        job,
+        run.awaited_ms
+            .map(|time| session.used_ms.saturating_add(time)),
+    );
+    if run.ordered {
+        session.last_ordered = Some(job);
+    }
+    if run.from.is_some() && (run.rewinds || tx.view().checkpoint(session.id)?.is_none()) {
+        park(tx, session);
+        replace(tx, session, run.from.as_ref())?;
+    }
+    Ok(())
+}
+
+/// Returns whether the machine of an epoch is still that of its session.
+fn has_machine<S>(tx: &Transaction<S>, session: &Session, epoch: u64) -> bool {
+    let node = session.live.and_then(|live| tx.nodes.get(&live.node));
+    session.epoch == epoch && node.is_some_and(|node| session.is_live_on(node))
+}
+
+/// Takes over what the machine of an epoch has saved, or notes in it why not.
+fn take_over<S: Store>(
+    tx: &mut Transaction<S>,
+    session: &mut Session,
+    epoch: u64,
+    saved: &mut Saved,
+) -> Result<(), StoreError> {
+    if !has_machine(tx, session, epoch) {
+        saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
+        return Ok(());
+    }
+    let kept = tx.view().checkpoint(session.id)?.unwrap_or_default();
+    let (current, new) = (kept.version, &saved.checkpoint);
+    let is_same_machine = current.0 == new.version.0;
+    let has_files = is_stored(tx, session.owner.as_deref(), new)?;
+    // A later checkpoint has these changes too, and shows that the machine was used again.
+    if saved.failure.is_none() && is_same_machine && new.version.1 < current.1 {
+        if !has_files {
+            saved.checkpoint = kept;
+        }
+        return Ok(());
+    }
+    // A machine that has crashed can have committed after its successor began.
+    if !is_same_machine && current != new.base {
+        saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
+    } else if !has_files {
+        saved.failure.get_or_insert_with(|| NOT_STORED.to_owned());
+    }
+    if saved.failure.is_none() && (!is_same_machine || current.1 < new.version.1) {
+        session.failed_on.clear();
+        replace(tx, session, Some(new))?;
+    }
+    if saved.failure.is_some() || saved.parks && session.active.is_empty() {
+        park(tx, session);
+    }
+    Ok(())
+}
+
+/// Ends a run in its session, and gives its output the checkpoint after it.
+pub(super) fn finish<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+    output: &mut Output,
+) -> Result<(), StoreError> {
+    let Some(run) = job.in_machine() else {
+        return Ok(());
+    };
+    let reported = output.saved.take();
+    let Some(mut session) = session_of(tx, job)? else {
+        return Ok(());
+    };
+    session.active.remove(&job.id);
+    let mut saved = match reported {
+        Some(mut saved) => {
+            take_over(tx, &mut session, run.epoch, &mut saved)?;
+            saved
+        }
+        None => Box::new(Saved {
+            failure: (!run.instant).then(|| ENDED.to_owned()),
+            ..Saved::default()
+        }),
+    };
+    if saved.failure.is_some() || run.instant {
+        saved.checkpoint = tx.view().checkpoint(session.id)?.unwrap_or_default();
+    }
+    for stored in saved.checkpoint.stored_files() {
+        tx.put(
+            keys::file_user(
+                stored.hash,
+                job.owner.as_deref().unwrap_or_default(),
+                job.id,
+            ),
+            &(),
+        )?;
+    }
+    output.saved = Some(saved);
+    tx.put(keys::session(session.id), &session)
+}
+
+/// Parks the session of a run whose attempt has failed, so that another node gets the next one.
+pub(super) fn attempt_failed<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+) -> Result<(), StoreError> {
+    let is_current = |session: &Session| {
+        job.in_machine()
+            .is_some_and(|run| run.epoch == session.epoch)
+    };
+    let Some(mut session) = session_of(tx, job)?.filter(is_current) else {
+        return Ok(());
+    };
+    session.failed_on.extend(job.node);
+    park(tx, &mut session);
+    tx.put(keys::session(session.id), &session)
+}
+
+/// Commits what a machine has saved between runs. A majority must have the files `new`.
+pub(super) fn save<S: Store>(
+    tx: &mut Transaction<S>,
+    id: Uuid,
+    epoch: u64,
+    mut saved: Saved,
+    new: &[FileHash],
+    max_bytes: u64,
+) -> Result<Reply, StoreError> {
+    let Some(mut session) = tx.view().session(id)? else {
+        identity::discard_unrecorded(tx, new)?;
+        return Ok(Reply::Rejected(Rejection::UnknownSession));
+    };
+    for stored in saved
+        .checkpoint
+        .stored_files()
+        .filter(|stored| new.contains(&stored.hash))
+    {
+        files::store(
+            tx,
+            session.owner.as_deref().unwrap_or_default(),
+            stored.hash,
+            stored.size,
+            SEGMENT_RETENTION_MS,
+            max_bytes,
+            None,
+        )?;
+    }
+    identity::discard_unrecorded(tx, new)?;
+    let was_live = session.live.is_some();
+    take_over(tx, &mut session, epoch, &mut saved)?;
+    // No run has this reason in its answer, so the next restore reports it.
+    if let Some(reason) = saved.failure.filter(|_| was_live && session.live.is_none()) {
+        let mut checkpoint = tx.view().checkpoint(id)?.unwrap_or_default();
+        checkpoint.stopped = Some(reason);
+        tx.put(keys::checkpoint(id), &checkpoint)?;
+    }
+    tx.put(keys::session(id), &session)?;
+    Ok(Reply::Session {
+        more: has_machine(tx, &session, epoch),
+    })
+}

@@ -1,0 +1,73 @@
+//! Invariants of sessions, their runs and their nodes.
+
+use std::collections::BTreeSet;
+
+use quorun_ledger::codec::decode;
+use quorun_ledger::session::Session;
+use quorun_ledger::{Job, JobId, JobState, keys};
+use uuid::Uuid;
+
+use crate::common::{Ledger, file, id, invariants::check_hash};
+
+pub fn check(ledger: &Ledger) {
+    let view = ledger.view();
+    let table = |like: Vec<u8>| {
+        ledger
+            .store
+            .iter()
+            .filter(move |(key, _)| key[0] == like[0])
+    };
+    let jobs: Vec<Job> = table(keys::job(id(0)))
+        .map(|(_, job)| decode(job).unwrap())
+        .collect();
+    let sessions: Vec<Session> = table(keys::session(Uuid::nil()))
+        .map(|(_, session)| decode(session).unwrap())
+        .collect();
+    assert_eq!(table(keys::checkpoint(Uuid::nil())).count(), sessions.len());
+
+    for node in view.nodes().unwrap() {
+        let live = sessions.iter().filter(|session| session.is_live_on(&node));
+        let reserved_mb: u64 = live.map(|session| session.live.unwrap().memory_mb).sum();
+        assert_eq!(node.hosting.reserved_mb, reserved_mb, "reserved memory");
+        let attempts = view.attempts(node.id).unwrap().into_iter();
+        let (runs, others): (BTreeSet<_>, _) = attempts
+            .map(|(job, _)| job)
+            .partition(|job| node.hosting.runs.contains(job));
+        assert_eq!(node.hosting.runs, runs);
+        assert_eq!(node.busy as usize + node.storing.len(), others.len());
+    }
+
+    let mut needed = Vec::new();
+    for session in &sessions {
+        let runs = jobs
+            .iter()
+            .filter(|job| job.run_id().is_some_and(|run| run.session == session.id));
+        let last = runs.clone().filter(|job| job.is_last_run());
+        assert_eq!(Vec::from_iter(last.map(|job| job.id)), [session.last_job]);
+        let active = runs.filter(|job| job.state != JobState::Finished);
+        assert!(active.map(|job| &job.id).eq(session.active.keys()));
+        let checkpoint = view.checkpoint(session.id).unwrap().unwrap();
+        needed.extend(
+            checkpoint
+                .stored_files()
+                .map(|stored| (stored.hash, JobId::new(session.id))),
+        );
+    }
+    for job in &jobs {
+        let output = view.output(job.id).unwrap().unwrap_or_default();
+        let checkpoint = output.saved.unwrap_or_default().checkpoint;
+        let segments = checkpoint.stored_files().map(|stored| stored.hash);
+        let files = output.files.iter().filter_map(|file| file.stored);
+        needed.extend(segments.chain(files).map(|hash| (hash, job.id)));
+    }
+    assert!(
+        needed.iter().all(|(hash, _)| view.has_file(*hash).unwrap()),
+        "a file is lost"
+    );
+    let needed = needed
+        .into_iter()
+        .map(|(hash, user)| keys::file_user(hash, "", user));
+    let held = table(keys::file_user(file(0), "", id(0))).map(|(key, _)| key.to_vec());
+    assert_eq!(BTreeSet::from_iter(held), needed.collect(), "held files");
+    check_hash(&ledger.store);
+}

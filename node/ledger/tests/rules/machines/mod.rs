@@ -1,0 +1,8 @@
+//! Sessions with machines. The invariants are checked after every batch.
+
+mod checkpoints;
+mod fixture;
+mod invariants;
+mod placement;
+mod random;
+mod runs;
