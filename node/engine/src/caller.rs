@@ -8,6 +8,7 @@ pub struct Principal {
     owner: Option<Owner>,
     reach: Reach,
     max_priority: Priority,
+    may_be_root: bool,
 }
 
 /// The jobs, files, problems and sessions to which a caller has access.
@@ -27,6 +28,7 @@ impl Principal {
         owner: None,
         reach: Reach::All,
         max_priority: Priority::High,
+        may_be_root: true,
     };
 
     /// Creates a caller that acts for an owner.
@@ -36,7 +38,19 @@ impl Principal {
             owner: Some(owner),
             reach,
             max_priority,
+            may_be_root: false,
         }
+    }
+
+    /// Sets whether its token lets its sessions be root.
+    #[must_use]
+    pub const fn with_root(mut self, may_be_root: bool) -> Self {
+        self.may_be_root = may_be_root;
+        self
+    }
+
+    pub(crate) const fn may_be_root(&self) -> bool {
+        self.may_be_root
     }
 
     /// Returns the owner of what the caller submits, with the limits that the ledger enforces.

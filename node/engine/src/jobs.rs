@@ -6,7 +6,6 @@ mod details;
 mod error;
 pub mod follow;
 mod purge;
-mod runs;
 mod submit;
 pub mod throughput;
 mod waiting_for;
@@ -43,8 +42,6 @@ use follow::{FollowUntil, StreamEvent};
 pub use bulk::{WaitUntil, key_of_item, wait_estimate};
 pub use details::{Details, QueueWait, Submitted, stream_of};
 pub use error::{Error, OwnerBusy};
-pub use runs::RunSubmitter;
-pub(crate) use runs::early_node;
 pub(crate) use submit::NewSession;
 pub use submit::{Accepted, SubmissionPermit};
 
@@ -62,8 +59,6 @@ struct Inner {
     node: NodeId,
     consensus: Handle,
     watchers: Watchers,
-    worker: Box<dyn RunSubmitter>,
-    run_streams: Arc<runs::RunStreams>,
     outputs: OutputLogs,
     inputs: InputChannels,
     queue: QueueBound,
@@ -86,8 +81,6 @@ pub struct Parts {
     pub consensus: Handle,
     /// Notifications about jobs.
     pub watchers: Watchers,
-    /// Worker, which starts runs of sessions early.
-    pub worker: Box<dyn RunSubmitter>,
     /// Output logs of the attempts that run here.
     pub outputs: OutputLogs,
     /// Input channels of the interactive attempts that run here.
@@ -113,8 +106,6 @@ impl Jobs {
                 node: parts.node,
                 consensus: parts.consensus,
                 watchers: parts.watchers,
-                worker: parts.worker,
-                run_streams: Arc::default(),
                 outputs: parts.outputs,
                 inputs: parts.inputs,
                 queue: parts.queue,

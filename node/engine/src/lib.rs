@@ -39,6 +39,7 @@ pub mod clock;
 pub mod cluster;
 pub mod files;
 pub mod hosts;
+pub mod job_executor;
 pub mod jobs;
 mod keyed_semaphore;
 pub mod languages;

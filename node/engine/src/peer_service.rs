@@ -4,33 +4,31 @@ use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::{Stream, TryStreamExt as _};
+use futures::{Stream, StreamExt as _};
 use quorun_consensus::{Error as ConsensusError, Handle};
 use quorun_executor::{LogChunk, Stream as Std};
-use quorun_ledger::codec::{self, Record as _};
-use quorun_ledger::{JobId, JobState, Submission};
+use quorun_ledger::codec;
+use quorun_ledger::{JobId, JobState};
 use quorun_proto::FROM_KEY;
 use quorun_proto::v1::peer_server::{Peer, PeerServer};
 use quorun_proto::v1::{
     AttachReply, AttachRequest, Blank, HeartbeatReply, HeartbeatRequest, HelloReply, HelloRequest,
-    LanguagesReply, MoveLeaderReply, MoveLeaderRequest, OutputChunk, Stream as WireStream,
-    SubmitRunReply, SubmitRunRequest, TestEnded, WatchReply, WatchRequest, attach_request,
-    watch_reply::Event,
+    LanguagesReply, MachineBytes, MoveLeaderReply, MoveLeaderRequest, OutputChunk,
+    Stream as WireStream, TestEnded, WatchReply, WatchRequest, attach_request, watch_reply::Event,
 };
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::cluster::liveness::Liveness;
 use crate::files::FilesService;
-use crate::jobs::RunSubmitter as _;
 use crate::jobs::watchers::Watchers;
 use crate::languages::images::ImageManager;
 use crate::ledger;
+use crate::sessions::Host;
 use crate::streams::cursor::Position;
 use crate::streams::input_channel::InputChannels;
 use crate::streams::input_connection;
 use crate::streams::output_log::OutputLogs;
-use crate::worker::Worker;
 
 /// Time for which a peer's request waits for an attempt that this node does not know yet.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,8 +52,8 @@ pub struct PeerService {
     pub consensus: Handle,
     /// Image manager. Not set while the node starts.
     pub images: Arc<OnceLock<ImageManager>>,
-    /// Worker. Not set while the node starts.
-    pub worker: Arc<OnceLock<Worker>>,
+    /// Machines of sessions. Not set while the node starts.
+    pub host: Arc<OnceLock<Host>>,
     /// Service for copies of files.
     pub files: FilesService,
 }
@@ -186,27 +184,19 @@ impl Peer for PeerService {
         Ok(Response::new(LanguagesReply { languages }))
     }
 
-    type SubmitRunsStream = Pin<Box<dyn Stream<Item = Result<SubmitRunReply, Status>> + Send>>;
+    type MachineStream = Pin<Box<dyn Stream<Item = Result<MachineBytes, Status>> + Send>>;
 
-    async fn submit_runs(
+    async fn machine(
         &self,
-        request: Request<Streaming<SubmitRunRequest>>,
-    ) -> Result<Response<Self::SubmitRunsStream>, Status> {
-        let worker = self.worker.get().cloned();
-        let worker = worker.ok_or_else(|| Status::unavailable("the node is starting"))?;
-        let replies = request.into_inner().and_then(move |request| {
-            let run = Submission::from_record(&request.submission);
-            let submitted = run.map(|run| worker.submit_run(run));
-            async move {
-                let submitted = submitted
-                    .map_err(|error| Status::invalid_argument(format!("submission: {error}")))?;
-                let reply = submitted.await;
-                let reply = reply.map_err(|error| Status::unavailable(error.to_string()))?;
-                let reply = reply.to_record().into();
-                Ok(SubmitRunReply { reply })
-            }
-        });
-        Ok(Response::new(Box::pin(replies)))
+        request: Request<Streaming<MachineBytes>>,
+    ) -> Result<Response<Self::MachineStream>, Status> {
+        let host = self
+            .host
+            .get()
+            .ok_or_else(|| Status::unavailable("the node is starting"))?;
+        Ok(Response::new(Box::pin(
+            host.serve_peer(request.into_inner()).map(Ok),
+        )))
     }
 
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchReply, Status>> + Send>>;

@@ -94,7 +94,11 @@ pub fn main() -> ExitCode {
         }
     };
     let failed = match cli.command {
-        Command::Run(_) | Command::Logs(_) | Command::Session(SessionCommand::Run(_)) => NOT_RUN,
+        Command::Run(_)
+        | Command::Logs(_)
+        | Command::Session(
+            SessionCommand::Run(_) | SessionCommand::Exec(_) | SessionCommand::Shell(_),
+        ) => NOT_RUN,
         _ => 1,
     };
     let runtime = match tokio::runtime::Builder::new_multi_thread()

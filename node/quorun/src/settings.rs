@@ -135,11 +135,37 @@ pub struct Settings {
     /// Applies to languages that define `preload`, with --executor docker.
     #[arg(long)]
     pub fresh_interpreters: bool,
-    /// Maximum number of sessions whose interpreter waits in memory [default: 8 for each slot]
+    /// Number of live sessions on this node from which idle ones are parked [default: no limit]
     ///
-    /// The others start from their saved files and variables. 0 ends every interpreter after its run.
+    /// A parked session starts from its saved files and variables. 0 parks every session after its run.
     #[arg(long, value_name = "N")]
     pub live_sessions: Option<usize>,
+    /// Memory that the sessions on this node may use together, MiB [default: 3/4 of the machine's]
+    ///
+    /// Beyond it, idle sessions are parked, and then the largest one.
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..1 << 40))]
+    pub session_memory_mb: Option<u64>,
+    /// Space for the changes that a session makes to its image, MiB; a session can ask for less
+    #[arg(long, value_name = "MIB", default_value_t = 4096, value_parser = clap::value_parser!(u64).range(1..=100 << 10))]
+    pub session_disk_mb: u64,
+    /// Images that sessions may use besides those of the languages (comma-separated)
+    ///
+    /// A name that ends with * allows all that begin like it.
+    #[arg(long, value_name = "IMAGE", value_delimiter = ',')]
+    pub session_images: Vec<String>,
+    /// Size of the images that this node has pulled for sessions, MiB; beyond it the least recently used are removed
+    #[arg(long, value_name = "MIB", default_value_t = 51_200, value_parser = clap::value_parser!(u64).range(..1 << 40))]
+    pub session_image_cache_mb: u64,
+    /// Hosts that sandboxes of E2B, sessions of MCP and builds reach unless they name their own (comma-separated)
+    ///
+    /// --network-allow must allow each of them.
+    #[arg(long, value_name = "HOST", value_delimiter = ',')]
+    pub session_network: Vec<String>,
+    /// Sessions whose programs may be root
+    ///
+    /// With `tokens`, those of admins and of tokens with `root = true`, and all in a cluster without tokens.
+    #[arg(long, value_name = "WHICH", default_value = "tokens", value_parser = ["all", "tokens", "none"])]
+    pub session_root: String,
     /// Maximum number of sessions of an owner
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     pub sessions_per_owner: u64,
@@ -340,7 +366,8 @@ pub struct Settings {
     pub network_secrets: Option<PathBuf>,
     /// Sources whose packages the cluster caches: pip=https://index.example/simple,npm=https://registry.example
     ///
-    /// A URL without a name is a further host with files of packages. Jobs still have to ask for the hosts.
+    /// `cargo=` takes a sparse index. A URL without a name is a further host with files of packages, such as a mirror for apt.
+    /// Jobs still have to ask for the hosts.
     #[arg(long, value_name = "SOURCES")]
     pub package_cache: Option<String>,
     /// Maximum size of all that a job exchanges with other hosts, MiB

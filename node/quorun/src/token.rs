@@ -65,6 +65,9 @@ pub struct NewToken {
     /// admins can
     #[arg(long)]
     inherits: bool,
+    /// Let the programs in the owner's sessions be root, as those of admins can
+    #[arg(long)]
+    root: bool,
     /// File of tokens to which the entry is added; then only the token is printed
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
@@ -182,6 +185,7 @@ fn create(command: NewToken) -> anyhow::Result<()> {
         queue_percent,
         max_priority,
         inherits,
+        root,
         file,
     } = command;
     let new = tokens::generate()?;
@@ -203,6 +207,9 @@ fn create(command: NewToken) -> anyhow::Result<()> {
     }
     if let Some(priority) = max_priority {
         entry += &format!("max_priority = \"{priority}\"\n");
+    }
+    if root {
+        entry += "root = true\n";
     }
     if inherits {
         entry += "inherits = true\n";

@@ -307,6 +307,7 @@ mod tests {
             draining: false,
             lost: false,
             storing: BTreeSet::new(),
+            hosting: quorun_ledger::node::Hosting::default(),
             labels: Labels::new(),
         }
     }

@@ -103,7 +103,10 @@ impl Scheduler {
             .iter()
             .filter(|n| judgement.eligible.contains(&n.id) && n.has_room());
         let can_run = |node: &Node| needed.iter().any(|(needs, _)| node.can_run(needs));
-        if free.into_iter().any(can_run) {
+        let has_runs = needed
+            .iter()
+            .any(|(needs, _)| needs == quorun_ledger::job::MACHINE);
+        if has_runs && changed || free.into_iter().any(can_run) {
             // A job waits although a node could run it. The node became free without a command,
             // because it reports again.
             self.consensus.schedule();

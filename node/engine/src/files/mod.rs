@@ -19,7 +19,7 @@
 //!    a vote only when it has all files (`voting`), so every majority keeps a copy. On an executor
 //!    node, and on all nodes with an object storage, the disk is only a `cache`.
 //! 5. **Use.** A job holds hashes. The executing node opens them (`content`), copying first what it
-//!    lacks, and `worker::job_files` streams them into the sandbox. Each read verifies the
+//!    lacks, and `job_executor` streams them into the sandbox. Each read verifies the
 //!    checksums, and a damaged copy is replaced. While the storage fails, jobs wait without a slot
 //!    (`outage`). A job uses only files of its owner; `owners` and `inherited` pass files on.
 //! 6. **Outputs.** Large output files of a job take steps 1 and 2 on the executing node. Their

@@ -8,11 +8,10 @@ use futures::future::BoxFuture;
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{
     Command, IdempotencyKey, JobId, JobSpec, Owner, Priority, Rejection, Reply, Submission,
-    SubmissionResult,
 };
 use tracing::info;
 
-use super::{Error, Inner, Jobs, early_node, key_of_item};
+use super::{Error, Inner, Jobs, key_of_item};
 use crate::admission::Permit;
 use crate::caller::Principal;
 use crate::jobs::watchers::Watch;
@@ -249,8 +248,8 @@ impl Inner {
         let language = spec.language.clone();
         let owner = spec.owner.clone();
         let watch = self.watchers.watch(id);
-        let reply = match (session, early_node(&spec)) {
-            (Some(session), _) => {
+        let reply = match session {
+            Some(session) => {
                 let command = Command::CreateSession {
                     first: Box::new(Submission { id, spec, key }),
                     settings: Box::new(session.settings),
@@ -258,15 +257,7 @@ impl Inner {
                 };
                 self.propose(command, id).await?
             }
-            (None, Some(node)) => self.submit_run(node, Submission { id, spec, key }).await?,
-            (None, None) => self.propose(Command::Submit { id, spec, key }, id).await?,
-        };
-        let reply = match reply {
-            Reply::SubmittedAll { jobs } => match jobs[..] {
-                [SubmissionResult { job, joined }] => Reply::Submitted { job, joined },
-                _ => return Err(Error::Unknown { job: id }),
-            },
-            reply => reply,
+            None => self.propose(Command::Submit { id, spec, key }, id).await?,
         };
         match reply {
             Reply::Submitted { job, joined } => {

@@ -9,6 +9,11 @@ const MAX_NAMED: usize = 4;
 /// Returns what a queued job with these needs waits for, and why no node provides it. Returns
 /// `None` if the job has no requirements and only waits for its turn.
 pub(super) fn waiting_for(needs: &str, nodes: &[Node]) -> Option<String> {
+    if needs == quorun_ledger::job::MACHINE {
+        return Some(
+            "a node that takes jobs and has the language of the session's image".to_owned(),
+        );
+    }
     let (language, requires) = parts_of_needs(needs);
     let requires: Vec<&str> = requires.collect();
     let able: Vec<&Node> = nodes.iter().filter(|node| node.can_run(needs)).collect();
@@ -135,6 +140,7 @@ mod tests {
             draining: false,
             lost: false,
             storing: [].into(),
+            hosting: quorun_ledger::node::Hosting::default(),
             labels: labels
                 .iter()
                 .map(|text| parse_label(text).unwrap())

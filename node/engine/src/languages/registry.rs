@@ -337,6 +337,7 @@ mod tests {
             lost,
             labels: Labels::new(),
             storing: [].into(),
+            hosting: quorun_ledger::node::Hosting::default(),
         }
     }
 

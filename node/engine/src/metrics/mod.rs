@@ -160,7 +160,8 @@ pub struct Inner {
     fenced: Counter,
     given_back: Counter,
     aborted: Counters,
-    started_early: Counter,
+    /// Stays for the dashboards that read it.
+    _started_early: Counter,
     retries: Counter,
     finishes: Counter,
     /// The counters under their names.
@@ -222,9 +223,9 @@ impl Default for Metrics {
                 "Attempts that this node could not run and gave back",
             ),
             aborted,
-            started_early: counter(
+            _started_early: counter(
                 "quorun_runs_started_early",
-                "Runs of sessions that began on this node before they were committed",
+                "Always 0: no run starts before it is committed",
             ),
             retries: counter(
                 "quorun_ledger_retries",
@@ -273,11 +274,6 @@ impl Inner {
     /// Counts an attempt that this node had to abort.
     pub fn aborted(&self, reason: Abort) {
         self.aborted.inc(reason.label());
-    }
-
-    /// Counts a run of a session that has begun before its submission.
-    pub fn started_early(&self) {
-        self.started_early.inc();
     }
 
     /// Counts a second or later attempt at a job, as shown by the ledger.

@@ -108,14 +108,19 @@ impl Proxy {
     /// Returns the network of a job, if it has one.
     #[must_use]
     pub fn of_job(&self, spec: &JobSpec) -> Option<JobNetwork> {
-        if spec.network.is_empty() {
+        self.of(&spec.network, spec.owner_name())
+    }
+
+    /// Returns a network with these hosts, if there are any.
+    pub(crate) fn of(&self, hosts: &[String], owner: Option<&str>) -> Option<JobNetwork> {
+        if hosts.is_empty() {
             return None;
         }
-        let hosts = spec.network.iter().filter_map(|host| host.parse().ok());
+        let hosts = hosts.iter().filter_map(|host| host.parse().ok());
         Some(JobNetwork {
             proxy: self.clone(),
             hosts: hosts.collect(),
-            owner: spec.owner_name().map(ToOwned::to_owned),
+            owner: owner.map(ToOwned::to_owned),
             transfers: Transfers::new(self.rules.max_bytes),
         })
     }

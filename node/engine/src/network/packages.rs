@@ -1,6 +1,6 @@
 //! Sources of packages whose files the cluster caches.
 //!
-//! The proxy cannot cache what it cannot read. So pip and npm are told to send `http://…`, the proxy
+//! The proxy cannot cache what it cannot read. So package managers are told to send `http://…`, the proxy
 //! continues over TLS, and it rewrites the links in the answers in the same way.
 
 use std::sync::Arc;
@@ -12,7 +12,15 @@ use super::tls::Tls;
 use crate::hosts::HostPattern;
 
 /// Endings of the files of packages. Registries never change such a file.
-const FILES: [&str; 5] = [".whl", ".whl.metadata", ".tar.gz", ".tgz", ".zip"];
+const FILES: [&str; 7] = [
+    ".crate",
+    ".deb",
+    ".whl",
+    ".whl.metadata",
+    ".tar.gz",
+    ".tgz",
+    ".zip",
+];
 
 /// The sources that the operator has named. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -90,7 +98,8 @@ impl Source {
         let url = Url::parse(url)
             .ok()
             .filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.context("it should be pip=URL, npm=URL or URL, with http:// or https://")?;
+        let url = url
+            .context("it should be pip=URL, npm=URL, cargo=URL or URL, with http:// or https://")?;
         ensure!(
             url.username().is_empty() && url.password().is_none(),
             "credentials belong into --network-secrets"
@@ -107,12 +116,18 @@ impl Source {
         let plain = format!("http://{authority}{}", url.path());
         let variables = match manager.to_ascii_lowercase().as_str() {
             "pip" => vec![
+                ("UV_INDEX_URL", plain.clone()),
                 ("PIP_INDEX_URL", plain),
                 ("PIP_TRUSTED_HOST", authority.to_owned()),
             ],
             "npm" => vec![("npm_config_registry", plain)],
+            // The `cargo` of the standard image takes this registry for its default one.
+            "cargo" => vec![(
+                "CARGO_REGISTRIES_CACHE_INDEX",
+                format!("sparse+{}/", plain.trim_end_matches('/')),
+            )],
             "" => Vec::new(),
-            _ => bail!("the name before = should be pip or npm"),
+            _ => bail!("the name before = should be cargo, pip or npm"),
         };
         Ok(Self {
             host: host.to_owned(),
@@ -132,6 +147,10 @@ impl Source {
 /// Returns whether a path is that of a package's file.
 pub(super) fn is_file(path: &str) -> bool {
     FILES.iter().any(|ending| path.ends_with(ending))
+        || matches!(
+            path.rsplit('/').collect::<Vec<_>>()[..],
+            ["download", _, _, "crates", ..]
+        )
 }
 
 #[cfg(test)]

@@ -144,6 +144,8 @@ impl Connection {
     ) -> Result<Answer, Refusal> {
         let (network, Source { host, port, .. }) = (&self.network, source);
         let is_file = packages::is_file(request.uri().path());
+        // It has the link to the files of a registry of cargo, and may come as any media type.
+        let is_config = request.uri().path().ends_with("/config.json");
         let is_shared = is_file
             && request.method() == Method::GET
             && request.uri().query().is_none()
@@ -208,7 +210,7 @@ impl Connection {
             let is_whole = size.is_some() || source.tls.is_some();
             if let Some(cached) = cached.filter(|_| is_whole && allows_cache(&head.headers)) {
                 pieces = cached.fill(pieces, size).await;
-            } else if is_index {
+            } else if is_index || is_config {
                 head.headers.remove(header::CONTENT_LENGTH);
                 pieces = rewritten(sources, pieces);
             }

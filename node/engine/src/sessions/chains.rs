@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tracing::{info, warn};
 use uuid::Uuid;
 
-use super::run::LABEL;
+use super::step::LABEL;
 use super::{Error, RUNS_AT_ONCE, Sessions, Step, User, owners};
 use crate::caller::Principal;
 use crate::{jobs, ledger};
@@ -339,12 +339,8 @@ impl Sessions {
 impl End {
     fn into_session(self, settings: SessionSettings) -> Session {
         Session {
-            id: self.run.session,
-            owner: self.owner,
-            settings,
             version: NO_RECORD,
-            last_run: self.run.number,
-            last_job: self.job,
+            ..Session::new(self.owner, settings, self.run, self.job)
         }
     }
 }

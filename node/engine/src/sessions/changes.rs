@@ -1,23 +1,14 @@
 //! Differences between the files of two checkpoints.
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::path::Path;
 
 use futures::future::BoxFuture;
-use quorun_ledger::JobState;
+use quorun_executor::machines::checkpoint::{FOLDER, Inode, REGULAR, State, TYPE};
+use quorun_executor::machines::protocol::STATE;
 use quorun_ledger::session::Session;
 
-use super::archive::Cached;
-use super::{Archive, Entry, Error, PIECE, Sessions};
-use crate::caller::Principal;
-
-/// Maximum time for comparing two checkpoints. A program can write an index whose entries all name the
-/// same large content.
-const COMPARE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Size of the parts of a checkpoint that are kept in memory during a comparison, in bytes.
-const CACHED: u64 = 16 << 20;
-/// Minimum time between two reads of a session that is watched. Any entry of the log can be its next run.
-const READ_INTERVAL: Duration = Duration::from_millis(50);
+use super::host::asks::Ask;
+use super::{Entry, Error, FileInfo, HOME, Origin, Sessions, Step, USER, User, deadline};
 
 /// How a path differs between two checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +21,7 @@ pub enum Difference {
     Modified {
         /// The content of the file, or the target of the link, differs.
         content: bool,
-        /// The permissions differ.
+        /// The permissions or the owners differ.
         mode: bool,
     },
 }
@@ -42,6 +33,34 @@ pub struct Change {
     pub difference: Difference,
     /// The path in the second checkpoint, or in the first one if it is removed.
     pub entry: Entry,
+}
+
+impl Change {
+    /// Describes the path. A checkpoint has the numbers of owners, so only the usual ones get names.
+    #[must_use]
+    pub fn described(&self) -> FileInfo {
+        let (entry, inode) = (&self.entry, &self.entry.inode);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let name = |id: u32| match id {
+            0 => "root".to_owned(),
+            1000 | u32::MAX => USER.to_owned(),
+            id => id.to_string(),
+        };
+        FileInfo {
+            path: Path::new(HOME).join(&entry.path).display().to_string(),
+            mode: entry.mode,
+            size: entry.size,
+            modified_ms: entry.mtime / 1_000_000,
+            owner: name(inode.owner.0),
+            group: name(inode.owner.1),
+            target: entry.is_link().then(|| text(&inode.target)),
+            attributes: inode
+                .attributes
+                .iter()
+                .filter_map(|(name, value)| Some((text(name.strip_prefix(b"user.")?), text(value))))
+                .collect(),
+        }
+    }
 }
 
 impl Sessions {
@@ -59,139 +78,167 @@ impl Sessions {
         wanted: &'a (dyn Fn(&Entry) -> bool + Sync),
     ) -> BoxFuture<'a, Result<Vec<Change>, Error>> {
         Box::pin(async move {
-            let new = self.archive_after(session, "to", to).await?;
+            let new = self.state_after(session, "to", to).await?;
             let old = match from {
-                Some(from) => self.archive_after(session, "from", from).await?,
-                None => Archive::new(self.node.files.clone(), Vec::new()),
+                Some(from) => self.state_after(session, "from", from).await?,
+                None => Origin::default(),
             };
-            let before = old.entries().await?.into_iter().filter(wanted);
-            let mut before: BTreeMap<_, _> = before.map(|file| (file.name.clone(), file)).collect();
-            let mut changes = Vec::new();
-            let after = new.entries().await?.into_iter().filter(wanted);
-            let (mut old, mut new) = (Cached::new(old, CACHED), Cached::new(new, CACHED));
-            let deadline = Instant::now() + COMPARE_TIMEOUT;
-            for entry in after {
-                let difference = match before.remove(&entry.name) {
-                    Some(was) if was.has_type_of(&entry) => {
-                        let content =
-                            differs((&mut old, &was), (&mut new, &entry), deadline).await?;
-                        let mode = was.mode != entry.mode;
-                        if !(content || mode || entry.is_file() && was.mtime != entry.mtime) {
-                            continue;
-                        }
-                        Difference::Modified { content, mode }
-                    }
-                    was => {
-                        changes.extend(was.map(removed));
-                        Difference::Added
-                    }
-                };
-                changes.push(Change { difference, entry });
-            }
-            changes.extend(before.into_values().map(removed));
-            changes.sort_by(|a, b| a.entry.walk_order(&b.entry));
+            let mut changes = self.compare(old, new).await?;
+            changes.retain(|change| wanted(&change.entry));
             Ok(changes)
         })
     }
 
-    /// Returns the files, folders and links after a run.
+    /// Returns what differs between two states, in the order of a walk through the folders.
     ///
     /// # Errors
-    /// Like [`changes`](Self::changes).
-    pub async fn files_after(&self, session: &Session, run: u32) -> Result<Vec<Entry>, Error> {
-        self.archive_after(session, "run", run)
-            .await?
-            .entries()
-            .await
-    }
-
-    async fn archive_after(
-        &self,
-        session: &Session,
-        field: &str,
-        run: u32,
-    ) -> Result<Archive, Error> {
-        let job = self.run_of(session, field, run).await?.job;
-        let checkpoint = self.checkpoint_of(job).await?;
-        Ok(Archive::new(self.node.files.clone(), checkpoint))
-    }
-
-    /// Returns the number of the last run that has ended, or 0 if none has.
-    ///
-    /// # Errors
-    /// Returns an error if the ledger cannot be read.
-    pub async fn last_ended(&self, session: &Session) -> Result<u32, Error> {
-        let last = session.last_job;
-        let job = self.read(move |view| view.job(last)).await?;
-        let is_under_way = job.is_some_and(|job| job.state != JobState::Finished);
-        Ok(session.last_run.saturating_sub(is_under_way.into()))
-    }
-
-    /// Waits until this node's ledger has the end of a run after the run `seen`, or for `timeout`.
-    /// Returns the session as it is then.
-    ///
-    /// # Errors
-    /// Returns an error if there is no such session any more.
-    pub fn after_next_run<'a>(
-        &'a self,
-        principal: &'a Principal,
-        id: &'a str,
-        seen: u32,
-        timeout: Duration,
-    ) -> BoxFuture<'a, Result<Session, Error>> {
-        Box::pin(async move {
-            let mut applied = self.node.consensus.applied();
-            let end = tokio::time::Instant::now() + timeout;
-            loop {
-                applied.mark_unchanged();
-                let session = self.find(principal, id).await?;
-                if self.last_ended(&session).await? > seen {
-                    return Ok(session);
+    /// Returns an error if one of them cannot be read.
+    pub async fn compare(&self, old: Origin, new: Origin) -> Result<Vec<Change>, Error> {
+        let is_same = match (&old, &new) {
+            (Origin::Machine(old), Origin::Machine(new)) => old.segments == new.segments,
+            (Origin::Released { files: old, .. }, Origin::Released { files: new, .. }) => {
+                old == new
+            }
+            _ => false,
+        };
+        if is_same {
+            return Ok(Vec::new());
+        }
+        let (old, new) = (
+            self.archive(old).await?.states().await?,
+            self.archive(new).await?.states().await?,
+        );
+        let (mut changes, own) = (Vec::new(), format!("{STATE}/"));
+        for path in new
+            .keys()
+            .chain(old.keys().filter(|path| !new.contains_key(*path)))
+            .filter(|path| !path.starts_with(own.as_bytes()))
+        {
+            // A path without a record is as in the image, unless it has gone with a folder.
+            let is_covered = |states: &std::collections::BTreeMap<Vec<u8>, State>| {
+                let mut folders = (0..path.len())
+                    .filter(|end| path[*end] == b'/')
+                    .filter_map(|end| states.get(&path[..end]));
+                folders.any(
+                    |state| !matches!(state, State::Present(inode) if inode.mode & TYPE == FOLDER),
+                )
+            };
+            let mut add = |difference, inode: &Inode| {
+                changes.push(Change {
+                    difference,
+                    entry: Entry::new(path, inode.clone()),
+                });
+            };
+            let of_image = |is_folder: &bool| Inode {
+                mode: if *is_folder { FOLDER } else { REGULAR },
+                ..Inode::default()
+            };
+            match (old.get(path), new.get(path)) {
+                (Some(State::Present(was)), Some(State::Present(is)))
+                    if was.mode & TYPE == is.mode & TYPE =>
+                {
+                    let (content, mode) = (
+                        !was.has_content_of(is),
+                        was.mode != is.mode
+                            || was.owner != is.owner && was.owner.0.max(is.owner.0) != u32::MAX,
+                    );
+                    if content || mode || is.mode & TYPE == REGULAR && was.modified != is.modified {
+                        add(Difference::Modified { content, mode }, is);
+                    }
                 }
-                tokio::time::sleep(READ_INTERVAL).await;
-                let woken = tokio::time::timeout_at(end, applied.changed()).await;
-                if !matches!(woken, Ok(Ok(()))) || tokio::time::Instant::now() >= end {
-                    return Ok(session);
+                (None, Some(State::Present(inode))) | (Some(State::Present(inode)), None)
+                    if inode.in_image && !is_covered(&old) && !is_covered(&new) =>
+                {
+                    if inode.mode & TYPE != FOLDER {
+                        add(
+                            Difference::Modified {
+                                content: true,
+                                mode: false,
+                            },
+                            inode,
+                        );
+                    }
+                }
+                (None, Some(State::Removed { is_folder })) if !is_covered(&old) => {
+                    add(Difference::Removed, &of_image(is_folder));
+                }
+                (Some(State::Removed { is_folder }), None) if !is_covered(&new) => {
+                    add(Difference::Added, &of_image(is_folder));
+                }
+                (was, is) => {
+                    for (state, difference) in [(was, Difference::Removed), (is, Difference::Added)]
+                    {
+                        if let Some(State::Present(inode)) = state {
+                            add(difference, inode);
+                        }
+                    }
                 }
             }
+        }
+        changes.sort_by(|a, b| a.entry.walk_order(&b.entry));
+        Ok(changes)
+    }
+
+    /// Returns the last state of a session that this node's ledger has.
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be read.
+    pub fn last_state<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Origin, Error>> {
+        Box::pin(self.committed_state(session))
+    }
+
+    /// Commits what processes in the background have written, unless a run that a client waits for is
+    /// about to do that.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be saved.
+    pub fn save_background<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let id = session.id;
+            let last = self
+                .read(move |view| view.checkpoint(id))
+                .await?
+                .unwrap_or_default();
+            let is_quiet = last.processes.is_empty() && session.active.is_empty();
+            if !is_quiet
+                && session.active.values().all(Option::is_none)
+                && self.ask_for::<()>(session, &Ask::Save).await?.is_some()
+            {
+                self.node.jobs.linearize().await?;
+            }
+            Ok(())
         })
     }
-}
 
-const fn removed(entry: Entry) -> Change {
-    Change {
-        difference: Difference::Removed,
-        entry,
+    /// Gives the last state a number, by a run that does nothing. The last run may not have that state,
+    /// because runs end in any order and checkpoints are also made between them.
+    ///
+    /// # Errors
+    /// Like [`apply`](Self::apply).
+    pub async fn mark(&self, user: &User, session: &Session) -> Result<u32, Error> {
+        Ok(self
+            .apply(user, &session.id.to_string(), Step::default())
+            .await?
+            .id
+            .number)
     }
-}
 
-/// Returns whether two files have different contents. Their times prove nothing: programs set them.
-async fn differs(
-    (old, was): (&mut Cached, &Entry),
-    (new, is): (&mut Cached, &Entry),
-    deadline: Instant,
-) -> Result<bool, Error> {
-    if was.size != is.size {
-        return Ok(true);
+    /// Returns the state after a run and whether half of its retention is over, or `None` if it is gone.
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be read.
+    pub fn marked<'a>(
+        &'a self,
+        session: &'a Session,
+        run: u32,
+    ) -> BoxFuture<'a, Result<Option<(Origin, bool)>, Error>> {
+        Box::pin(async move {
+            let details = match self.run_of(session, "run", run).await {
+                Err(Error::Invalid(_)) => return Ok(None),
+                run => self.finished(run?.job, deadline()).await?,
+            };
+            let is_old = self.time_ms() > details.job.submitted_ms + details.job.retention_ms / 2;
+            Ok(Some((self.origin(&details).await?, is_old)))
+        })
     }
-    if was.has_place_of(is) {
-        return Ok(false);
-    }
-    for from in (0..is.size).step_by(usize::try_from(PIECE).unwrap_or(usize::MAX)) {
-        tokio::task::consume_budget().await;
-        if Instant::now() >= deadline {
-            let text = format!(
-                "the files of the session could not be compared within {COMPARE_TIMEOUT:?}"
-            );
-            return Err(Error::Damaged(text));
-        }
-        if let (Some(was), Some(is)) = (old.hash(was), new.hash(is)) {
-            return Ok(was != is);
-        }
-        let size = (is.size - from).min(PIECE);
-        if old.content(was, from, size).await? != new.content(is, from, size).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

@@ -1,28 +1,47 @@
-//! The checkpoint and the report of a run: files that its kernel has written (`sandbox/kernel/saved.py`).
+//! The checkpoint and the report of a run.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use futures::future::BoxFuture;
 use quorun_api::session::{CodeError, Restored};
+use quorun_executor::Stream;
 use quorun_executor::kernel::{PARTS, RESULT, STATE, is_state};
-use quorun_ledger::session::Interpreter;
+use quorun_executor::machines::WHOLE_OUTPUT;
+use quorun_executor::machines::checkpoint::INLINE;
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::session::{Interpreter, Session};
 use quorun_ledger::{Content, JobId, JobSpec, OutputFile, SourceFile, StoredContent};
 use serde::Deserialize;
 
-use super::parking::{self, Waiting};
-use super::{Error, Sessions, deadline};
+use super::host::asks::Ask;
+use super::{Archive, Error, Sessions, deadline, released};
 use crate::jobs::{self, Details};
 
 /// Maximum size of a report, in bytes.
 const MAX_REPORT: u64 = 10 << 20;
 
-/// Files and variables of a session after a run.
-pub(super) struct Checkpoint {
-    /// Files in which the kernel has saved them.
-    pub files: Vec<SourceFile>,
-    /// Interpreter that still has them in memory, unless the session is parked.
-    pub interpreter: Option<Interpreter>,
+/// Saved state that a run can begin with.
+#[derive(Clone, Debug)]
+pub enum Origin {
+    /// A checkpoint of a machine.
+    Machine(Checkpoint),
+    /// A state in the form of released versions.
+    Released {
+        /// Its files. A new session has none.
+        files: Vec<SourceFile>,
+        /// Interpreter that may still have it in memory.
+        interpreter: Option<Interpreter>,
+    },
+}
+
+impl Default for Origin {
+    fn default() -> Self {
+        Self::Released {
+            files: Vec::new(),
+            interpreter: None,
+        }
+    }
 }
 
 /// Result of a run, beyond that of its job.
@@ -38,16 +57,24 @@ pub struct RunReport {
     pub restored: Option<Restored>,
     /// Reason why a run that has ended has not saved its checkpoint.
     pub not_saved: Option<String>,
+    /// Process of its command.
+    pub pid: Option<i32>,
+    /// Error of a call about a file that has failed.
+    pub errno: Option<i32>,
 }
 
-/// Report as the kernel writes it.
+/// Report as the executing node writes it.
 #[derive(Default, Deserialize)]
+#[serde(default)]
 struct Report {
     display: Vec<BTreeMap<String, String>>,
     error: Vec<ReportedError>,
     restored: Option<Restored>,
-    #[serde(flatten)]
-    waiting: Waiting,
+    pid: Option<i32>,
+    errno: Option<i32>,
+    /// Time for which the interpreter waits, in a session without a record, in seconds.
+    waits_s: u32,
+    unsaved: bool,
     value: Option<usize>,
     /// Names and sizes of the large files that belong to the checkpoint.
     parts: BTreeMap<String, u64>,
@@ -70,16 +97,32 @@ impl Sessions {
     pub fn report<'a>(&'a self, details: &'a Details) -> BoxFuture<'a, Result<RunReport, Error>> {
         Box::pin(async move {
             let report = self.read_report(details).await?;
-            let is_saved = match &report {
-                Some(report) => left(details, &self.spec(details.job.id).await?, report).is_some(),
-                None => false,
+            let failure = match (&details.output.saved, &report) {
+                (Some(saved), _) => saved.failure.clone(),
+                (None, Some(report))
+                    if left(details, &self.spec(details.job.id).await?, report).is_some() =>
+                {
+                    None
+                }
+                (None, _) => details
+                    .job
+                    .outcome
+                    .is_some()
+                    .then(|| "the run was ended before it could save them".to_owned()),
             };
-            let not_saved = (!is_saved && details.job.outcome.is_some()).then(|| {
-                let mut files = details.output.files.iter();
-                let why = files.find_map(|file| file.not_stored.clone());
-                let why = why.or_else(|| report.as_ref()?.not_saved.clone());
-                why.unwrap_or_else(|| "the run was ended before it could save them".to_owned())
-            });
+            let not_stored = details
+                .output
+                .files
+                .iter()
+                .find_map(|file| file.not_stored.clone());
+            let of_kernel = report.as_ref().and_then(|report| report.not_saved.clone());
+            let not_saved = match failure {
+                Some(failure) => not_stored
+                    .or(of_kernel.filter(|_| details.output.saved.is_none()))
+                    .or(Some(failure)),
+                None => of_kernel.or(not_stored
+                    .map(|why| format!("its state is saved, but not all of its results: {why}"))),
+            };
             let mut report = report.unwrap_or_default();
             let error = report.error.pop().map(|error| CodeError {
                 name: error.ename,
@@ -92,6 +135,8 @@ impl Sessions {
                 error,
                 restored: report.restored,
                 not_saved,
+                pid: report.pid,
+                errno: report.errno,
             })
         })
     }
@@ -121,37 +166,157 @@ impl Sessions {
         details.ok_or(Error::Busy(job))
     }
 
-    /// Waits for the end of a run, and returns the files of the checkpoint after it.
-    pub(super) async fn checkpoint_of(&self, job: JobId) -> Result<Vec<SourceFile>, Error> {
-        let details = self.finished(job, deadline()).await?;
-        Ok(self
-            .checkpoint(&details, self.spec(job).await?)
-            .await?
-            .files)
+    /// Returns all that is kept of a stream of a run that has ended. That can be more than its job has.
+    ///
+    /// # Errors
+    /// Returns an error if a stored file cannot be read.
+    pub async fn output(&self, details: &Details, stream: Stream) -> Result<bytes::Bytes, Error> {
+        match find(&details.output.files, WHOLE_OUTPUT[stream.index()]) {
+            Some(whole) => Ok(self.node.files.read(&whole).await?),
+            None => Ok(jobs::stream_of(&details.output, stream).clone()),
+        }
     }
 
-    /// Returns the checkpoint after a run: its own, or that which it began with if it has left none.
-    pub(super) async fn checkpoint(
+    /// Returns the state after a run, for whose end it waits unless it is in the background. `field` names the number in errors.
+    ///
+    /// # Errors
+    /// Returns an error if the run is gone or does not end.
+    pub async fn state_after(
         &self,
-        details: &Details,
-        spec: JobSpec,
-    ) -> Result<Checkpoint, Error> {
+        session: &Session,
+        field: &str,
+        run: u32,
+    ) -> Result<Origin, Error> {
+        let job = self.run_of(session, field, run).await?.job;
+        if session.active.get(&job) == Some(&None) {
+            return Err(Error::Busy(job));
+        }
+        self.origin(&self.finished(job, deadline()).await?).await
+    }
+
+    /// Returns the last run up to `number` that is not under way in the background.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub async fn settled_run(&self, session: &Session, number: u32) -> Result<u32, Error> {
+        let session = session.clone();
+        self.read(move |view| {
+            let mut number = number;
+            while number > 0
+                && view
+                    .run(session.owner.as_deref(), session.run(number))?
+                    .is_some_and(|job| session.active.get(&job) == Some(&None))
+            {
+                number -= 1;
+            }
+            Ok(number)
+        })
+        .await
+    }
+
+    /// Returns the state of a session after the runs that clients wait for, with what processes in the
+    /// background have written until now.
+    ///
+    /// # Errors
+    /// Returns an error if a run does not end, or the state cannot be saved.
+    pub async fn present_state(&self, session: &Session) -> Result<Origin, Error> {
+        let deadline = deadline();
+        for (job, until) in &session.active {
+            if until.is_some() {
+                self.finished(*job, deadline).await?;
+            }
+        }
+        let committed = self.committed_state(session).await?;
+        let is_changing = matches!(&committed, Origin::Machine(checkpoint) if !checkpoint.processes.is_empty())
+            || session.active.values().any(Option::is_none);
+        if !is_changing || self.ask_for::<()>(session, &Ask::Save).await?.is_none() {
+            return Ok(committed);
+        }
+        self.node.jobs.linearize().await?;
+        self.committed_state(session).await
+    }
+
+    /// Returns the last state of a session that this node's ledger has.
+    pub(super) async fn committed_state(&self, session: &Session) -> Result<Origin, Error> {
+        let id = session.id;
+        match self.read(move |view| view.checkpoint(id)).await? {
+            Some(checkpoint) => Ok(Origin::Machine(checkpoint)),
+            None => {
+                self.origin(&self.finished(session.last_job, deadline()).await?)
+                    .await
+            }
+        }
+    }
+
+    /// Returns the state after a run: its own, or an earlier one if it has left none.
+    pub(super) async fn origin(&self, details: &Details) -> Result<Origin, Error> {
+        if let Some(saved) = &details.output.saved {
+            return Ok(Origin::Machine(saved.checkpoint.clone()));
+        }
+        let (job, spec) = (&details.job, self.spec(details.job.id).await?);
         if let Some(report) = self.read_report(details).await?
             && let Some(files) = left(details, &spec, &report)
         {
-            let interpreter = parking::interpreter(&details.job, report.waiting, self.time_ms());
-            return Ok(Checkpoint { files, interpreter });
+            let waits = job
+                .finished_ms
+                .is_some_and(|end| self.time_ms() < end + u64::from(report.waits_s) * 1000);
+            let interpreter = job.node.filter(|_| waits).map(|node| Interpreter {
+                node,
+                unsaved: report.unsaved,
+            });
+            return Ok(Origin::Released { files, interpreter });
         }
-        let before = spec.files.into_iter().filter(|file| is_state(&file.name));
-        Ok(Checkpoint {
-            files: before.collect(),
+        Ok(Origin::Released {
+            files: spec
+                .files
+                .into_iter()
+                .filter(|file| is_state(&file.name))
+                .collect(),
             interpreter: None,
         })
+    }
+
+    async fn checkpoint(&self, origin: Origin) -> Result<Checkpoint, Error> {
+        match origin {
+            Origin::Machine(checkpoint) => Ok(checkpoint),
+            Origin::Released { files, .. } => released::import(&self.node.files, &files).await,
+        }
+    }
+
+    pub(super) async fn archive(&self, origin: Origin) -> Result<Archive, Error> {
+        Ok(Archive::new(
+            self.node.files.clone(),
+            self.checkpoint(origin).await?.segments,
+        ))
+    }
+
+    /// Returns a state as a checkpoint that can enter the log. What a conversion adds becomes a file of `owner`.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read or stored.
+    pub async fn stored_checkpoint(
+        &self,
+        owner: &str,
+        origin: Origin,
+    ) -> Result<Checkpoint, Error> {
+        let mut checkpoint = self.checkpoint(origin).await?;
+        for segment in &mut checkpoint.segments {
+            if let Content::Inline(bytes) = &segment.content
+                && bytes.len() as u64 > 8 * INLINE
+            {
+                let hash = self.node.files.write(owner, bytes.clone(), None).await?;
+                segment.content = Content::Stored(StoredContent {
+                    hash,
+                    size: bytes.len() as u64,
+                });
+            }
+        }
+        Ok(checkpoint)
     }
 }
 
 /// Returns an output file as a later run can bring it, if all of it has been kept.
-fn find(files: &[OutputFile], name: &str) -> Option<Content> {
+pub(super) fn find(files: &[OutputFile], name: &str) -> Option<Content> {
     let file = files.iter().find(|file| file.name == name)?;
     match file.stored {
         Some(hash) => Some(Content::Stored(StoredContent {

@@ -1,4 +1,4 @@
-//! Files of a session, between its runs.
+//! Committed files of a session, and calls that change files. Each of these is a run.
 
 use std::time::Instant;
 
@@ -6,13 +6,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_ledger::session::Session;
 
-use super::{Archive, Entry, Error, Sessions, Step, User};
+use super::{Archive, Entry, Error, FileAction, FileCall, Sessions, Step, User, deadline};
 use crate::caller::Principal;
-use crate::submission::{Data, DraftFile};
+use crate::submission::Data;
 
 impl Sessions {
-    /// Waits for the run that is under way, and returns the files, folders and links of a session with
-    /// the archive that has them.
+    /// Returns what a session has written into its home folder up to its last checkpoint, with the
+    /// archive that has it.
     ///
     /// # Errors
     /// Returns an error if there is no such session, it stays busy, or its checkpoint cannot be read.
@@ -21,13 +21,21 @@ impl Sessions {
         principal: &'a Principal,
         id: &'a str,
     ) -> BoxFuture<'a, Result<(Archive, Vec<Entry>), Error>> {
-        Box::pin(async move {
-            let session = self.get(principal, id).await?;
-            let checkpoint = self.checkpoint_of(session.last_job).await?;
-            let archive = Archive::new(self.node.files.clone(), checkpoint);
-            let entries = archive.entries().await?;
-            Ok((archive, entries))
-        })
+        Box::pin(async move { self.home_files(&self.get(principal, id).await?).await })
+    }
+
+    pub(super) async fn home_files(
+        &self,
+        session: &Session,
+    ) -> Result<(Archive, Vec<Entry>), Error> {
+        let archive = self.archive(self.committed_state(session).await?).await?;
+        let entries = archive
+            .entries()
+            .await?
+            .into_iter()
+            .filter(Entry::is_at_home)
+            .collect();
+        Ok((archive, entries))
     }
 
     /// Returns a regular file of a session, with the archive that has it.
@@ -67,29 +75,47 @@ impl Sessions {
         })
     }
 
-    /// Writes a file as the successor of the last run of `session`. Returns `false` and changes
-    /// nothing if another run has followed that one.
+    /// Writes the content that `edit` derives from a session, and returns its other result. If code or
+    /// another edit comes between reading and writing, it begins again.
     ///
     /// # Errors
-    /// Like [`apply`](Self::apply).
-    pub fn write_file_after<'a>(
-        &'a self,
-        user: &'a User,
-        session: &'a Session,
-        path: &'a str,
-        content: Bytes,
-        deadline: Instant,
-    ) -> BoxFuture<'a, Result<bool, Error>> {
-        Box::pin(async move {
+    /// Like [`apply`](Self::apply). Also returns the error of `edit`.
+    pub async fn edit_file<T, E: From<Error>, F: Future<Output = Result<(Bytes, T), E>>>(
+        &self,
+        user: &User,
+        id: &str,
+        path: &str,
+        edit: impl Fn(Session) -> F,
+    ) -> Result<T, E> {
+        let deadline = deadline();
+        loop {
+            let before = self.get(&user.principal, id).await?;
             if Instant::now() >= deadline {
-                return Err(Error::Busy(session.last_job));
+                return Err(Error::Busy(before.last_job).into());
             }
-            let step = self.writing(user, path, content).await?;
-            match self.next_run(user, session, &step, deadline).await? {
-                Some(run) => self.applied(run).await.map(|_| true),
-                None => Ok(false),
+            if let Some(job) = before
+                .last_ordered
+                .filter(|job| before.active.contains_key(job))
+            {
+                self.finished(job, deadline).await?;
             }
-        })
+            let edited = edit(before.clone()).await;
+            // It may have read a file that was half written.
+            if edited.is_err()
+                && self.get(&user.principal, id).await?.last_ordered != before.last_ordered
+            {
+                continue;
+            }
+            let (content, result) = edited?;
+            let step = Step {
+                ordered: true,
+                ..self.writing(user, path, content).await?
+            };
+            if let Some(run) = Box::pin(self.next_run(user, &before, &step, deadline)).await? {
+                self.applied(run).await?;
+                return Ok(result);
+            }
+        }
     }
 
     /// Stores a file, and returns the step that puts it into a session.
@@ -100,20 +126,14 @@ impl Sessions {
             .store(&user.principal, content)
             .await?;
         Ok(Step {
-            files: vec![DraftFile::new(path, Data::Stored(stored))],
+            calls: vec![(
+                FileCall {
+                    path: path.to_owned(),
+                    action: FileAction::Replace,
+                },
+                Some(Data::Stored(stored)),
+            )],
             ..Step::default()
         })
-    }
-
-    /// Removes a file of a session, or a folder with all that is in it.
-    ///
-    /// # Errors
-    /// Like [`apply`](Self::apply).
-    pub async fn remove_file(&self, user: &User, id: &str, path: String) -> Result<(), Error> {
-        let step = Step {
-            removed: vec![path],
-            ..Step::default()
-        };
-        self.apply(user, id, step).await.map(drop)
     }
 }

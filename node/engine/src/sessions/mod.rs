@@ -1,4 +1,4 @@
-//! Sessions: sandboxes that keep files and variables between runs.
+//! Sessions: small machines whose disk is committed with every answer.
 //!
 //! # Life of a session
 //!
@@ -6,34 +6,38 @@
 //! changing, pausing and removing it are commands, and the ledger's rules enforce the owner's quotas.
 //! This module proposes them.
 //!
-//! **Run.** Each run is a job (`run`). Its program is the kernel, `sandbox/kernel`, which the executor
-//! adds. Its files are the request and the checkpoint of the run before. The ledger accepts it only as
-//! the successor of the last run, so of two clients that continue at once, one waits for the other.
+//! **Run.** Each run is a job (`step`, `run`), so its output can be followed and read again. The ledger
+//! numbers the runs and gives all of them to the session's node, where they take no slots. Commands
+//! execute side by side. Code follows the code before it.
 //!
-//! **Checkpoint.** The kernel saves files and variables as output files of the job (`checkpoint`). One
-//! entry of the log therefore commits a run's answer and the state after it. A run that saves nothing
-//! passes on the checkpoint that it began with. Forking and rewinding begin a run with another
-//! checkpoint, and files are read (`archive`) and compared (`changes`) without any run.
+//! **Checkpoint.** A run ends with a checkpoint of the machine's whole disk, which includes the saved
+//! variables. One entry of the log commits both (`checkpoint`). Forking and rewinding only copy a
+//! checkpoint within the ledger, and files are listed (`archive`) and compared (`changes`) on any node.
 //!
-//! **Live or parked.** After a run the executor keeps the interpreter, stopped, in its sandbox. The
-//! session is then live on that node, and the next run goes there. When the interpreter's time is over,
-//! or its node is gone, the session is parked: it is only data, and any node restores it (`parking`).
-//! The interpreter is a cache. It continues only if the next run begins with exactly the checkpoint
-//! that it has left, and the attempts of a run fence each other like those of any job.
+//! **Live or parked.** A live session has a machine on one node (`host`). Calls that change nothing go
+//! there directly (`live`, `reading`). When it is idle or its node is gone, the session is parked: it
+//! is only data, and its next run restores it on any node. The epoch fences the old machine.
 //!
 //! **End.** A session expires with its last run. Removing it takes that run and the record at once.
 //!
 //! While a cluster has nodes that know no records, its sessions keep the form that those nodes read.
-//! `chains` has all code for that form, and converts such sessions afterwards.
+//! `chains` and `released` have all code for that form, and convert such sessions afterwards.
 
 mod archive;
 mod chains;
 mod changes;
 mod checkpoint;
+mod commands;
+pub mod environments;
 mod error;
 mod files;
-mod parking;
+mod host;
+mod live;
+mod policy;
+mod reading;
+mod released;
 mod run;
+mod step;
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -48,6 +52,7 @@ use quorun_ledger::{
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+use self::host::asks::Ask;
 use crate::admission::{AdmissionControl, Client};
 use crate::caller::Principal;
 use crate::cluster::settings::ClusterSettings;
@@ -55,20 +60,28 @@ use crate::files::Files;
 use crate::jobs::{self, Jobs};
 use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
-use crate::submission::{Invalid, Submissions};
+use crate::submission::Submissions;
 
-pub use archive::{Archive, Entry, PIECE, entries};
+pub use archive::{Archive, Entry, PIECE};
 pub use chains::is_chain;
 pub use changes::{Change, Difference};
-pub use checkpoint::RunReport;
+pub use checkpoint::{Origin, RunReport};
 pub use error::Error;
-pub use run::{LANGUAGES, Run, Source, Step, session_limits};
+pub use host::{Host, HostParts};
+pub use live::RunningCommand;
+pub use policy::Policy;
+pub use quorun_executor::machines::protocol::{
+    FileAction, FileCall, FileInfo, HOME, Process, Status, USER,
+};
+pub use reading::{FileStream, Place};
+pub use released::entries;
+pub use run::Run;
+pub use step::{LANGUAGES, Step, session_limits};
 
 /// Time for which a request waits for a session whose run is under way.
 pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
-/// Time for which the interpreter of a session stays in memory, in seconds: the default and the maximum.
+/// Time for which a machine without processes stays by default, in seconds.
 const IDLE_S: u32 = 600;
-const MAX_IDLE_S: u32 = 3600;
 /// Maximum number of runs that one command removes or converts, so that no batch takes long to apply.
 const RUNS_AT_ONCE: u32 = 500;
 
@@ -103,8 +116,10 @@ pub struct Parts {
     pub settings: ClusterSettings,
     /// Admission control.
     pub admission: AdmissionControl,
-    /// Maximum number of sessions of an owner.
-    pub per_owner: u64,
+    /// The machines on this node.
+    pub host: Host,
+    /// Bounds on sessions.
+    pub policy: Policy,
     /// Cancelled when this node begins to shut down.
     pub closing: CancellationToken,
 }
@@ -153,7 +168,7 @@ impl Sessions {
         self.node.consensus.time_ms()
     }
 
-    /// Creates a session, and waits for its run 0, which packs the files of `first`. A request that is
+    /// Creates a session, and waits for its run 0, which writes the files of `first`. A request that is
     /// repeated with its key gets the first session.
     ///
     /// # Errors
@@ -166,15 +181,11 @@ impl Sessions {
         first: Step,
     ) -> BoxFuture<'a, Result<Session, Error>> {
         Box::pin(async move {
-            if settings.idle_s > MAX_IDLE_S {
-                let value = settings.idle_s.into();
-                return Err(Invalid::over_limit("idle_s", value, MAX_IDLE_S.into()).into());
-            }
-            let (ttl_s, longest) = (settings.retention_ms / 1000, self.longest_retention_s());
-            if ttl_s > longest {
-                return Err(Invalid::over_limit("ttl_s", ttl_s, longest).into());
-            }
-            self.check_size(&settings, 0)?;
+            let settings = SessionSettings {
+                root: self.may_be_root(user),
+                ..settings
+            };
+            self.check_settings(&settings, 0)?;
             let run = self.first_run(user, &settings, &first).await?;
             self.created(&user.principal, run).await
         })
@@ -220,14 +231,14 @@ impl Sessions {
                 return self.created(principal, first).await;
             }
             let mut original = self.find(principal, id).await?;
-            let job = match from {
-                Some(number) => self.run_of(&original, "run", number).await?.job,
-                None => original.last_job,
-            };
-            let from = Some(self.checkpoint_of(job).await?);
+            let from = Some(match from {
+                Some(number) => self.state_after(&original, "run", number).await?,
+                None => self.present_state(&original).await?,
+            });
+            original.settings.root = self.may_be_root(user);
             let before = data_size(&original.settings);
             edit(&mut original.settings);
-            self.check_size(&original.settings, before)?;
+            self.check_settings(&original.settings, before)?;
             let first = Step {
                 from,
                 key,
@@ -255,8 +266,7 @@ impl Sessions {
             let run = match self.repeated_run(&session, key.as_ref()).await? {
                 Some(first) => self.applied(first).await?,
                 None => {
-                    let job = self.run_of(&session, "to", to).await?.job;
-                    let from = Some(self.checkpoint_of(job).await?);
+                    let from = Some(self.state_after(&session, "to", to).await?);
                     self.apply(
                         user,
                         id,
@@ -269,6 +279,7 @@ impl Sessions {
                     .await?
                 }
             };
+            self.refresh(&session).await;
             self.after(&user.principal, run).await
         })
     }
@@ -380,14 +391,36 @@ impl Sessions {
             let deadline = deadline();
             loop {
                 let mut session = self.get(&user.principal, id).await?;
-                let before = data_size(&session.settings);
+                let before = session.settings.clone();
                 edit(&mut session.settings);
-                self.check_size(&session.settings, before)?;
+                self.check_settings(&session.settings, data_size(&before))?;
+                let (pauses, has_new_hosts) = (
+                    session.settings.paused && !before.paused,
+                    session.settings.network != before.network,
+                );
+                if has_new_hosts {
+                    session.settings.network = self
+                        .job_of(
+                            user,
+                            session.run(0),
+                            &session.settings,
+                            &Step::default(),
+                            false,
+                        )
+                        .await?
+                        .network;
+                }
+                if pauses {
+                    self.ask_for::<()>(&session, &Ask::Save).await?;
+                }
                 let is_changed = match chains::is_chain(&session) {
                     true => self.change_chain(user, &session, deadline).await?,
                     false => self.change_record(&session).await?,
                 };
                 if is_changed {
+                    if pauses || has_new_hosts {
+                        self.refresh(&session).await;
+                    }
                     return Ok(session);
                 }
                 if Instant::now() >= deadline {
@@ -414,14 +447,16 @@ impl Sessions {
         }
     }
 
-    /// Returns an error if another API keeps more with a session than a program may have, and more
-    /// than the `before` bytes that the session had.
-    fn check_size(&self, settings: &SessionSettings, before: usize) -> Result<(), Invalid> {
-        let size = data_size(settings);
-        let limit = self.node.submissions.ceilings().source_bytes;
-        match size > limit.max(before) {
-            true => Err(Invalid::too_long("metadata", size, limit, "bytes")),
-            false => Ok(()),
+    /// Lets the machine that a session had see a change at once. Otherwise it does within seconds.
+    async fn refresh(&self, before: &Session) {
+        if let Some(live) = before.live
+            && let Ok(Some(mut channel)) = self
+                .node
+                .host
+                .ask(live.node, (before.id, before.epoch), &Ask::Refresh)
+                .await
+        {
+            let _ = tokio::time::timeout(jobs::DEADLINE, channel.receiver.bytes()).await;
         }
     }
 
@@ -443,10 +478,13 @@ impl Sessions {
             };
             let (id, last) = (session.id, session.last_job);
             let job = self.read(move |view| view.job(last)).await?;
-            if job.is_some_and(|job| job.state != JobState::Finished) {
-                // Clients that wait for the run get its verdict. It may just have finished.
-                let _ = jobs.cancel(last).await;
-            }
+            let mut under_way = session.active.clone();
+            under_way.extend(
+                job.filter(|job| job.state != JobState::Finished)
+                    .map(|_| (last, None)),
+            );
+            // Clients that wait for a run get its verdict. It may just have finished.
+            futures::future::join_all(under_way.into_keys().map(|job| jobs.cancel(job))).await;
             if chains::is_chain(&session) {
                 self.remove_chain(&session).await?;
                 // Otherwise it may have got its record meanwhile.
@@ -459,6 +497,7 @@ impl Sessions {
                 limit: RUNS_AT_ONCE,
             };
             while jobs.propose(command.clone(), last).await? == (Reply::Session { more: true }) {}
+            self.refresh(&session).await;
             Ok(jobs.linearize().await?)
         })
     }

@@ -1,36 +1,27 @@
-//! Runs of a session: how a step becomes a job, and how runs follow one another.
+//! Runs of a session: how they are submitted, repeated and awaited.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use futures::future::BoxFuture;
-use quorun_api::submission::LimitsRequest;
-use quorun_executor::kernel::{self, PARTS, REQUEST, RESULT, STATE, STDIN};
-use quorun_ledger::session::{InSession, Recorded, RunId, Session, SessionLimits, SessionSettings};
-use quorun_ledger::{
-    Commands, IdempotencyKey, JobId, JobSpec, JobState, Owner, RULES_KEEPING, SourceFile, Verdict,
+use futures::future::{BoxFuture, try_join_all};
+use quorun_executor::kernel::REQUEST;
+use quorun_executor::machines::Request;
+use quorun_ledger::session::{
+    InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
-use serde::Deserialize;
+use quorun_ledger::{IdempotencyKey, JobId, JobSpec, JobState, RULES_KEEPING, Verdict};
 use serde::de::DeserializeOwned;
-use serde_json::json;
 use uuid::Uuid;
 
-use super::checkpoint::Checkpoint;
-use super::{Error, Sessions, User, chains, deadline};
+use super::checkpoint::Origin;
+use super::host::asks::Ask;
+use super::{Error, Sessions, Step, User, chains, deadline};
 use crate::admission::Resource;
 use crate::caller::Principal;
 use crate::jobs::{self, Details, NewSession};
-use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
 use crate::streams::input_channel::InputEvent;
-use crate::submission::{self, Draft, DraftFile, Invalid};
+use crate::submission::Invalid;
 
-/// Languages of sessions. The first one is the default.
-pub const LANGUAGES: [&str; 3] = ["python", "javascript", "bash"];
-/// Label of all jobs of sessions.
-pub(super) const LABEL: &str = "session";
-/// Maximum length of a context's name, in bytes.
-const MAX_CONTEXT: usize = 128;
 /// Signal that interrupts a run, and the time that the run then has to end.
 const SIGINT: i32 = 2;
 const INTERRUPT_GRACE: Duration = Duration::from_secs(5);
@@ -55,68 +46,20 @@ impl Run {
     }
 }
 
-/// Work that a run does in its session.
-#[derive(Default)]
-pub struct Step {
-    /// Code to run. Without it and a command, only the files change.
-    pub code: Option<String>,
-    /// Language of the code, if it is not that of the session.
-    pub language: Option<String>,
-    /// Name of the code's variables, if they are not those that its language has otherwise.
-    pub context: Option<String>,
-    /// Removes these variables first.
-    pub reset: bool,
-    /// Command for bash.
-    pub command: Option<String>,
-    /// Standard input.
-    pub stdin: Option<String>,
-    /// Accepts more input while it runs.
-    pub interactive: bool,
-    /// Folder in which the run begins, if it is not that of the session.
-    pub cwd: Option<String>,
-    /// True if `cwd` is the folder in which the context begins, and which its code can leave for good.
-    pub is_initial_cwd: bool,
-    /// Environment variables in addition to those of the session.
-    pub env: BTreeMap<String, String>,
-    /// Files to add first.
-    pub files: Vec<DraftFile>,
-    /// Paths to remove first.
-    pub removed: Vec<String>,
-    /// Limits that replace those of the session.
-    pub limits: LimitsRequest,
-    /// Checkpoint to begin with, if it is not that of the last run.
-    pub from: Option<Vec<SourceFile>>,
-    /// Key by which the client repeats the request.
-    pub key: Option<IdempotencyKey>,
-    /// No other node repeats the run if its node dies after it was accepted.
-    pub once: bool,
-}
-
-/// Code or command of a run.
-#[derive(Debug, Deserialize)]
-pub struct Source {
-    /// Language of the code.
-    pub language: String,
-    /// Code, if the run has any.
-    pub code: Option<String>,
-    /// Command for bash, if the run has one.
-    pub command: Option<String>,
-}
-
 /// Place of a new run.
 struct Place<'a> {
     id: RunId,
-    /// The run before it.
-    after: Option<JobId>,
-    owner: Option<Owner>,
+    /// The session, unless the run creates it.
+    session: Option<&'a Session>,
     settings: &'a SessionSettings,
-    checkpoint: Checkpoint,
+    /// State to begin with, unless the ledger has it.
+    from: Option<Origin>,
     /// True if the session has no record.
     is_chain: bool,
 }
 
 impl Sessions {
-    /// Submits the next run of a session, after the one that is under way. A request that is repeated
+    /// Submits a run of a session. Code waits for the code before it. A request that is repeated
     /// with its key joins its run.
     ///
     /// # Errors
@@ -129,10 +72,6 @@ impl Sessions {
         deadline: Instant,
     ) -> BoxFuture<'a, Result<Run, Error>> {
         Box::pin(async move {
-            let context = step.context.as_ref().map_or(0, String::len);
-            if context > MAX_CONTEXT {
-                return Err(Invalid::too_long("context", context, MAX_CONTEXT, "bytes").into());
-            }
             let deadline = deadline.max(Instant::now() + Duration::from_secs(1));
             loop {
                 let session = self.find(&user.principal, id).await?;
@@ -144,6 +83,9 @@ impl Sessions {
                     return Ok(run);
                 }
                 self.node.jobs.linearize().await?;
+                if Instant::now() >= deadline + jobs::DEADLINE {
+                    return Err(Error::Busy(session.last_job));
+                }
             }
         })
     }
@@ -182,16 +124,24 @@ impl Sessions {
     ) -> Result<Option<Error>, Error> {
         let details = self.finished(run.job, deadline()).await?;
         let verdict = details.job.outcome.as_ref().map(|outcome| outcome.verdict);
-        let not_saved = self.report(&details).await?.not_saved;
+        let super::RunReport {
+            not_saved, errno, ..
+        } = self.report(&details).await?;
         if not_saved.is_none() && verdict == Some(Verdict::Accepted) {
             return Ok(None);
         }
         let printed = String::from_utf8_lossy(&details.output.stderr);
-        let is_used_up = details.job.used_attempts() >= details.job.max_attempts;
+        if let Some(errno) = errno.filter(|_| run.id.number > 0) {
+            return Ok(Some(Error::of_path("", errno, printed.into_owned())));
+        }
         let message = details.job.outcome.and_then(|outcome| outcome.message);
-        // An image that the client has chosen may lack Python, which ends the first attempt.
-        let has_image = self.spec(run.job).await?.commands.is_some();
-        if verdict == Some(Verdict::InternalError) && (is_used_up || !has_image) {
+        // An image that the client has chosen may not exist.
+        let id = run.id.session;
+        let has_image = self
+            .read(move |view| view.session(id))
+            .await?
+            .is_some_and(|session| session.settings.image.is_some());
+        if verdict == Some(Verdict::InternalError) && !(has_image && run.id.number == 0) {
             return Ok(Some(Error::AttemptsLost(message.unwrap_or_default())));
         }
         let why = printed.lines().last().map(str::to_owned);
@@ -227,15 +177,28 @@ impl Sessions {
         Ok(self.node.jobs.get(run.job, true).await?)
     }
 
-    /// Sends SIGINT to the last run of a session, and cancels it if it does not end then. Returns the
-    /// job of that run, which has ended.
+    /// Interrupts the runs of a session that are not in the background, and its last run. Returns the
+    /// job of that one.
+    ///
+    /// # Errors
+    /// Like [`interrupt_run`](Self::interrupt_run).
+    pub async fn interrupt(&self, session: &Session) -> Result<Details, Error> {
+        let awaited = session
+            .active
+            .iter()
+            .filter(|(job, until)| until.is_some() && **job != session.last_job);
+        let others = try_join_all(awaited.map(|(job, _)| self.interrupt_run(*job)));
+        Ok(tokio::try_join!(self.interrupt_run(session.last_job), others)?.0)
+    }
+
+    /// Sends SIGINT to a run, and cancels it if it does not end then. Returns its job, which has ended.
     ///
     /// # Errors
     /// Returns an error if the run does not end, or the cluster cannot be reached.
-    pub fn interrupt<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Details, Error>> {
+    pub fn interrupt_run(&self, job: JobId) -> BoxFuture<'_, Result<Details, Error>> {
         Box::pin(async move {
             let jobs = &self.node.jobs;
-            let job = jobs.get(session.last_job, true).await?.job;
+            let job = jobs.get(job, true).await?.job;
             let mut has_ended = job.state == JobState::Finished;
             if let (JobState::Running, Some(node)) = (job.state, job.node) {
                 let signal = async {
@@ -274,11 +237,11 @@ impl Sessions {
         })
     }
 
-    /// Returns the code or the command of a run.
+    /// Returns the request of a run, with its code or its command.
     ///
     /// # Errors
     /// Returns an error if the run is gone, or its request cannot be read.
-    pub fn source(&self, run: Run) -> BoxFuture<'_, Result<Source, Error>> {
+    pub fn source(&self, run: Run) -> BoxFuture<'_, Result<Request, Error>> {
         Box::pin(async move { self.request(&self.spec(run.job).await?).await })
     }
 
@@ -368,7 +331,15 @@ impl Sessions {
             if let Some(first) = self.repeated_creation(principal, key).await? {
                 return Ok(first);
             }
-            let (is_chain, limit) = (rules < RULES_KEEPING, self.node.per_owner);
+            let (is_chain, limit) = (rules < RULES_KEEPING, self.node.policy.per_owner);
+            if is_chain
+                && (settings.user.is_some()
+                    || settings.cwd.is_some()
+                    || !settings.start.is_empty()
+                    || settings.limits.disk_mb.is_some())
+            {
+                return Err(jobs::Error::OlderNodes.into());
+            }
             if is_chain && sessions >= limit {
                 return Err(jobs::Error::TooManySessions { limit }.into());
             }
@@ -377,13 +348,9 @@ impl Sessions {
                     session: Uuid::now_v7(),
                     number: 0,
                 },
-                after: None,
-                owner: principal.owner(),
+                session: None,
                 settings,
-                checkpoint: Checkpoint {
-                    files: step.from.clone().unwrap_or_default(),
-                    interpreter: None,
-                },
+                from: Some(step.from.clone().unwrap_or_default()),
                 is_chain,
             };
             if let Some(run) = self.submit(user, place, step).await? {
@@ -394,7 +361,7 @@ impl Sessions {
         Err(jobs::Error::NoLeader.into())
     }
 
-    /// Waits for the last run of a session, and submits its successor. Returns `None` if the session
+    /// Waits for the run that a step must follow, and submits it. Returns `None` if the session
     /// has moved on meanwhile.
     pub(super) async fn next_run(
         &self,
@@ -403,27 +370,37 @@ impl Sessions {
         step: &Step,
         deadline: Instant,
     ) -> Result<Option<Run>, Error> {
-        let spec = self.spec(session.last_job).await?;
-        let before = self.finished(session.last_job, deadline).await?;
-        // A session keeps its owner, whoever continues it.
-        let owner = match user.principal.owner() {
-            Some(own) if session.owner.as_ref() == Some(&own.name) => Some(own),
-            _ => spec.owner.clone(),
-        };
-        let checkpoint = match step.from.clone() {
-            Some(files) => Checkpoint {
-                files,
-                interpreter: None,
-            },
-            None => self.checkpoint(&before, spec).await?,
-        };
+        let (id, is_chain) = (session.id, chains::is_chain(session));
+        if let Some((oldest, _)) = session
+            .active
+            .first_key_value()
+            .filter(|_| session.active.len() >= MAX_ACTIVE)
+        {
+            return Err(Error::Busy(*oldest));
+        }
+        let mut from = step.from.clone();
+        // Otherwise an older version has run it last.
+        let has_checkpoint =
+            session.epoch > 0 || self.read(move |view| view.checkpoint(id)).await?.is_some();
+        if !has_checkpoint {
+            let before = self.finished(session.last_job, deadline).await?;
+            from = Some(from.unwrap_or(self.origin(&before).await?));
+        } else if let Some(before) = session
+            .last_ordered
+            .filter(|job| step.is_ordered() && session.active.contains_key(job))
+        {
+            self.finished(before, deadline).await?;
+        }
+        if step.once || step.interactive || step.terminal.is_some() {
+            // Its only attempt must not go to a node that has just died.
+            self.ask(session, &Ask::Pids(None)).await?;
+        }
         let place = Place {
             id: session.run(session.last_run + 1),
-            after: Some(session.last_job),
-            owner,
+            session: Some(session),
             settings: &session.settings,
-            checkpoint,
-            is_chain: chains::is_chain(session),
+            from,
+            is_chain,
         };
         self.submit(user, place, step).await
     }
@@ -436,32 +413,84 @@ impl Sessions {
         step: &Step,
     ) -> Result<Option<Run>, Error> {
         let node = &self.node;
-        let draft = self.draft(&place, step)?;
-        let owner = place.owner.as_ref().map_or("", |owner| &owner.name);
-        let max_bytes = self.check_quota(owner, place.after).await?;
-        let mut spec = node.submissions.prepare(&user.principal, draft).await?;
-        let (id, after) = (place.id, place.after);
-        let is_fork = after.is_none() && !place.checkpoint.files.is_empty();
-        spec.files.extend(place.checkpoint.files);
-        // The client's files, or the checkpoint of the original, may be those of another owner.
-        if is_fork || owner != user.principal.owner_name() {
-            let files = spec.stored_files().map(|stored| stored.hash).collect();
-            node.files.share_with(owner, files).await?;
-        }
-        if step.once {
-            spec.max_attempts = 1;
-        }
-        let scope = after.map_or(Uuid::nil(), |_| id.session);
-        let mut key = step.key.as_ref().map(|key| scoped(scope, key));
+        let (id, after, settings) = (
+            place.id,
+            place.session.map(|session| session.last_job),
+            place.settings,
+        );
+        // A session keeps its owner, whoever continues it.
+        let owner = match (user.principal.owner(), place.session) {
+            (own, Some(session)) if session.owner.as_ref() != own.as_ref().map(|own| &own.name) => {
+                self.spec(session.last_job).await?.owner
+            }
+            (own, _) => own,
+        };
+        let name = owner.as_ref().map_or("", |owner| &owner.name);
+        let max_bytes = self.check_quota(name, after).await?;
+        let mut spec = self
+            .job_of(user, id, settings, step, place.is_chain)
+            .await?;
+        let mut key = step
+            .key
+            .as_ref()
+            .map(|key| scoped(after.map_or(Uuid::nil(), |_| id.session), key));
         let mut session = InSession {
             id: id.session,
             after,
-            interpreter: place.checkpoint.interpreter,
+            interpreter: None,
             key: None,
-            recorded: (!place.is_chain).then_some(Recorded { id, max_bytes }),
+            recorded: None,
+            machine: None,
         };
         if place.is_chain {
-            session.key = key.replace(chains::key(id));
+            let Some(Origin::Released { files, interpreter }) = place.from else {
+                return Ok(None);
+            };
+            spec.files.extend(files);
+            (session.key, session.interpreter) = (
+                key.replace(chains::key(id)),
+                interpreter.filter(|_| step.from.is_none()),
+            );
+        } else {
+            // The first machine of a session shows that its image and its user exist.
+            let is_untried = step.from.is_none()
+                && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
+            session.after = place
+                .session
+                .and_then(|session| session.last_ordered)
+                .filter(|_| step.is_ordered());
+            session.recorded = Some(Recorded { id, max_bytes });
+            session.machine = Some(InMachine {
+                ordered: step.is_ordered(),
+                awaited_ms: (!step.background)
+                    .then_some(spec.limits.wall_ms.min(self.longest_retention_s() * 1000)),
+                from: match place.from {
+                    Some(from) => {
+                        let mut from = self.stored_checkpoint(name, from).await?;
+                        from.run = step.from.as_ref().map_or(from.run, |_| id.number);
+                        Some(from)
+                    }
+                    None => None,
+                },
+                rewinds: step.from.is_some(),
+                instant: step.is_empty()
+                    && !is_untried
+                    && (settings.start.is_empty() || settings.paused),
+            });
+        }
+        // The client's files, or the checkpoint of the original, may be those of another owner.
+        if step.from.is_some() || name != user.principal.owner_name() {
+            let from = session
+                .machine
+                .iter()
+                .flat_map(|run| &run.from)
+                .flat_map(|from| from.stored_files());
+            let files = spec
+                .stored_files()
+                .chain(from)
+                .map(|stored| stored.hash)
+                .collect();
+            node.files.share_with(name, files).await?;
         }
         spec.session = Some(Box::new(session));
         let creates = (after.is_none() && !place.is_chain).then(|| NewSession {
@@ -470,7 +499,7 @@ impl Sessions {
                 network: spec.network.clone(),
                 ..place.settings.clone()
             },
-            max_sessions: node.per_owner,
+            max_sessions: node.policy.per_owner,
         });
         let body = node.admission.acquire(user.client, Resource::BodyBytes, 0);
         let body = body.map_err(Error::Overloaded)?;
@@ -478,81 +507,48 @@ impl Sessions {
             .jobs
             .admit(Instant::now(), &user.principal, None, 0, body)
             .await?;
-        permit.act_for(place.owner);
+        permit.act_for(owner);
         match node.jobs.submit_with(permit, spec, key, creates).await {
             Ok(accepted) if accepted.joined() => Ok(None),
-            Ok(accepted) => Ok(Some(Run {
-                id,
-                job: accepted.job,
-            })),
+            Ok(accepted) => self.numbered(accepted.job).await.map(Some),
             Err(jobs::Error::KeyConflict { .. }) => Ok(None),
             Err(error) => Err(node.submissions.explain(error).await.into()),
         }
     }
 
-    /// Returns the job that carries out a step.
-    fn draft(&self, place: &Place<'_>, step: &Step) -> Result<Draft, Invalid> {
-        let settings = place.settings;
-        let new: Vec<&str> = step.files.iter().map(|file| file.name.as_str()).collect();
-        if let Some(n) = new.iter().position(|name| name.starts_with("__session__")) {
-            let field = format!("files[{n}].name");
-            let text = format!("{field}: names that begin with __session__ are reserved");
-            return Err(Invalid::new(&field, text));
-        }
-        let language = step.language.as_ref().unwrap_or(&settings.language);
-        if !LANGUAGES.contains(&language.as_str()) {
-            return Err(Invalid::no_such(
-                "language",
-                language,
-                &LANGUAGES.join(", "),
-            ));
-        }
-        let context = step.context.as_deref().unwrap_or_default();
-        submission::variables(&settings.env)?;
-        submission::variables(&step.env)?;
-        let env: BTreeMap<&String, &String> = settings.env.iter().chain(&step.env).collect();
-        let replaced =
-            BTreeMap::from_iter(step.env.keys().map(|name| (name, settings.env.get(name))));
-        let for_kernel = match place.is_chain {
-            true => chains::in_request(settings),
-            false => json!({ "idle_s": settings.idle_s }),
-        };
-        let request = json!({
-            "language": language, "context": format!("{language}/{context}"), "reset": step.reset,
-            "code": step.code, "command": step.command, "cwd": step.cwd.as_deref().unwrap_or("."),
-            "env": env, "interactive": step.interactive, "run": place.id.number, "new": new,
-            "removed": step.removed, "settings": for_kernel,
-            "replaced_env": replaced, "initial_cwd": step.is_initial_cwd,
+    /// Returns a run that was just accepted, with the number that the ledger has given it.
+    async fn numbered(&self, job: JobId) -> Result<Run, Error> {
+        /// Time in which this node usually applies an entry that is committed.
+        const APPLIED_WITHIN: Duration = Duration::from_millis(20);
+        let (mut watch, read) = (self.node.jobs.watch(job), || {
+            self.read(move |view| view.job(job))
         });
-        // The client's files come first, so that errors have their numbers.
-        let mut files = step.files.clone();
-        files.push(DraftFile::spill(REQUEST, request.to_string()));
-        files.extend(
-            step.stdin
-                .clone()
-                .map(|stdin| DraftFile::spill(STDIN, stdin)),
-        );
-        let mut labels = vec![LABEL.to_owned(), format!("{LABEL}:{}", place.id.session)];
-        labels.extend(settings.labels.iter().cloned());
-        let (language, commands) = kernel_in(&self.node.languages, settings.image.as_deref())?;
-        Ok(Draft {
-            language,
-            commands,
-            files,
-            entrypoint: Some(REQUEST.to_owned()),
-            limits: combined(&settings.limits, &step.limits),
-            outputs: vec![RESULT.to_owned(), STATE.to_owned(), format!("{PARTS}*")],
-            interactive: step.interactive,
-            retention_s: Some(settings.retention_ms / 1000),
-            labels,
-            network: settings.network.clone(),
-            ..Draft::default()
+        let mut record = read().await?;
+        if record.is_none()
+            && tokio::time::timeout(APPLIED_WITHIN, watch.changed())
+                .await
+                .is_ok()
+        {
+            record = read().await?;
+        }
+        if record.is_none() {
+            self.node
+                .jobs
+                .linearize()
+                .await
+                .map_err(|_| jobs::Error::Unknown { job })?;
+            record = read().await?;
+        }
+        Ok(Run {
+            id: record
+                .and_then(|record| record.run_id())
+                .ok_or(jobs::Error::NotFound(job))?,
+            job,
         })
     }
 
     /// Checks that an owner may begin a run, which takes the place of the run `after`, and returns the
-    /// quota in bytes. The ledger decides again, but a run that it refuses may have started early, and
-    /// then costs the session its interpreter.
+    /// quota in bytes. The ledger decides again, but only in a session with a record.
     async fn check_quota(&self, owner: &str, after: Option<JobId>) -> Result<u64, Error> {
         let limit = self.node.files.limits().owner_bytes;
         let read = || {
@@ -582,65 +578,5 @@ fn scoped(session: Uuid, key: &IdempotencyKey) -> IdempotencyKey {
     IdempotencyKey {
         key: format!("\u{1}request:{session}:{}", key.key),
         fingerprint: key.fingerprint,
-    }
-}
-
-/// Returns the language and the commands of a job that starts the kernel in an image. Admins decide
-/// which images there are, by defining languages.
-fn kernel_in(
-    registry: &LanguageRegistry,
-    image: Option<&str>,
-) -> Result<(String, Option<Commands>), Invalid> {
-    let languages = registry.current();
-    let standard = languages.find("python").map(|known| known.image.as_str());
-    let Some(image) = image.filter(|_| image != standard) else {
-        return Ok(("python".to_owned(), None));
-    };
-    let offered = || {
-        languages
-            .all()
-            .filter(|known| !known.disabled && languages.is_offered(known))
-    };
-    let Some(known) = offered().find(|known| known.image == image) else {
-        let images: BTreeSet<&str> = offered().map(|known| known.image.as_str()).collect();
-        let should = format!(
-            "the image of a language: {}",
-            Vec::from_iter(images).join(", ")
-        );
-        return Err(Invalid::no_such("image", image, &should));
-    };
-    let run = ["python3", "-Bu", kernel::MAIN].map(str::to_owned).into();
-    Ok((
-        known.language.name.clone(),
-        Some(Commands { compile: None, run }),
-    ))
-}
-
-/// Returns the limits that a request asks for as those of a session.
-#[must_use]
-pub const fn session_limits(asked: &LimitsRequest) -> SessionLimits {
-    SessionLimits {
-        cpu_ms: asked.cpu_ms,
-        wall_ms: asked.wall_ms,
-        memory_kb: asked.memory_kb,
-        processes: asked.processes,
-        output_kb: asked.output_kb,
-        open_files: asked.open_files,
-        file_kb: asked.file_kb,
-        stack_kb: asked.stack_kb,
-    }
-}
-
-/// Returns the limits of a run: those that it asks for, and otherwise those of the session.
-fn combined(own: &SessionLimits, asked: &LimitsRequest) -> LimitsRequest {
-    LimitsRequest {
-        cpu_ms: asked.cpu_ms.or(own.cpu_ms),
-        wall_ms: asked.wall_ms.or(own.wall_ms),
-        memory_kb: asked.memory_kb.or(own.memory_kb),
-        processes: asked.processes.or(own.processes),
-        output_kb: asked.output_kb.or(own.output_kb),
-        open_files: asked.open_files.or(own.open_files),
-        file_kb: asked.file_kb.or(own.file_kb),
-        stack_kb: asked.stack_kb.or(own.stack_kb),
     }
 }

@@ -223,7 +223,7 @@ pub(super) async fn process(
                 watchers: Watchers::default(),
                 consensus: consensus.clone(),
                 images: Arc::default(),
-                worker: Arc::default(),
+                host: Arc::default(),
                 files: FilesService::default(),
             }
             .routes()

@@ -26,7 +26,7 @@ const STDIN_CHUNKS: usize = 16;
 const SIGNALS: usize = 16;
 
 /// Input event for a program.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, serde::Serialize)]
 pub enum InputEvent {
     /// More data for stdin.
     Stdin(Bytes),

@@ -20,6 +20,12 @@ impl Rules<'_> {
         own: &Limits,
         runs: usize,
     ) -> Result<Limits, Invalid> {
+        if asked.disk_mb.is_some() {
+            return Err(Invalid::new(
+                "limits.disk_mb",
+                "limits.disk_mb can only be set when a session is created",
+            ));
+        }
         let own_wall_ms = match asked.cpu_ms {
             Some(cpu_ms) => self.wall_for(cpu_ms, own, runs),
             None => own.wall_ms,

@@ -36,7 +36,7 @@
 //!    when another job ends. The client has its answer, or waits for the job's end.
 //!
 //! 6. **Execution** ([`crate::worker`], `quorun_executor`, the warden). The worker of that node
-//!    finds the attempt in its copy of the ledger. [`crate::worker::job_files`] adds the test cases of the
+//!    finds the attempt in its copy of the ledger. [`crate::job_executor`] adds the test cases of the
 //!    problem and fetches stored files. The executor compiles the program, runs it in a sandbox
 //!    once or for each test case, and judges the output. Live output goes to the clients that
 //!    [follow](crate::jobs::follow) the job, and not through the log.
@@ -84,6 +84,8 @@ pub use error::{Error, Invalid, InvalidKind};
 pub use interactive::{MAX_TERMINAL_SIZE, terminal_size};
 pub use job::{MAX_ISOLATION_KEY, MAX_LABEL, variables};
 pub use judging::MAX_WEIGHT;
+pub(crate) use limits::limit;
 pub use rules::{MAX_NAME, MAX_WORD, NamedProblems, Rules, SOURCE_SETTING};
 pub use service::{Parts, Submissions};
 pub use source_files::empty_source;
+pub(crate) use source_files::file_name;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_ledger::{Command, JobId};
+use quorun_ledger::Command;
 use tracing::warn;
 
 use super::{Inner, REPORT_DEADLINE, Worker};
@@ -53,18 +53,12 @@ impl Worker {
     /// do so has no leader, and is therefore not ready.
     pub fn audit(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let (mut earlier, mut removed) = (Difference::default(), BTreeSet::new());
+            let mut earlier = Difference::default();
             loop {
                 tokio::time::sleep(AUDIT_EVERY).await;
                 let found = self.inner.difference().await.unwrap_or_default();
                 self.inner.repair(found.since(&earlier));
                 earlier = found;
-                // The ledger knows a run that has started early only after its interpreter waits.
-                let found = self.inner.interpreters_without_run().await;
-                for job in &found & &removed {
-                    self.inner.executor.end_interpreter(job);
-                }
-                removed = found;
             }
         })
     }
@@ -79,18 +73,6 @@ impl Inner {
         let deadline = tokio::time::Instant::now() + REPORT_DEADLINE;
         self.consensus.linearize(deadline).await.ok()?;
         self.compare().await
-    }
-
-    /// Returns the runs that have an interpreter here, but no record in this node's ledger.
-    async fn interpreters_without_run(&self) -> BTreeSet<JobId> {
-        let runs = self.executor.interpreters();
-        let missing = ledger::read(&self.consensus, move |view| {
-            let missing = |job| Ok(view.job(job)?.is_none().then_some(job));
-            runs.into_iter()
-                .filter_map(|job| missing(job).transpose())
-                .collect()
-        });
-        missing.await.unwrap_or_default()
     }
 
     async fn compare(&self) -> Option<Difference> {

@@ -134,8 +134,8 @@ impl Inner {
                 ));
             }
         }
-        // A run of a session can be interrupted.
-        let is_interactive = spec.interactive;
+        // A run of a session can be interrupted. Its input stays open without a client.
+        let is_interactive = spec.interactive && spec.session.is_none();
         let (input, interaction) = (is_interactive || spec.session.is_some())
             .then(|| self.inputs.open((job, attempt), spec.terminal))
             .unzip();
@@ -161,7 +161,7 @@ impl Inner {
             interaction,
         };
         let abandoned = async {
-            match &input {
+            match input.as_ref().filter(|_| is_interactive) {
                 Some(input) => input.close_abandoned_stdin().await,
                 None => std::future::pending().await,
             }

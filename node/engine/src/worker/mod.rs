@@ -1,5 +1,5 @@
 //! The worker: executes the attempts that the ledger assigns to this node, and repeats each report
-//! until it is committed. A run of a session may have started before, see `early`.
+//! until it is committed.
 //!
 //! Every attempt ends, and its slot comes back:
 //!
@@ -9,9 +9,7 @@
 //! - `audit` gives back what the ledger has assigned and nothing runs.
 
 mod audit;
-mod early;
 mod execution;
-pub mod job_files;
 mod storing;
 
 use std::collections::HashMap;
@@ -29,7 +27,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{Instrument, debug, info, info_span, warn};
 
-use self::early::{Early, EarlyRuns};
 use self::storing::WaitingResults;
 use crate::cluster::membership::Membership;
 use crate::files;
@@ -97,19 +94,6 @@ pub trait JobExecutor: Send + Sync {
     ) -> BoxFuture<'a, Result<u64, files::Error>> {
         Box::pin(async { Ok(0) })
     }
-
-    /// Returns whether an interpreter waits that continues with this run of its session.
-    fn has_interpreter(&self, _spec: &JobSpec) -> bool {
-        false
-    }
-
-    /// Returns the runs whose interpreters wait.
-    fn interpreters(&self) -> Vec<JobId> {
-        Vec::new()
-    }
-
-    /// Ends the interpreter that a run has left.
-    fn end_interpreter(&self, _job: JobId) {}
 }
 
 /// Executes the attempts that are assigned to this node.
@@ -131,9 +115,7 @@ struct Inner {
     metrics: Metrics,
     /// Running attempts: the attempt's number and the token that cancels it, by job.
     running: Mutex<HashMap<JobId, (u32, CancellationToken)>>,
-    early: EarlyRuns,
     waiting_results: WaitingResults,
-    runtime: tokio::runtime::Handle,
     tasks: TaskTracker,
     /// Set while the node shuts down. Cancelled attempts are then released instead of reported.
     handing_back: AtomicBool,
@@ -213,7 +195,7 @@ pub struct Parts {
 }
 
 impl Worker {
-    /// Creates a worker without attempts, on the current runtime.
+    /// Creates a worker without attempts.
     #[must_use]
     pub fn new(parts: Parts) -> Self {
         Self {
@@ -229,9 +211,7 @@ impl Worker {
                 images: parts.images,
                 metrics: parts.metrics,
                 running: Mutex::default(),
-                early: EarlyRuns::new(),
                 waiting_results: WaitingResults::default(),
-                runtime: tokio::runtime::Handle::current(),
                 tasks: TaskTracker::new(),
                 handing_back: AtomicBool::new(false),
             }),
@@ -343,7 +323,7 @@ impl Worker {
         {
             return;
         }
-        let (controls, early) = self.inner.early.take_over(job, attempt);
+        let controls = Controls::default();
         // An older attempt of the same job on this node is void.
         if let Some((_, old)) = running.insert(job, (attempt, controls.cancel.clone())) {
             old.cancel();
@@ -361,9 +341,7 @@ impl Worker {
         self.inner.tasks.spawn(
             async move {
                 let _entry = Entry(&inner, (job, attempt));
-                inner
-                    .attempt((job, attempt), assigned, controls, early)
-                    .await;
+                inner.attempt((job, attempt), assigned, controls).await;
                 drop(log);
             }
             .instrument(span),
@@ -376,44 +354,19 @@ impl Inner {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn attempt(
-        &self,
-        (job, attempt): Attempt,
-        assigned: Instant,
-        controls: Controls,
-        early: Early,
-    ) {
+    async fn attempt(&self, (job, attempt): Attempt, assigned: Instant, controls: Controls) {
         debug!("attempt started");
-        let (node, is_member) = (self.node, !self.consensus.is_executor());
-        let found = ledger::read_few(&self.consensus, move |view| {
-            let spec = view.spec(job)?;
-            // The entry that assigns an early run may contain its result.
-            let is_run = spec.as_ref().is_none_or(|spec| spec.session.is_some());
-            let is_over = is_member && is_run && view.attempt(node, job)? != Some(attempt);
-            let record = if is_over { Some(view.job(job)?) } else { None };
-            Ok((record, spec))
-        });
+        let node = self.node;
+        let found = ledger::read_few(&self.consensus, move |view| view.spec(job));
         let (mut span, cancel) = (None, controls.cancel.clone());
         let report = match found.await {
-            Ok((Some(over), _)) => {
-                let verdict = over
-                    .filter(|over| (over.node, over.attempt) == (Some(node), attempt))
-                    .and_then(|over| Some(over.outcome?.verdict));
-                if let Some(ended) = early.ended().filter(|e| Some(e.verdict) == verdict) {
-                    self.ended(&ended, Some(Completion::Committed));
-                }
-                return controls.cancel.cancel();
+            Ok(Some(spec)) => {
+                span = self.trace(job, &spec).await;
+                let trace = span.as_ref().map(|span| span.context);
+                self.run((job, attempt), spec, assigned, controls, trace)
+                    .await
             }
-            Ok((_, Some(spec))) => match early.report().await {
-                Some(report) => report,
-                None => {
-                    span = self.trace(job, &spec).await;
-                    let trace = span.as_ref().map(|span| span.context);
-                    self.run((job, attempt), spec, assigned, controls, trace)
-                        .await
-                }
-            },
-            Ok((_, None)) => Report::Release("its submission is not in the ledger".to_owned()),
+            Ok(None) => Report::Release("its submission is not in the ledger".to_owned()),
             Err(error) => {
                 controls.cancel.cancel();
                 Report::Release(error.to_string())

@@ -13,6 +13,15 @@ use crate::settings::Settings;
 pub fn rules(settings: &Settings) -> anyhow::Result<Rules> {
     let allow = hosts::parse_list(settings.network_allow.as_deref().unwrap_or_default());
     let allow = allow.map_err(|(word, error)| anyhow!("--network-allow: \"{word}\" {error}"))?;
+    for word in &settings.session_network {
+        let host: hosts::HostPattern = word
+            .parse()
+            .map_err(|error| anyhow!("--session-network: \"{word}\" {error}"))?;
+        anyhow::ensure!(
+            allow.iter().any(|allowed| allowed.covers(&host)),
+            "--session-network: {host} is missing in --network-allow"
+        );
+    }
     let private = settings
         .network_allow_private
         .as_deref()

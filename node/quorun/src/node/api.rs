@@ -49,7 +49,15 @@ pub fn state(
             languages: services.registry.clone(),
             settings: services.settings.clone(),
             admission: admission.clone(),
-            per_owner: config.settings.sessions_per_owner,
+            host: services.host.clone(),
+            policy: sessions::Policy {
+                per_owner: config.settings.sessions_per_owner,
+                images: config.settings.session_images.clone(),
+                root: (config.settings.session_root != "tokens")
+                    .then(|| config.settings.session_root == "all"),
+                disk_mb: config.settings.session_disk_mb,
+                network: config.settings.session_network.clone(),
+            },
             closing: closing.clone(),
         }),
         jobs: services.jobs.clone(),
@@ -129,6 +137,7 @@ pub fn serve(
         idle: access.idle,
         certificate,
         router: http::router(routes, app),
+        reroute: quorun_compat::reroute,
     };
     Ok(tokio::spawn(server.run(closing)))
 }

@@ -14,9 +14,9 @@ use quorun_engine::files::FilesService;
 use quorun_engine::jobs::watchers::Watchers;
 use quorun_engine::languages::images::ImageManager;
 use quorun_engine::peer_service::PeerService;
+use quorun_engine::sessions::Host;
 use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::streams::output_log::OutputLogs;
-use quorun_engine::worker::Worker;
 use quorun_executor::{Executor, Kind, Labels, Options};
 use quorun_files::FileStore;
 use quorun_ledger::NodeId;
@@ -54,7 +54,7 @@ pub struct PeerState {
     pub inputs: InputChannels,
     pub watchers: Watchers,
     pub images: Arc<OnceLock<ImageManager>>,
-    pub worker: Arc<OnceLock<Worker>>,
+    pub host: Arc<OnceLock<Host>>,
     pub files: FilesService,
 }
 
@@ -109,7 +109,7 @@ impl PeerState {
             inputs: InputChannels::default(),
             watchers: Watchers::default(),
             images: Arc::default(),
-            worker: Arc::default(),
+            host: Arc::default(),
             files: FilesService::default(),
         }
     }
@@ -124,7 +124,7 @@ impl PeerState {
             inputs: self.inputs,
             watchers: self.watchers,
             images: self.images,
-            worker: self.worker,
+            host: self.host,
             files: self.files,
         }
     }
@@ -205,7 +205,7 @@ fn start_executor(
     options.max_jobs_per_sandbox = config.settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
     options.zygotes = config.settings.zygotes;
     options.templates = !config.settings.fresh_interpreters;
-    options.live_sessions = config.settings.live_sessions;
+    options.session_image_bytes = config.settings.session_image_cache_mb << 20;
     options.artefact_bytes = config.settings.artefact_cache_mb.saturating_mul(1 << 20);
     options.runtime.clone_from(&config.settings.runtime);
     // Languages with the same image and memory size share sandboxes. The first ones in the file get

@@ -9,6 +9,7 @@ use quorun_engine::cluster::reconciler::MembershipReconciler;
 use quorun_engine::cluster::scheduler::Scheduler;
 use quorun_engine::cluster::settings::{ClusterSettings, Effective};
 use quorun_engine::files::{Files, StorageWatch};
+use quorun_engine::job_executor::ExecutorWithFiles;
 use quorun_engine::jobs::throughput::Throughput;
 use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::languages::images::ImageManager;
@@ -19,8 +20,8 @@ use quorun_engine::monitoring::history::History;
 use quorun_engine::network::Proxy;
 use quorun_engine::problems::Problems;
 use quorun_engine::rejudgings::Rejudgings;
+use quorun_engine::sessions::{Host, HostParts};
 use quorun_engine::submission::{self, Submissions};
-use quorun_engine::worker::job_files::ExecutorWithFiles;
 use quorun_engine::worker::{self, Worker};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +45,7 @@ pub struct Services {
     pub metrics: Metrics,
     pub throughput: Throughput,
     pub worker: Worker,
+    pub host: Host,
     pub jobs: Jobs,
     pub submissions: Submissions,
     /// Wakes the sender of callbacks.
@@ -73,11 +75,13 @@ impl Services {
         let (history, sampling) = History::new(consensus.clone());
         tasks.spawn(sampling);
 
+        let executor = job_executor(config, base, &files, &problems, &membership, tasks);
+        let host = executor.host.clone();
         let worker = Worker::new(worker::Parts {
             node: config.id,
             incarnation: base.incarnation,
             consensus: consensus.clone(),
-            executor: Box::new(job_executor(config, base, &files, &problems, tasks)),
+            executor: Box::new(executor),
             outputs: peers.outputs.clone(),
             inputs: peers.inputs.clone(),
             membership: membership.clone(),
@@ -85,13 +89,12 @@ impl Services {
             images: images.clone(),
             metrics: metrics.clone(),
         });
-        let _ = peers.worker.set(worker.clone());
+        let _ = peers.host.set(host.clone());
         tasks.spawn(worker.clone().audit());
         let jobs = Jobs::new(jobs::Parts {
             node: config.id,
             consensus: consensus.clone(),
             watchers: peers.watchers.clone(),
-            worker: Box::new(worker.clone()),
             outputs: peers.outputs.clone(),
             inputs: peers.inputs.clone(),
             queue: config.ceilings.queue,
@@ -126,6 +129,7 @@ impl Services {
             metrics,
             throughput,
             worker,
+            host,
             jobs,
             submissions,
             callback_due: Arc::default(),
@@ -271,15 +275,52 @@ fn job_executor(
     base: &Base,
     files: &Files,
     problems: &Problems,
+    membership: &Membership,
     tasks: &mut Tasks,
 ) -> ExecutorWithFiles {
     let storage = StorageWatch::new(files.clone());
     tasks.spawn(storage.clone().run());
+    let (proxy, settings) = (
+        Proxy::new(Arc::clone(&config.network), files.clone()),
+        &config.settings,
+    );
+    let host = Host::new(HostParts {
+        node: config.id,
+        consensus: base.consensus.clone(),
+        membership: membership.clone(),
+        supply: base.executor.machines().clone(),
+        files: files.clone(),
+        storage: storage.clone(),
+        proxy: proxy.clone(),
+        inputs: base.peers.inputs.clone(),
+        max_machines: settings.live_sessions.unwrap_or(usize::MAX),
+        memory_bytes: settings
+            .session_memory_mb
+            .unwrap_or_else(|| machine_memory_mb().unwrap_or(4096) * 3 / 4)
+            << 20,
+        disk_mb: settings.session_disk_mb,
+        allows_root: settings.session_root != "none",
+        may_pull: config.pulls.of_ledger,
+    });
+    tasks.spawn(host.clone().run());
     ExecutorWithFiles {
         executor: base.executor.clone(),
         files: files.clone(),
         storage,
         problems: problems.clone(),
-        proxy: Proxy::new(Arc::clone(&config.network), files.clone()),
+        proxy,
+        host,
     }
+}
+
+fn machine_memory_mb() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    Some(
+        text.strip_prefix("MemTotal:")?
+            .split_whitespace()
+            .next()?
+            .parse::<u64>()
+            .ok()?
+            >> 10,
+    )
 }

@@ -1,4 +1,4 @@
-//! Execution of jobs that refer to stored files or have a network.
+//! Execution of jobs that refer to stored files or have a network, and of the runs of sessions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -9,12 +9,13 @@ use quorun_executor::deadline::Step;
 use quorun_executor::{
     DOWNLOAD_LIMIT, Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task,
 };
-use quorun_ledger::{FileHash, JobId, JobResult, JobSpec, Verdict};
+use quorun_ledger::{FileHash, JobResult, JobSpec, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, StorageWatch};
 use crate::network::{JobNetwork, Proxy};
 use crate::problems::Problems;
+use crate::sessions::Host;
 use crate::worker::{JobExecutor, NotRun};
 
 /// Executor whose jobs can refer to stored files and have a network.
@@ -29,6 +30,8 @@ pub struct ExecutorWithFiles {
     pub problems: Problems,
     /// Network of jobs that have one.
     pub proxy: Proxy,
+    /// Machines of sessions.
+    pub host: Host,
 }
 
 impl JobExecutor for ExecutorWithFiles {
@@ -51,18 +54,6 @@ impl JobExecutor for ExecutorWithFiles {
         limit: Duration,
     ) -> BoxFuture<'a, Result<u64, Error>> {
         self.files.store_outputs(result, limit)
-    }
-
-    fn has_interpreter(&self, spec: &JobSpec) -> bool {
-        self.executor.has_interpreter(spec)
-    }
-
-    fn interpreters(&self) -> Vec<JobId> {
-        self.executor.interpreters()
-    }
-
-    fn end_interpreter(&self, job: JobId) {
-        self.executor.end_interpreter(job);
     }
 
     fn execute(
@@ -102,6 +93,9 @@ impl JobExecutor for ExecutorWithFiles {
             }
             let outputs = outputs.map(|outputs| Arc::new(outputs) as Arc<dyn OutputStore>);
             task.files = JobFiles::new(stored, outputs);
+            if task.spec.session.is_some() {
+                return Box::pin(self.host.execute(task, streams, cancel)).await;
+            }
             let network = self.proxy.of_job(&task.spec);
             for (name, value) in network.iter().flat_map(JobNetwork::variables) {
                 task.language.env.entry(name).or_insert(value);
@@ -174,6 +168,17 @@ impl StoredFiles for OpenedFiles {
                 }
                 error.to_string()
             })?;
+            Ok(Box::new(content) as Box<dyn StoredFile>)
+        })
+    }
+}
+
+impl StoredFiles for StorageWatch {
+    fn open(&self, hash: FileHash) -> BoxFuture<'_, Result<Box<dyn StoredFile>, String>> {
+        Box::pin(async move {
+            let content = Self::open(self, hash)
+                .await
+                .map_err(|error| error.to_string())?;
             Ok(Box::new(content) as Box<dyn StoredFile>)
         })
     }

@@ -1,0 +1,196 @@
+//! Environments: named starting points for sessions.
+//!
+//! An environment has *builds*, and *tags* that name those which are ready. The result of a build is a
+//! [`StartingPoint`] in a stored file. A tag moves in the same entry of the log that makes its build
+//! ready, so a build that fails leaves the previous version in place.
+//!
+//! - `records` finds and changes environments in the ledger.
+//! - `recipe` describes steps, `dockerfile` translates a Dockerfile, and `variables` replaces variables.
+//! - `build` runs the steps in a session and caches their results, and `log` has what they print.
+
+mod build;
+mod dockerfile;
+mod log;
+mod recipe;
+mod records;
+mod variables;
+
+use std::collections::BTreeSet;
+
+use futures::future::BoxFuture;
+use quorun_api::submission::LimitsRequest;
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::environment::{Build, BuildState};
+use quorun_ledger::session::{Session, SessionSettings};
+use quorun_ledger::{Content, StoredContent, codec};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::{Error, Origin, Sessions, Step, User};
+use crate::caller::Principal;
+use crate::submission::Invalid;
+
+pub use log::LogEntry;
+pub use recipe::{Base, CopyFiles, Instruction, Recipe};
+pub use records::{BuildId, DEFAULT_TAG, Target, build_of, name_for, split_tag};
+
+/// Time in which the `ready` command of an environment must succeed, in milliseconds.
+const READY_WITHIN_MS: u64 = 120_000;
+
+/// What a session of an environment begins with.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct StartingPoint {
+    /// Defaults of the session. See [`Environments::create_session`] for those that apply.
+    pub settings: SessionSettings,
+    /// Command that succeeds once the `start` commands have done their work.
+    ready: Option<String>,
+    checkpoint: Checkpoint,
+}
+
+/// The cluster's environments, accessed through this node. Cheap to clone.
+#[derive(Clone)]
+pub struct Environments {
+    sessions: Sessions,
+}
+
+impl Sessions {
+    /// Returns the environments with which sessions can begin.
+    #[must_use]
+    pub fn environments(&self) -> Environments {
+        Environments {
+            sessions: self.clone(),
+        }
+    }
+}
+
+impl Environments {
+    /// Returns the result of the build that `NAME`, `NAME:TAG` or `NAME:BUILD` stands for.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such build, or it is not ready.
+    pub fn starting_point<'a>(
+        &'a self,
+        principal: &'a Principal,
+        reference: &'a str,
+    ) -> BoxFuture<'a, Result<StartingPoint, Error>> {
+        Box::pin(async move {
+            let (name, tag) = split_tag(reference);
+            let (_, result) = build_of(&self.get(principal, name).await?, tag)?;
+            let mut point: StartingPoint = self.load(result).await?;
+            point.settings.environment = Some(reference.to_owned());
+            Ok(point)
+        })
+    }
+
+    /// Creates a session that begins at `point`. It takes the image from there, and also variables, user,
+    /// folder, `start` commands, memory and disk size unless `settings` has its own.
+    ///
+    /// # Errors
+    /// Like [`Sessions::create`].
+    pub fn create_session<'a>(
+        &'a self,
+        user: &'a User,
+        point: StartingPoint,
+        mut settings: SessionSettings,
+        mut first: Step,
+    ) -> BoxFuture<'a, Result<Session, Error>> {
+        Box::pin(async move {
+            if settings.image.is_some() {
+                return Err(
+                    Invalid::new("image", "`image` and `environment` cannot be combined").into(),
+                );
+            }
+            let defaults = point.settings;
+            // Only a machine shows that another user or folder exists.
+            first.wakes = settings.user.is_some() || settings.cwd.is_some();
+            first.from = Some(Origin::Machine(point.checkpoint));
+            if settings.start.is_empty() {
+                settings.start = defaults.start;
+                if let Some(ready) = point.ready {
+                    first.command = Some(format!(
+                        "echo 'the ready command has not succeeded in time' >&2\nuntil (\n{ready}\n) > /dev/null 2>&1; do sleep 0.1; done"
+                    ));
+                    first.limits = LimitsRequest {
+                        wall_ms: Some(READY_WITHIN_MS),
+                        ..first.limits
+                    };
+                }
+            }
+            (settings.image, settings.environment) = (defaults.image, defaults.environment);
+            settings.user = settings.user.or(defaults.user);
+            settings.cwd = settings.cwd.or(defaults.cwd);
+            settings.env = defaults.env.into_iter().chain(settings.env).collect();
+            settings.limits.memory_kb = settings.limits.memory_kb.or(defaults.limits.memory_kb);
+            settings.limits.disk_mb = settings.limits.disk_mb.or(defaults.limits.disk_mb);
+            self.sessions.create(user, settings, first).await
+        })
+    }
+
+    /// Makes a state of a session, with its settings, a new version of an environment.
+    ///
+    /// # Errors
+    /// Returns an error if the owner is over a quota, or the cluster did not confirm.
+    pub fn take<'a>(
+        &'a self,
+        principal: &'a Principal,
+        target: Target,
+        session: Session,
+        state: Origin,
+    ) -> BoxFuture<'a, Result<BuildId, Error>> {
+        Box::pin(async move {
+            self.check_rules().await?;
+            let owner = principal.owner_name();
+            let checkpoint = self.sessions.stored_checkpoint(owner, state).await?;
+            let files: BTreeSet<_> = checkpoint
+                .stored_files()
+                .map(|stored| stored.hash)
+                .collect();
+            self.sessions
+                .node
+                .files
+                .share_with(owner, files.iter().copied().collect())
+                .await?;
+            let point = StartingPoint {
+                settings: session.settings,
+                ready: None,
+                checkpoint,
+            };
+            let state = BuildState::Ready(self.store(owner, &point, None).await?);
+            let build = Build {
+                taken_of: Some(session.id),
+                files,
+                ..self.new_build(&target, state)
+            };
+            self.add(owner, &target, build).await
+        })
+    }
+
+    async fn store(
+        &self,
+        owner: &str,
+        value: &(impl Serialize + Sync),
+        name: Option<String>,
+    ) -> Result<StoredContent, Error> {
+        let bytes = codec::encode(value);
+        let size = bytes.len() as u64;
+        let hash = self
+            .sessions
+            .node
+            .files
+            .write(owner, bytes.into(), name)
+            .await?;
+        Ok(StoredContent { hash, size })
+    }
+
+    async fn load<T: DeserializeOwned>(&self, stored: StoredContent) -> Result<T, Error> {
+        let bytes = self
+            .sessions
+            .node
+            .files
+            .read(&Content::Stored(stored))
+            .await?;
+        codec::decode(&bytes).map_err(|error| {
+            Error::Damaged(format!("a file of the environment is damaged: {error}"))
+        })
+    }
+}

@@ -1,0 +1,60 @@
+# shellcheck shell=sh
+# Creates a folder, or copies the files of a build as a Dockerfile's COPY does. It begins in the root folder.
+# Arguments: STAGE DESTINATION OWNER MODE [SOURCE...]. STAGE has the folder `files`, the tar `archive`, or both.
+set -eu
+stage=${PWD%/}$1 to=${PWD%/}$2 owner=$3 mode=$4
+shift 4
+
+fail() {
+    echo "$1" >&2
+    exit 1
+}
+
+make_folder() {
+    [ ! -d "$1" ] || return 0
+    make_folder "$(dirname "$1")"
+    mkdir "$1"
+    [ -z "$owner" ] || chown "$owner" "$1"
+}
+
+case $owner in
+    '' | *:*) ;;
+    *) owner=$owner:$(id -g "$owner" 2> /dev/null || echo "$owner") ;;
+esac
+if [ $# = 0 ]; then
+    make_folder "$to"
+    exit
+fi
+
+mkdir -p "$stage/all"
+cd "$stage/all"
+[ ! -f ../archive ] || tar -xpof ../archive
+[ ! -d ../files ] || cp -Rf ../files/. .
+
+# Wildcards apply, but spaces do not split. Bash also knows `**`, and finds hidden files.
+IFS=
+# shellcheck disable=SC3044
+shopt -s dotglob globstar 2> /dev/null || :
+# shellcheck disable=SC2068
+set -- $@
+for source; do
+    [ -e "$source" ] || [ -L "$source" ] || fail "the files of the build have no ${source#./}"
+    [ -z "$owner" ] || chown -hR "$owner" "$source"
+    [ -z "$mode" ] || [ -L "$source" ] || chmod -R "$mode" "$source"
+    if [ -d "$source" ]; then
+        make_folder "$to"
+        # One by one, so that the destination keeps its owner and its mode.
+        for entry in "$source"/[!.]* "$source"/.[!.]* "$source"/..?*; do
+            [ -e "$entry" ] || [ -L "$entry" ] || continue
+            cp -af "$entry" "$to/"
+        done
+    elif [ $# -gt 1 ] || [ "$to" != "${to%/}" ]; then
+        make_folder "$to"
+        cp -af "$source" "$to/"
+    else
+        make_folder "$(dirname "$to")"
+        cp -af "$source" "$to"
+    fi
+done
+chmod -R u+rwX "$stage"
+rm -rf "$stage"

@@ -1,0 +1,338 @@
+//! Saved states in the form of released versions, and their conversion.
+//!
+//! Such a state has only the home folder and the variables. It is one file: the length of its index, the
+//! index in JSON, the contents of the files, and the variables. Large contents are *parts*, further files
+//! that have their SHA-256 as their name. The kernel still saves its variables in this form, without files.
+//!
+//! A session is imported when a machine first needs it. While older nodes are in the cluster, each run
+//! exports it again.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fmt::Write as _;
+
+use bytes::Bytes;
+use quorun_executor::JobFiles;
+use quorun_executor::kernel::{PARTS, STATE};
+use quorun_executor::machines::checkpoint::{
+    Extent, FOLDER, HOME_OWNER, Inode, LINK, Place, REGULAR, Record, State, TYPE, cut,
+};
+use quorun_executor::machines::protocol::{self, HOME};
+use quorun_ledger::checkpoint::{Checkpoint, Segment};
+use quorun_ledger::{Content, OutputFile, SourceFile};
+use serde::Deserialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+use sha2::{Digest, Sha256};
+
+use super::Error;
+use super::archive::{Archive, damaged};
+use crate::files::Files;
+
+/// Maximum size of an index, and of all contents that it names, in bytes. A program can write any index.
+const MAX_INDEX: usize = 16 << 20;
+const MAX_CONTENTS: u64 = 4 << 30;
+/// Maximum size of an exported state, in bytes.
+const MAX_EXPORTED: u64 = 512 << 20;
+/// Size from which an exported file is a part, in bytes.
+const LARGE: u64 = 256 << 10;
+
+/// Members of an index as they are written. The order within `variables` is that of their bytes.
+type Members = BTreeMap<String, Box<RawValue>>;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Index {
+    files: Vec<Listed>,
+    /// Parts of the variables, by context.
+    buffers: BTreeMap<String, Vec<String>>,
+    run: u32,
+}
+
+/// A file, folder or link in an index.
+#[derive(Debug, Deserialize)]
+pub struct Listed {
+    #[serde(with = "serde_bytes")]
+    path: Vec<u8>,
+    mode: u32,
+    size: u64,
+    mtime: i128,
+    /// Name of the part with the content, unless it is in the state.
+    part: Option<String>,
+    #[serde(default)]
+    offset: u64,
+}
+
+/// Returns the entries of an index.
+///
+/// # Errors
+/// Returns an error if the index is malformed.
+pub fn entries(index: &[u8]) -> Result<Vec<Listed>, Error> {
+    Ok(serde_json::from_slice::<Index>(index)
+        .map_err(damaged)?
+        .files)
+}
+
+/// Returns a name as bytes. Python writes those that are no text as surrogates.
+fn name_bytes(mut name: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(name.len());
+    while let [first, rest @ ..] = name {
+        let (byte, rest) = match name {
+            [0xed, 0xb2, byte, rest @ ..] => (*byte, rest),
+            [0xed, 0xb3, byte, rest @ ..] => (byte.wrapping_add(0x40), rest),
+            _ => (*first, rest),
+        };
+        bytes.push(byte);
+        name = rest;
+    }
+    bytes
+}
+
+/// Reverts [`name_bytes`], and returns a string of JSON.
+fn name_json(name: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in name.utf8_chunks() {
+        let valid = json!(chunk.valid()).to_string();
+        text += &valid[1..valid.len() - 1];
+        let _ = chunk
+            .invalid()
+            .iter()
+            .try_for_each(|byte| write!(text, "\\udc{byte:02x}"));
+    }
+    format!("\"{text}\"")
+}
+
+/// Returns the index of a state, and what follows it.
+fn split(state: &[u8]) -> Result<(&[u8], &[u8]), Error> {
+    let (length, rest) = state
+        .split_first_chunk()
+        .ok_or_else(|| damaged("their list is missing"))?;
+    let length = usize::try_from(u64::from_be_bytes(*length))
+        .ok()
+        .filter(|length| *length <= MAX_INDEX);
+    length
+        .and_then(|length| rest.split_at_checked(length))
+        .ok_or_else(|| damaged("their list is too large"))
+}
+
+fn joined(index: &Members, rest: &[&[u8]]) -> Result<Vec<u8>, Error> {
+    let index = serde_json::to_vec(index).map_err(damaged)?;
+    Ok([&[&(index.len() as u64).to_be_bytes()[..], &index], rest]
+        .concat()
+        .concat())
+}
+
+/// Returns the record of a path whose content is at an offset of a segment.
+fn record(
+    path: Vec<u8>,
+    (mode, mtime): (u32, i128),
+    content: &[u8],
+    (segment, offset): (u32, u64),
+) -> Result<Vec<u8>, Error> {
+    let mut extents = Vec::new();
+    let of_type = |wanted| if mode & TYPE == wanted { content } else { &[] };
+    cut(of_type(REGULAR), |at, hash, chunk| {
+        extents.push(Extent {
+            at,
+            hash,
+            place: Place {
+                segment,
+                offset: offset + at,
+                length: chunk.len() as u32,
+            },
+        });
+        Ok(())
+    })
+    .map_err(damaged)?;
+    let inode = Inode {
+        mode,
+        owner: (HOME_OWNER, HOME_OWNER),
+        modified: (
+            mtime.div_euclid(1_000_000_000) as i64,
+            mtime.rem_euclid(1_000_000_000) as u32,
+        ),
+        size: content.len() as u64,
+        target: of_type(LINK).into(),
+        extents: extents.into(),
+        ..Inode::default()
+    };
+    Record {
+        path,
+        since: 0,
+        state: State::Present(inode),
+    }
+    .encode()
+    .map_err(damaged)
+}
+
+/// Returns a state as a checkpoint. Its files become segments as they are. One more has the records and
+/// the variables, and is inline whatever its size.
+pub(super) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkpoint, Error> {
+    let Some(main) = state.iter().find(|file| file.name == STATE) else {
+        return Ok(Checkpoint::default());
+    };
+    let main = files.read(&main.content).await?;
+    let (text, _) = split(&main)?;
+    let index: Index = serde_json::from_slice(text).map_err(damaged)?;
+    let (mut by_holder, mut end, mut total) =
+        (HashMap::<_, Vec<_>>::new(), text.len() as u64 + 8, 0_u64);
+    for mut file in index.files {
+        if file.part.is_none() {
+            (file.offset, end) = (end, end.saturating_add(file.size));
+        }
+        total = total.saturating_add(file.size);
+        by_holder
+            .entry(
+                file.part
+                    .as_ref()
+                    .map_or_else(|| STATE.to_owned(), |part| format!("{PARTS}{part}")),
+            )
+            .or_default()
+            .push(file);
+    }
+    let short = || damaged("a content is missing");
+    let variables = main
+        .get(end as usize..)
+        .filter(|_| total <= MAX_CONTENTS)
+        .ok_or_else(short)?;
+    let mut members: Members = serde_json::from_slice(text).map_err(damaged)?;
+    members.remove("files");
+    let (mut last, id) = (joined(&members, &[variables])?, state.len() as u32);
+    let (records_at, own) = (last.len() as u64, |name: &str| {
+        format!("{}/{name}", protocol::STATE).into_bytes()
+    });
+    last.extend(record(own("state"), (REGULAR | 0o600, 0), &last, (id, 0))?);
+    last.extend(record(own("parts"), (FOLDER | 0o700, 0), &[], (id, 0))?);
+    let mut segments = Vec::new();
+    for (id, holder) in (0..).zip(state) {
+        let bytes = files.read(&holder.content).await?;
+        for file in by_holder.remove(&holder.name).unwrap_or_default() {
+            tokio::task::consume_budget().await;
+            let content = bytes
+                .get(file.offset as usize..)
+                .and_then(|rest| rest.get(..file.size as usize))
+                .ok_or_else(short)?;
+            last.extend(record(
+                [HOME.as_bytes(), b"/", &name_bytes(&file.path)].concat(),
+                (file.mode, file.mtime),
+                content,
+                (id, file.offset),
+            )?);
+        }
+        if let Some(part) = holder
+            .name
+            .strip_prefix(PARTS)
+            .filter(|part| index.buffers.values().flatten().any(|name| name == part))
+        {
+            last.extend(record(
+                own(&format!("parts/{part}")),
+                (REGULAR | 0o600, 0),
+                &bytes,
+                (id, 0),
+            )?);
+        }
+        segments.push(Segment {
+            id,
+            records_at: bytes.len() as u64,
+            content: holder.content.clone(),
+        });
+    }
+    segments.push(Segment {
+        id,
+        records_at,
+        content: Content::Inline(last.into()),
+    });
+    by_holder
+        .is_empty()
+        .then(|| Checkpoint {
+            run: index.run,
+            segments,
+            ..Checkpoint::default()
+        })
+        .ok_or_else(short)
+}
+
+/// Returns a checkpoint as the output files of a run, and the names and sizes of its parts.
+pub(super) async fn export(
+    files: &Files,
+    store: &JobFiles,
+    checkpoint: Checkpoint,
+) -> Result<(Vec<OutputFile>, BTreeMap<String, u64>), Error> {
+    let archive = Archive::new(files.clone(), checkpoint.segments);
+    let (mut outputs, mut parts, mut listed, mut contents) =
+        (Vec::new(), BTreeMap::new(), Vec::new(), Vec::new());
+    let (mut saved, mut room) = (Bytes::from(joined(&Members::new(), &[])?), MAX_EXPORTED);
+    for entry in archive.entries().await? {
+        let of_kernel = entry
+            .path
+            .strip_prefix(protocol::STATE)
+            .filter(|name| *name == "/state" || name.starts_with("/parts/"));
+        if of_kernel.is_none() && !entry.is_at_home() {
+            continue;
+        }
+        room = room
+            .checked_sub(entry.size)
+            .ok_or_else(|| damaged("they are too large for the older nodes of the cluster"))?;
+        let (content, mut place) = (archive.content(&entry, 0, entry.size).await?, String::new());
+        if of_kernel == Some("/state") {
+            saved = content;
+        } else if of_kernel.is_some() || entry.size >= LARGE {
+            let part = format!("{:x}", Sha256::digest(&content));
+            place = format!(r#","part":"{part}""#);
+            if parts.insert(part.clone(), entry.size).is_none() {
+                outputs.push(store.output(&format!("{PARTS}{part}"), content).await);
+            }
+        } else {
+            contents.extend_from_slice(&content);
+        }
+        listed.extend(of_kernel.is_none().then(|| {
+            format!(
+                r#"{{"path":{},"mode":{},"size":{},"mtime":{}{place}}}"#,
+                name_json(&entry.name),
+                entry.mode,
+                entry.size,
+                entry.mtime
+            )
+        }));
+    }
+    let (index, variables) = split(&saved)?;
+    let (mut members, raw) = (
+        serde_json::from_slice::<Members>(index).map_err(damaged)?,
+        |text| RawValue::from_string(text).map_err(damaged),
+    );
+    for name in ["variables", "buffers", "lost"] {
+        members
+            .entry(name.to_owned())
+            .or_insert(raw("{}".to_owned())?);
+    }
+    for (name, text) in [
+        ("files", format!("[{}]", listed.join(","))),
+        ("parts", json!(parts).to_string()),
+        ("run", checkpoint.run.to_string()),
+    ] {
+        members.insert(name.to_owned(), raw(text)?);
+    }
+    outputs.push(
+        store
+            .output(STATE, joined(&members, &[&contents, variables])?.into())
+            .await,
+    );
+    Ok((outputs, parts))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_are_no_text_survive_an_index() {
+        let name = b"caf\xc3\xa9 \"\xff\x80\n";
+        let index = format!(
+            r#"{{"files": [{{"path": {}, "mode": 0, "size": 0, "mtime": -1}}]}}"#,
+            name_json(name)
+        );
+        assert_eq!(
+            name_bytes(&entries(index.as_bytes()).unwrap()[0].path),
+            name
+        );
+    }
+}
