@@ -50,6 +50,7 @@ pub struct FileUser {
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FileUserKind {
+    Environment,
     Job,
     Problem,
     Rejudging,
@@ -59,6 +60,7 @@ pub enum FileUserKind {
 impl fmt::Display for FileUser {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = match self.kind {
+            FileUserKind::Environment => "environment",
             FileUserKind::Job => "job",
             FileUserKind::Problem => "problem",
             FileUserKind::Rejudging => "rejudging",

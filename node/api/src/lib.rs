@@ -14,6 +14,7 @@ pub mod attach;
 pub mod backup;
 pub mod bounded;
 pub mod cluster;
+pub mod environment;
 pub mod event;
 pub mod file;
 pub mod job;

@@ -67,4 +67,8 @@ pub struct LimitsRequest {
     /// Size of the stack.
     #[schema(minimum = 128)]
     pub stack_kb: Option<u64>,
+    /// Space for the changes that a session makes to its image. Only for the creation of a session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1)]
+    pub disk_mb: Option<u64>,
 }

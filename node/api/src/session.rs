@@ -15,13 +15,26 @@ use super::submission::{FilesRequest, HostsRequest, LimitsRequest, MAX_ENV, MAX_
 #[serde(default, deny_unknown_fields)]
 #[schema(as = NewSession)]
 pub struct SessionRequest {
-    /// Language of its runs: `python` (the default), `javascript` or `bash`.
+    /// Language of its runs: `python` (the default), `javascript`, `typescript` or `bash`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub language: Option<String>,
-    /// Image of its sandbox: that of any language of the cluster, with Python 3.11 or newer. By default
-    /// that of `python`.
+    /// Image of its machine: that of a language, or one that the operator allows. By default that of
+    /// `python`. Code needs Python 3.11 or newer in it, and commands only a shell.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// Environment to begin with, in place of an image: `NAME`, `NAME:TAG` or `NAME:BUILD`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
+    /// User of its runs; `user` by default. Others, such as `root`, need the permission to be root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Folder in which its runs begin; `/home/user` by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cwd: Option<String>,
+    /// Commands that start in the background with the session, and again after each restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, max_items = 16)]
+    pub start: Option<BoundedVec<String, 16>>,
     /// Files that the session begins with.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<super::submission::FileRequest>>, max_items = 100)]
@@ -35,7 +48,7 @@ pub struct SessionRequest {
     /// Time for which the session is kept after its last run, in seconds. Less than 30 counts as 30.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_s: Option<u64>,
-    /// Time for which the interpreter stays in memory after a run, in seconds: up to 3600, by default 600.
+    /// Time for which its machine stays without runs and processes, in seconds: up to 3600, by default 600.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 3600)]
     pub idle_s: Option<u32>,
@@ -64,6 +77,19 @@ pub struct RunRequest {
     /// Command for bash, instead of `code`. It sees the files, but not the variables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
+    /// Answers as soon as the command has started, unless `wait` is given. It has no time limits but its own,
+    /// and is not repeated unless `repeat` says so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub background: bool,
+    /// User of the command and of the files, if it is not that of the session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Keeps the command's input open for clients that attach to its job.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub interactive: bool,
+    /// Terminal of the command, which makes it interactive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terminal: Option<super::attach::Terminal>,
     /// Standard input of the code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stdin: Option<String>,
@@ -105,27 +131,86 @@ pub struct PointRequest {
     pub run: Option<u32>,
 }
 
+/// New settings of a session. Those that are left out stay as they are.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schema(as = SessionChange)]
+pub struct ChangeRequest {
+    /// Hosts that it can reach from now on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>)]
+    pub network: Option<HostsRequest>,
+    /// Time for which it is kept from now on and after each run, in seconds. Less than 30 counts as 30.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl_s: Option<u64>,
+    /// Time for which its machine stays without runs and processes, in seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(maximum = 3600)]
+    pub idle_s: Option<u32>,
+}
+
+/// A `live` session has a machine on a node. A `parked` one is only data until its next run.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = MachineState)]
+pub enum SessionState {
+    Live,
+    #[default]
+    Parked,
+}
+
 /// A session.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct Session {
     pub created_at: String,
+    /// Environment that it began with.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub environment: Option<String>,
     /// Time until which it is kept; null while a run is under way.
     #[schema(required = true)]
     pub expires_at: Option<String>,
     pub id: Uuid,
+    /// Time for which its machine stays without runs and processes, in seconds.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub idle_s: u32,
+    /// Image of its machine; null for the standard one.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub image: Option<String>,
     /// Job of the last run.
     pub job: Uuid,
     pub language: String,
+    /// Hosts that it can reach.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub network: Vec<String>,
+    /// Node that has its machine; null if it is parked.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub node: Option<u64>,
     /// Owner of the session; null if it was created without a token.
     #[serde(default)]
     #[schema(required = true)]
     pub owner: Option<String>,
+    /// True if its runs may be root, or any other user.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub root: bool,
     /// Number of the last run.
     pub run: u32,
+    #[serde(default)]
+    #[schema(required = true)]
+    pub state: SessionState,
     /// Time for which it is kept after its last run, in seconds.
     #[serde(default)]
     #[schema(required = true)]
     pub ttl_s: u64,
+    /// User of its runs.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub user: String,
 }
 
 /// Sessions that the caller can see.
@@ -211,6 +296,10 @@ pub struct SessionRun {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub not_saved: Option<String>,
+    /// Process of its command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub pid: Option<i32>,
     /// Null unless the variables come from a saved state instead of a waiting interpreter.
     #[schema(required = true)]
     pub restored: Option<Restored>,
@@ -256,6 +345,36 @@ pub enum PathType {
     Folder,
     Link,
     Fifo,
+    /// A socket or a device. Checkpoints do not keep these.
+    Other,
+}
+
+/// Description of a path in a session.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct PathEntry {
+    /// Name or number of its group.
+    pub group: String,
+    /// Permissions in octal digits.
+    pub mode: String,
+    pub modified_at: String,
+    /// Name or number of its user.
+    pub owner: String,
+    /// The absolute path.
+    pub path: String,
+    /// Size in bytes.
+    pub size: u64,
+    /// Target of a link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub target: Option<String>,
+    #[serde(rename = "type")]
+    pub kind: PathType,
+}
+
+/// Paths in a folder. Each folder stands before its content.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct PathEntries {
+    pub entries: Vec<PathEntry>,
 }
 
 /// A path that differs between two runs. One that has changed its type is removed and added.
@@ -280,4 +399,33 @@ pub struct SessionDiff {
     pub from: Option<u32>,
     /// Run with whose files they are compared.
     pub to: u32,
+}
+
+/// A process in a session.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct SessionProcess {
+    /// Beginning of its command line.
+    pub command: String,
+    /// CPU time, with that of the children that it has waited for.
+    pub cpu_ms: u64,
+    /// Resident memory.
+    pub memory_kb: u64,
+    pub pid: i32,
+    /// Run whose command has started it; null if that has ended, or the process has detached itself.
+    #[schema(required = true)]
+    pub run: Option<u32>,
+    pub uid: u32,
+}
+
+/// Processes of a session, and the resources that its machine uses. All are zero if it is parked.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+pub struct SessionProcesses {
+    /// CPU time since the machine's start.
+    pub cpu_ms: u64,
+    /// Space that the changes to the image take.
+    pub disk_kb: u64,
+    /// Memory that cannot be reclaimed.
+    pub memory_kb: u64,
+    /// Without the interpreters of code.
+    pub processes: Vec<SessionProcess>,
 }

@@ -51,7 +51,7 @@ use probes::{health, metrics};
 use request::query;
 use v1::cluster::{self, backup, history, members};
 use v1::jobs::{self, attach, attempts, batch, callback, cancel, events, list, plain, queue, wait};
-use v1::{files, languages, problems, rejudgings, sessions, token};
+use v1::{environments, files, languages, problems, rejudgings, sessions, token};
 
 pub use app::request_metrics::{RequestMetrics, RouteLabel};
 pub use app::{App, AppState, Options};
@@ -83,12 +83,30 @@ fn routes() -> OpenApiRouter<App> {
         ))
         .routes(routes!(files::add, files::list))
         .routes(routes!(files::put, files::get, files::remove))
+        .routes(routes!(environments::list))
+        .routes(routes!(
+            environments::put,
+            environments::get,
+            environments::remove
+        ))
+        .routes(routes!(environments::get_build))
         .routes(routes!(problems::list))
         .routes(routes!(problems::put, problems::get, problems::remove))
         .routes(routes!(sessions::create, sessions::list))
-        .routes(routes!(sessions::get, sessions::remove))
+        .routes(routes!(sessions::get, sessions::change, sessions::remove))
         .routes(routes!(sessions::run_code))
         .routes(routes!(sessions::get_run))
+        .routes(routes!(sessions::output::stdout))
+        .routes(routes!(sessions::output::stderr))
+        .routes(routes!(sessions::processes::list))
+        .routes(routes!(sessions::processes::signal))
+        .routes(routes!(sessions::ports::tunnel::open))
+        .routes(routes!(sessions::root::list))
+        .routes(routes!(
+            sessions::root::get_path,
+            sessions::root::put_path,
+            sessions::root::remove_path
+        ))
         .routes(routes!(sessions::interrupt))
         .routes(routes!(sessions::fork))
         .routes(routes!(sessions::rewind))
@@ -156,6 +174,7 @@ impl Routes {
         let router = router
             .route("/docs/{file}", get(openapi::page::file))
             .route("/console/{file}", get(console::file))
+            .merge(sessions::ports::routes())
             .merge(others.routes);
         Self {
             router,

@@ -44,7 +44,9 @@ impl Caller {
             Some(_) if self.inherits() => Reach::OwnAndInherited,
             Some(_) => Reach::Own,
         };
-        Principal::new(owner, reach, self.max_priority())
+        Principal::new(owner, reach, self.max_priority()).with_root(
+            matches!(self, Self::Bearer(token) if token.root || token.role == Role::Admin),
+        )
     }
 
     /// Returns whether the caller may see and change a job. For other callers, the job does not

@@ -71,6 +71,8 @@ pub struct Token {
     pub max_priority: Option<Priority>,
     /// True if the token can use what was stored before the cluster had tokens.
     pub inherits: bool,
+    /// True if the sessions that it creates may be root.
+    pub root: bool,
     /// Rate limit of the token at this node.
     pub requests: Option<Arc<Bucket>>,
     hash: [u8; 32],
@@ -96,6 +98,8 @@ struct Entry {
     max_priority: Option<Priority>,
     #[serde(default)]
     inherits: bool,
+    #[serde(default)]
+    root: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -183,7 +187,7 @@ fn without_source(error: &toml::de::Error) -> anyhow::Error {
     let message = error.message().split('`').next().unwrap_or_default();
     let named = match error.message().strip_prefix("unknown field `") {
         Some(rest) => format!(
-            "unknown key {}; there are name, role, sha256, requests_per_s, burst, max_jobs, queue_percent, max_priority and inherits",
+            "unknown key {}; there are name, role, sha256, requests_per_s, burst, max_jobs, queue_percent, max_priority, inherits and root",
             rest.split('`').next().unwrap_or_default()
         ),
         None if error.message().starts_with("missing field `") => error.message().to_owned(),
@@ -238,6 +242,7 @@ impl Token {
             queue_percent: entry.queue_percent,
             max_priority: entry.max_priority,
             inherits: entry.inherits,
+            root: entry.root,
             requests,
             hash,
         })

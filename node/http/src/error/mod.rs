@@ -443,11 +443,19 @@ impl From<jobs::Error> for ApiError {
 
 impl From<sessions::Error> for ApiError {
     fn from(error: sessions::Error) -> Self {
+        use std::io::ErrorKind as Io;
+
         use sessions::Error;
 
         let detail = error.to_string();
         match error {
             Error::Unknown(id) => Self::new(ErrorType::UnknownSession, detail).with("session", id),
+            Error::UnknownEnvironment { name, .. } => {
+                Self::new(ErrorType::UnknownEnvironment, detail).with("environment", name)
+            }
+            Error::TooManyEnvironments(limit) => {
+                Self::new(ErrorType::TooManyEnvironments, detail).with("limit", limit)
+            }
             Error::Busy(job) => {
                 Self::new(ErrorType::SessionBusy, detail).with("job", job.to_string())
             }
@@ -455,6 +463,19 @@ impl From<sessions::Error> for ApiError {
                 let detail = format!("the session has no file {}", quoted(&path));
                 Self::new(ErrorType::UnknownSessionFile, detail).with("path", path)
             }
+            Error::Path { path, kind, .. } => {
+                let kind = match kind {
+                    Io::NotFound => ErrorType::UnknownSessionFile,
+                    Io::PermissionDenied | Io::ReadOnlyFilesystem => ErrorType::PermissionDenied,
+                    Io::IsADirectory | Io::NotADirectory | Io::AlreadyExists => {
+                        ErrorType::WrongPathType
+                    }
+                    _ => return Self::invalid("path", detail),
+                };
+                Self::new(kind, detail).with("path", path)
+            }
+            Error::PortClosed(_) => Self::new(ErrorType::PortClosed, detail),
+            Error::Machine(_) => Self::new(ErrorType::MachineFailed, detail).retry(),
             Error::AttemptsLost(_) => Self::new(ErrorType::AttemptsLost, detail).retry(),
             Error::Damaged(_) => Self::new(ErrorType::Internal, detail),
             Error::Overloaded(full) => full.into(),
@@ -583,5 +604,13 @@ mod tests {
         assert_eq!(length("detail"), Some(801));
         assert_eq!(length("field"), Some(201));
         assert_eq!(length("value"), Some(101));
+    }
+
+    #[test]
+    fn failed_machine_asks_for_a_retry() {
+        let broken = std::io::Error::from(std::io::ErrorKind::BrokenPipe);
+        let error = ApiError::from(sessions::Error::from(broken));
+        assert!(error.is(ErrorType::MachineFailed));
+        assert_eq!(error.into_response().headers()[header::RETRY_AFTER], "1");
     }
 }

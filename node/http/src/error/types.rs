@@ -281,7 +281,7 @@ error_types! {
         example r#"{"detail": "job 01900000-0000-7000-8000-000000000000 was submitted without \"interactive\": true; follow it at /v1/jobs/01900000-0000-7000-8000-000000000000/events", "job": "01900000-0000-7000-8000-000000000000"}"#
 
     NotAWebSocket "not-a-websocket" BAD_REQUEST "This path takes WebSockets"
-        means "The request to `/attach` opens no WebSocket, or does not offer the subprotocol `quorun.attach.v1`."
+        means "The request opens no WebSocket, or one to `/attach` does not offer the subprotocol `quorun.attach.v1`."
         remedy "Use a client that speaks WebSocket, such as `quorun run --interactive`; see [interactive jobs](api.md#interactive-jobs-get-v1jobsidattach)."
         example r#"{"detail": "the request does not open a WebSocket with the subprotocol quorun.attach.v1: Connection header did not include 'upgrade'"}"#
 
@@ -491,6 +491,24 @@ error_types! {
         member "sha256" "the SHA-256"
         example r#"{"detail": "no node has the content of file e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855", "sha256": "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"}"#
 
+    UnknownEnvironment "unknown-environment" NOT_FOUND "There is no such environment"
+        means "The caller has no environment with this name, or no build of it with this tag is ready."
+        remedy "`GET /v1/environments` lists them with their tags and builds."
+        member "environment" "the name"
+        example r#"{"detail": "the environment \"app\" does not exist", "environment": "app"}"#
+
+    TooManyEnvironments "too-many-environments" CONFLICT "The owner has too many environments"
+        means "The owner has reached its limit of environments. They do not expire."
+        remedy "Remove unused environments."
+        member "limit" "how many there may be"
+        example r#"{"detail": "this owner has 10000 environments, which is the most (--sessions-per-owner)", "limit": 10000}"#
+
+    BuildFailed "build-failed" UNPROCESSABLE_ENTITY "The build has failed"
+        means "The environment was not built. Sessions still get its previous version."
+        remedy "Correct the cause and send the request again. Steps that have succeeded are cached."
+        member "build" "the path of the build, which has its log"
+        example r#"{"detail": "step 1 (RUN false): exit code 1", "build": "/v1/environments/app/builds/01900000-0000-7000-8000-000000000002"}"#
+
     UnknownSession "unknown-session" NOT_FOUND "There is no such session"
         means "No session of the caller has this id, or it has expired."
         remedy "Create a new session. `ttl_s` says how long one is kept after its last run."
@@ -498,10 +516,44 @@ error_types! {
         example r#"{"detail": "there is no such session; it may have expired", "session": "01900000-0000-7000-8000-000000000000"}"#
 
     UnknownSessionFile "unknown-session-file" NOT_FOUND "The session has no such file"
-        means "The session has no regular file with this path."
+        means "The session has nothing with this path. Below `files`, it may also have something that is no regular file."
         remedy "`GET /v1/sessions/{id}/files` lists its files."
         member "path" "the path"
         example r#"{"detail": "the session has no file \"data.csv\"", "path": "data.csv"}"#
+
+    PermissionDenied "permission-denied" FORBIDDEN "The session's user may not do this"
+        means "The session's file system has refused the call to its user. The token is not the reason."
+        remedy "Change the permissions, or name another `user`, such as `root`."
+        member "path" "the path"
+        example r#"{"detail": "/etc/shadow: Permission denied (os error 13)", "path": "/etc/shadow"}"#
+
+    WrongPathType "wrong-path-type" UNPROCESSABLE_ENTITY "The path has another type"
+        means "The call needs a file where the session has a folder, or a folder where it has something else."
+        remedy "`?depth=0` describes a path, and `?depth=1` lists a folder."
+        member "path" "the path"
+        example r#"{"detail": "/etc: Is a directory (os error 21)", "path": "/etc"}"#
+
+    UnknownProcess "unknown-process" NOT_FOUND "The session has no such process"
+        means "The process has ended, perhaps with the session's machine."
+        remedy "`GET /v1/sessions/{id}/processes` lists those that run."
+        member "pid" "its number"
+        example r#"{"detail": "the session has no process 12; it may have ended", "pid": 12}"#
+
+    PortClosed "port-closed" BAD_GATEWAY "Nothing listens on the session's port"
+        means "The server has not started yet, or has ended. It has not got the request."
+        remedy "Start the server, and try again. A command in the session's `start` runs again after each restore."
+        example r#"{"detail": "nothing listens on port 8000 of the session"}"#
+
+    PortFailed "port-failed" BAD_GATEWAY "The session's server has not answered"
+        means "The server has closed the connection, stayed silent for too long, or sent something other than HTTP/1. It may have acted on the request."
+        remedy "Read the server's output. For other protocols, use the tunnel."
+        example r#"{"detail": "the server on port 8000 has given no HTTP answer: connection closed before message completed"}"#
+
+    MachineFailed "machine-failed" SERVICE_UNAVAILABLE "The session's machine has failed"
+        means "The machine cannot be reached, or has ended during the call. The last checkpoint is whole."
+        remedy "Try again. The next run restores the session if necessary."
+        retry true
+        example r#"{"detail": "the session's machine has failed: it has not answered in time"}"#
 
     TooManySessions "too-many-sessions" CONFLICT "The owner has too many sessions"
         means "The owner has reached its limit of sessions."
@@ -510,7 +562,7 @@ error_types! {
         example r#"{"detail": "this owner has 10000 sessions, which is the most (--sessions-per-owner)", "limit": 10000}"#
 
     SessionBusy "session-busy" CONFLICT "The session is busy"
-        means "Runs of a session follow one another, and the one that is under way did not end in time."
+        means "A run that the request must follow did not end in time, or the session has too many runs under way."
         remedy "Wait for its job, or cancel it."
         member "job" "the job of the run"
         example r#"{"detail": "the session is busy with job 01900000-0000-7000-8000-000000000000; wait for it, or cancel it", "job": "01900000-0000-7000-8000-000000000000"}"#

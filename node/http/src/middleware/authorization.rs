@@ -76,6 +76,9 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         // The handlers look only for files of the caller's owner.
         Some("/v1/files" | "/v1/files/{sha256}") if reads => Role::Read,
         Some("/v1/files" | "/v1/files/{sha256}") => Role::Submit,
+        // The handlers look only for environments that the caller reaches.
+        Some(route) if route.starts_with("/v1/environments") && reads => Role::Read,
+        Some("/v1/environments/{name}") => Role::Submit,
         // The handlers look only for problems that the caller reaches.
         Some("/v1/problems" | "/v1/problems/{name}") if reads => Role::Read,
         Some("/v1/problems/{name}") => Role::Submit,
@@ -90,6 +93,9 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         Some("/v1/languages/{name}") if reads => Role::Read,
         // Attaching can send input to the program.
         Some("/v1/jobs/{id}/attach") => Role::Submit,
+        // Any request can make a session's server act.
+        Some("/v1/sessions/{id}/tunnel/{port}") => Role::Submit,
+        Some(route) if route.starts_with("/v1/sessions/{id}/ports/") => Role::Submit,
         // The handlers look only for sessions that the caller reaches.
         Some(route) if route.starts_with("/v1/sessions") && reads => Role::Read,
         Some(route) if route.starts_with("/v1/sessions") => Role::Submit,

@@ -4,7 +4,7 @@
 use http::{HeaderMap, HeaderValue, header};
 
 /// Prefix of the subprotocol.
-const PREFIX: &str = "quorun.bearer.";
+pub const PREFIX: &str = "quorun.bearer.";
 
 /// Moves the token of a WebSocket request from its subprotocols to the `Authorization` header.
 ///

@@ -51,7 +51,7 @@ const TAGS: [(&str, &str); 11] = [
     ("files", "Files that survive the loss of a node."),
     (
         "sessions",
-        "Sandboxes that keep files and variables between runs.",
+        "Machines that keep their disk and their variables between runs.",
     ),
     ("problems", "Test cases and checkers that submissions name."),
     ("rejudgings", "Jobs that are judged again."),
@@ -410,7 +410,7 @@ mod tests {
                 }
             }
         }
-        assert_eq!(ids.len(), 67);
+        assert_eq!(ids.len(), 77);
     }
 
     /// Checks the limits that the attributes repeat as literals, because attributes take no

@@ -23,6 +23,9 @@ pub fn whole_ms(duration: Duration) -> u64 {
 
 /// Formats a Unix time in milliseconds as RFC 3339 in UTC.
 pub fn time(ms: u64) -> String {
+    /// End of the year 9999, the last that the format has. Programs choose the times of their files.
+    const LATEST_MS: u64 = 253_402_300_799_999;
+    let ms = ms.min(LATEST_MS);
     humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + Duration::from_millis(ms)).to_string()
 }
 

@@ -87,6 +87,8 @@ pub struct Server {
     pub clients: Clients,
     /// Handler of the requests.
     pub router: Router,
+    /// Gives a request another path if its host name or its headers decide on its handler.
+    pub reroute: fn(&mut Request<Body>),
     /// Certificate, if clients use TLS.
     pub certificate: Option<Certificate>,
     /// Time after which a connection without a request in progress is closed.
@@ -104,6 +106,7 @@ impl Server {
                     client,
                     builder: builder.clone(),
                     router: self.router.clone(),
+                    reroute: self.reroute,
                     idle: self.idle,
                     closing: closing.clone(),
                 };
@@ -160,23 +163,26 @@ struct Serving {
     client: Client,
     builder: Builder<TokioExecutor>,
     router: Router,
+    reroute: fn(&mut Request<Body>),
     idle: Duration,
     closing: CancellationToken,
 }
 
-/// Part of a path that is followed by the path of a file in a session.
-const SESSION_FILES: &str = "/files/";
-
 /// Removes slashes at the end of a path, because no two paths of the API differ only in them. Slashes
-/// in the path of a session's file are encoded, so that it is one part of the whole path.
+/// in the path of a session's file are encoded, so that it is one part of the whole path. A path for a
+/// session's server stays as it is.
 fn normalize(uri: &mut Uri) {
     let path = uri.path();
-    let mut short = Cow::Borrowed(path.trim_end_matches('/'));
-    if short.starts_with("/v1/sessions/")
-        && let Some((session, file)) = short.split_once(SESSION_FILES)
-        && file.contains('/')
-    {
-        short = format!("{session}{SESSION_FILES}{}", file.replace('/', "%2F")).into();
+    let trimmed = path.trim_end_matches('/');
+    let mut short = Cow::Borrowed(trimmed);
+    if let Some(rest) = trimmed.strip_prefix("/v1/sessions/") {
+        match Vec::from_iter(rest.splitn(3, '/'))[..] {
+            [_, "ports", _] => return,
+            [id, base @ ("files" | "root"), file] => {
+                short = format!("/v1/sessions/{id}/{base}/{}", file.replace('/', "%2F")).into();
+            }
+            _ => {}
+        }
     }
     if short.is_empty() || short == path {
         return;
@@ -201,6 +207,7 @@ impl Serving {
             let under_way = activity.begins();
             let mut request = request.map(Body::new);
             request.extensions_mut().insert(ConnectInfo(self.client));
+            (self.reroute)(&mut request);
             normalize(request.uri_mut());
             let mut router = self.router.clone();
             let may_be_last = request.version() < Version::HTTP_2;
@@ -406,6 +413,7 @@ mod tests {
         let admission = AdmissionControl::new(BOUNDS);
         let server = Server {
             clients: Clients::new(listener, admission, Metrics::default(), false),
+            reroute: |_| {},
             router: Router::new().route("/", axum::routing::get(|| async { "here" })),
             certificate: None,
             idle: Duration::from_secs(600),

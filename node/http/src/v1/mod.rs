@@ -1,6 +1,7 @@
 //! Handlers of Quorun's own API. Each parses a request, calls the engine, and renders the result.
 
 pub(crate) mod cluster;
+pub(crate) mod environments;
 pub mod files;
 pub mod jobs;
 pub mod languages;

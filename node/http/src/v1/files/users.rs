@@ -11,6 +11,7 @@ use crate::error::{ApiError, ErrorType};
 pub fn show(users: &FileUsers) -> Vec<api::FileUser> {
     let shown = users.found.iter().map(|user| {
         let (kind, id, job) = match user {
+            FileUser::Environment(name) => (FileUserKind::Environment, name.clone(), None),
             FileUser::Problem(name) => (FileUserKind::Problem, name.clone(), None),
             FileUser::Job(id) => (FileUserKind::Job, id.to_string(), None),
             FileUser::Rejudging(id) => (FileUserKind::Rejudging, id.to_string(), None),

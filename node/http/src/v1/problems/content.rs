@@ -61,6 +61,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         setup,
         share_process,
         limits: LimitsRequest {
+            disk_mb: None,
             cpu_ms: *cpu_ms,
             wall_ms: *wall_ms,
             memory_kb: *memory_kb,

@@ -4,12 +4,25 @@ use axum::body::Body;
 use axum::extract::FromRequestParts;
 use http::HeaderMap;
 use http::request::Parts;
-use quorun_engine::sessions::{Sessions, User};
+use quorun_engine::jobs;
+use quorun_engine::sessions::{Sessions, User, is_chain};
+use quorun_ledger::session::Session;
 use serde::de::DeserializeOwned;
 
 use crate::app::App;
 use crate::error::ApiError;
 use crate::request::{Requester, body};
+
+/// Memory for the bytes that a machine may send before the client has taken them.
+pub(super) const STREAM_MEMORY: u64 = 512 << 10;
+
+/// Rejects a call that needs a machine while the session has the form that older nodes know.
+pub(super) fn require_machine(session: &Session) -> Result<(), ApiError> {
+    if is_chain(session) {
+        return Err(jobs::Error::OlderNodes.into());
+    }
+    Ok(())
+}
 
 /// Extractor for the sender of a request, with the service that has its sessions.
 #[derive(Clone)]
@@ -39,6 +52,11 @@ impl FromRequestParts<App> for SessionClient {
 }
 
 impl SessionClient {
+    /// Returns a session that the sender reaches. The read is linearizable.
+    pub(super) async fn session(&self, id: &str) -> Result<Session, ApiError> {
+        Ok(self.sessions.get(&self.user.principal, id).await?)
+    }
+
     /// Reads a JSON body, which may be empty.
     pub async fn read<T: DeserializeOwned>(
         &self,

@@ -41,8 +41,11 @@ pub async fn diff(
     let _waits = client.requester.waiting_slot()?;
     let sessions = &client.sessions;
     let session = sessions.get(&client.user.principal, &path(id)?).await?;
-    let to = to.unwrap_or(session.last_run);
-    let from = from.or_else(|| to.checked_sub(1));
+    let to = to.unwrap_or(sessions.settled_run(&session, session.last_run).await?);
+    let from = match (from, to) {
+        (None, 1..) => Some(sessions.settled_run(&session, to - 1).await?),
+        _ => from,
+    };
     let changes = sessions.changes(&session, from, to, &|_| true).await?;
     let changes = changes.into_iter().filter_map(render).collect();
     Ok(Json(SessionDiff { changes, from, to }))

@@ -1,22 +1,26 @@
-//! `/v1/sessions/{id}/files`: the files of a session, between its runs.
+//! `/v1/sessions/{id}/files`: the files in a session's home folder.
 
 use axum::body::Body;
-use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use axum::response::{IntoResponse, Response};
-use http::{HeaderMap, StatusCode, header};
-use quorun_api::session::{SessionFile, SessionFiles};
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::{HeaderMap, StatusCode};
+use quorun_api::session::{PathEntries, SessionFile, SessionFiles};
 use quorun_engine::sessions::Entry;
 
+use super::paths::{self, Base, PathCall};
 use super::{Parts, SessionClient, parts};
+use crate::app::App;
 use crate::error::ApiError;
 use crate::render::json::Json;
 use crate::render::values;
 use crate::request::path_parameters::path;
+use crate::request::query::RawQuery;
 
 /// List the files of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/files", operation_id = "list_session_files", tag = "sessions",
+    description = "The regular files that it has written into its home folder, as of its last checkpoint.",
     params(("id" = String, Path, format = Uuid, description = "The session")),
     responses((status = 200, description = "The files", body = SessionFiles, example = json!({ "files": [
         { "modified_at": "2026-01-01T00:00:00.000Z", "path": "data.csv", "size": 8 }] }))),
@@ -46,73 +50,73 @@ pub async fn list_files(
 /// Get a file of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/files/{path}", operation_id = "get_session_file", tag = "sessions",
+    description = "As it is now, also while commands run.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path of the file"),
+        ("path" = String, Path, description = "Path below the home folder"),
+        ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
+        ("depth" = Option<u32>, Query, description = "Asks for descriptions instead of the content: 0 for the path itself, or so many levels of a folder"),
     ),
-    responses((status = 200, description = "Its content", body = String, content_type = "application/octet-stream")),
-    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "session-busy", "no-quorum", "node-failing"]))),
+    responses((status = 200, description = "Its content, or with `depth` the descriptions", content(
+        (String = "application/octet-stream"),
+        (PathEntries = "application/json", example = json!(paths::example())),
+    ))),
+    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
-pub async fn get_file(client: SessionClient, of: Parts) -> Result<Response, ApiError> {
-    let (id, path) = parts(of)?;
-    send(&client, &id, &path).await
-}
-
-/// Returns a response with the content of a file of a session.
-pub async fn send(client: &SessionClient, id: &str, path: &str) -> Result<Response, ApiError> {
-    let (archive, file) = client
-        .sessions
-        .file(&client.user.principal, id, path)
-        .await?;
-    let about = [
-        (header::CONTENT_TYPE, "application/octet-stream"),
-        (header::CONTENT_LENGTH, &file.size.to_string()),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
-    Ok((about, Body::from_stream(archive.stream(file))).into_response())
+pub async fn get_file(
+    client: SessionClient,
+    of: Parts,
+    query: RawQuery,
+) -> Result<Response, ApiError> {
+    let call = PathCall::new(client, Base::Home, parts(of)?, query).await?;
+    call.get(None).await
 }
 
 /// Write a file of a session
 #[utoipa::path(
     put, path = "/v1/sessions/{id}/files/{path}", operation_id = "put_session_file", tag = "sessions",
-    description = "After the run that is under way. The content can be as large as a JSON body, 20 MiB by default. For a larger one, store a file and name its `sha256` in the `files` of a run.",
+    description = "Makes the folders above it too. This is a run, which waits for no other. The content is streamed, and can be as large as a stored file.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path of the file"),
+        ("path" = String, Path, description = "Path below the home folder"),
+        ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
+        ("mode" = Option<String>, Query, description = "Permissions of a file in octal digits; by default a file that exists keeps its own"),
+        ("type" = Option<String>, Query, description = "`folder` makes a folder, unless there is one"),
+        ("target" = Option<String>, Query, description = "Makes a symbolic link with this target"),
     ),
     request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses((status = 204, description = "Written")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["form-body", "file-not-stored", "unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn put_file(
+    State(app): State<App>,
     client: SessionClient,
     of: Parts,
+    query: RawQuery,
     headers: HeaderMap,
     body: Body,
 ) -> Result<StatusCode, ApiError> {
-    let (id, path) = parts(of)?;
-    client.sessions.find(&client.user.principal, &id).await?;
-    let (_admission, content) = client.requester.admit_bytes(&headers, body, false).await?;
-    client
-        .sessions
-        .write_file(&client.user, &id, &path, content)
-        .await?;
-    Ok(StatusCode::NO_CONTENT)
+    let call = PathCall::new(client, Base::Home, parts(of)?, query).await?;
+    call.put(&app, &headers, body).await
 }
 
 /// Remove a file of a session
 #[utoipa::path(
     delete, path = "/v1/sessions/{id}/files/{path}", operation_id = "remove_session_file", tag = "sessions",
-    description = "Or a folder with all that is in it.",
+    description = "Or a folder with all that is in it. This is a run, which waits for no other.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("path" = String, Path, description = "Path of the file"),
+        ("path" = String, Path, description = "Path below the home folder"),
+        ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
     ),
     responses((status = 204, description = "It is not there any more")),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
-pub async fn remove_file(client: SessionClient, of: Parts) -> Result<StatusCode, ApiError> {
-    let (id, path) = parts(of)?;
-    client.sessions.remove_file(&client.user, &id, path).await?;
-    Ok(StatusCode::NO_CONTENT)
+pub async fn remove_file(
+    client: SessionClient,
+    of: Parts,
+    query: RawQuery,
+) -> Result<StatusCode, ApiError> {
+    let call = PathCall::new(client, Base::Home, parts(of)?, query).await?;
+    call.remove().await
 }

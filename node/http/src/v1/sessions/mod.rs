@@ -1,9 +1,15 @@
-//! `/v1/sessions`: sandboxes that keep files and variables between runs.
+//! `/v1/sessions`: machines that keep their disk and their variables between runs.
 
 mod client;
+mod content;
 pub(crate) mod diff;
 pub(crate) mod download;
-pub mod files;
+pub(crate) mod files;
+pub(crate) mod output;
+mod paths;
+pub mod ports;
+pub(crate) mod processes;
+pub(crate) mod root;
 
 use std::time::Instant;
 
@@ -13,10 +19,12 @@ use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode, header};
 use quorun_api::session::{
-    PointRequest, RewindRequest, RunRequest, Session, SessionList, SessionRequest, SessionRun,
+    ChangeRequest, PointRequest, RewindRequest, RunRequest, Session, SessionList, SessionRequest,
+    SessionRun, SessionState,
 };
 use quorun_api::submission::FilesRequest;
 use quorun_engine::jobs::Details;
+use quorun_engine::limits::MIN_RETENTION;
 use quorun_engine::sessions::{self, Run, Sessions, Step, session_limits};
 use quorun_engine::submission::DraftFile;
 use quorun_ledger::JobState;
@@ -38,7 +46,7 @@ const MAX_LISTED: usize = 100;
 
 type Parts = Result<Path<(String, String)>, PathRejection>;
 
-fn parts(parsed: Parts) -> Result<(String, String), ApiError> {
+pub(super) fn parts(parsed: Parts) -> Result<(String, String), ApiError> {
     parsed.map(|Path(parts)| parts).map_err(|error| {
         let text = format!("a part of the path cannot be read: {}", error.body_text());
         ApiError::new(ErrorType::MalformedPath, text).with("field", "path")
@@ -50,15 +58,27 @@ async fn render_session(
     sessions: &Sessions,
     session: record::Session,
 ) -> Result<Session, ApiError> {
+    let node = sessions.home(&session).await?;
     Ok(Session {
         created_at: values::time(session.created_ms()),
         expires_at: sessions.expires_ms(&session).await?.map(values::time),
+        environment: session.settings.environment,
         id: session.id,
+        idle_s: session.settings.idle_s,
+        image: session.settings.image,
         job: render::job::id(session.last_job),
         language: session.settings.language,
+        network: session.settings.network,
+        node,
         owner: session.owner,
+        root: session.settings.root,
         run: session.last_run,
+        state: node.map_or(SessionState::Parked, |_| SessionState::Live),
         ttl_s: session.settings.retention_ms / 1000,
+        user: session
+            .settings
+            .user
+            .unwrap_or_else(|| sessions::USER.to_owned()),
     })
 }
 
@@ -73,6 +93,7 @@ pub async fn render_run(
         error: report.error,
         job: render::job::details(details),
         not_saved: report.not_saved,
+        pid: report.pid,
         restored: report.restored,
         value: report.value,
         results: report.results,
@@ -95,6 +116,14 @@ fn example() -> Session {
         owner: Some("agent".to_owned()),
         run: 0,
         ttl_s: 86_400,
+        environment: None,
+        idle_s: 600,
+        image: None,
+        network: Vec::new(),
+        node: Some(2),
+        root: false,
+        state: SessionState::Live,
+        user: sessions::USER.to_owned(),
     }
 }
 
@@ -112,14 +141,14 @@ fn example_of_run() -> SessionRun {
 /// Create a session
 #[utoipa::path(
     post, path = "/v1/sessions", operation_id = "create_session", tag = "sessions",
-    description = "A session keeps files and variables between runs. They survive whatever single node dies.",
+    description = "A session is a small machine. Once a run is answered, its whole file system and its saved variables survive whatever single node dies.",
     params(
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
             description = "Makes a retry safe; printable ASCII"),
     ),
     request_body(content = Option<SessionRequest>, example = json!({ "language": "python", "files": [{ "name": "data.csv", "content": "a,b\n1,2\n" }] })),
     responses((status = 201, description = "Created", body = Session, headers(("Location" = String, description = "Where the session is")), example = json!(example()))),
-    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-file", "too-many-sessions", "older-nodes", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+    extensions(("x-problems" = json!(["idempotency-conflict", "unknown-environment", "unknown-file", "too-many-sessions", "older-nodes", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
 )]
 pub async fn create(
     client: SessionClient,
@@ -134,6 +163,9 @@ pub async fn create(
             .language
             .map_or(default.language, |name| name.to_lowercase()),
         image: request.image,
+        user: request.user,
+        cwd: request.cwd,
+        start: request.start.map(|start| start.0).unwrap_or_default(),
         limits: session_limits(&request.limits),
         env: request.env.0,
         network: request.network.0,
@@ -149,10 +181,23 @@ pub async fn create(
         key,
         ..Step::default()
     };
-    let session = client
-        .sessions
-        .create(&client.user, settings, first)
-        .await?;
+    let session = match &request.environment {
+        Some(name) => {
+            let environments = client.sessions.environments();
+            let point = environments
+                .starting_point(&client.user.principal, name)
+                .await?;
+            environments
+                .create_session(&client.user, point, settings, first)
+                .await?
+        }
+        None => {
+            client
+                .sessions
+                .create(&client.user, settings, first)
+                .await?
+        }
+    };
     created(&client.sessions, session).await
 }
 
@@ -209,10 +254,43 @@ pub async fn get(
     Ok(Json(render_session(&client.sessions, session).await?))
 }
 
+/// Change a session
+#[utoipa::path(
+    patch, path = "/v1/sessions/{id}", operation_id = "change_session", tag = "sessions",
+    description = "Its processes go on, and its `ttl_s` begins anew; a shorter one applies from the next run on. This is not a run.",
+    params(("id" = String, Path, format = Uuid, description = "The session")),
+    request_body(content = Option<ChangeRequest>, example = json!({ "network": [], "ttl_s": 3600 })),
+    responses((status = 200, description = "The session", body = Session, example = json!(example()))),
+    extensions(("x-problems" = json!(["unknown-session", "session-busy", "older-nodes", "file-quota", "no-quorum", "unconfirmed", "node-failing"]))),
+)]
+pub async fn change(
+    client: SessionClient,
+    id: Result<Path<String>, PathRejection>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Session>, ApiError> {
+    let request: ChangeRequest = client.read(&headers, body).await?;
+    let id = path(id)?;
+    client::require_machine(&client.session(&id).await?)?;
+    let edit = |settings: &mut SessionSettings| {
+        if let Some(hosts) = &request.network {
+            settings.network.clone_from(&hosts.0);
+        }
+        if let Some(ttl_s) = request.ttl_s {
+            settings.retention_ms = ttl_s.max(MIN_RETENTION.as_secs()).saturating_mul(1000);
+        }
+        settings.idle_s = request.idle_s.unwrap_or(settings.idle_s);
+    };
+    client.sessions.change(&client.user, &id, &edit).await?;
+    // Its new expiry is in the ledger.
+    let session = client.session(&id).await?;
+    Ok(Json(render_session(&client.sessions, session).await?))
+}
+
 /// Remove a session
 #[utoipa::path(
     delete, path = "/v1/sessions/{id}", operation_id = "remove_session", tag = "sessions",
-    description = "With all its runs. One that is under way is cancelled.",
+    description = "With all its runs and processes. Runs that are under way are cancelled.",
     params(("id" = String, Path, format = Uuid, description = "The session")),
     responses((status = 204, description = "Removed")),
     extensions(("x-problems" = json!(["unknown-session", "older-nodes", "no-quorum", "unconfirmed", "node-failing"]))),
@@ -231,7 +309,7 @@ pub async fn remove(
 /// Interrupt a run
 #[utoipa::path(
     post, path = "/v1/sessions/{id}/interrupt", operation_id = "interrupt_session", tag = "sessions",
-    description = "Sends SIGINT to the run that is under way, if there is one. Its files and variables so far are kept. A run that is still queued, or has not ended 5 s later, is cancelled and changes nothing.",
+    description = "Sends SIGINT to the last run, and to all others that are not in the background. Their files and variables so far are kept. A run that is still queued, or has not ended 5 s later, is cancelled.",
     params(("id" = String, Path, format = Uuid, description = "The session")),
     responses((status = 200, description = "The last run, which has ended", body = SessionRun, example = json!(example_of_run()))),
     extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),
@@ -249,10 +327,10 @@ pub async fn interrupt(
     ))
 }
 
-/// Run code in a session
+/// Run code or a command in a session
 #[utoipa::path(
     post, path = "/v1/sessions/{id}/runs", operation_id = "run_in_session", tag = "sessions",
-    description = "Runs follow one another: a request waits for the run before it. Each is a job, so its output can be followed while it runs, and it can be cancelled. If a node dies, the run is repeated with the files and variables that it began with.",
+    description = "Code waits for the code before it, and commands run side by side. Each run is a job, so clients can follow its output, attach to it and cancel it. If a node dies, the run is repeated from the last checkpoint, unless it is in the background.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("wait" = Option<f64>, Query, minimum = 0, description = "Wait so many seconds for the end of the run; 300 if not said"),
@@ -262,10 +340,10 @@ pub async fn interrupt(
     request_body(content = RunRequest, example = json!({ "code": "x = 6 * 7\nx" })),
     responses(
         (status = 200, description = "The run has ended", body = SessionRun, example = json!(example_of_run())),
-        (status = 202, description = "The time is up, and the run goes on", body = SessionRun, example = json!(example_of_run())),
+        (status = 202, description = "The run goes on: it is in the background, or the time is up", body = SessionRun, example = json!(example_of_run())),
     ),
     extensions(("x-problems" = json!([
-        "unknown-session", "session-busy", "idempotency-conflict", "unknown-file", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "unknown-session", "session-busy", "machine-failed", "older-nodes", "idempotency-conflict", "unknown-file", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn run_code(
@@ -300,17 +378,30 @@ pub async fn run_code(
         files: draft_files(request.files)?,
         limits: request.limits,
         key,
-        once: request.repeat == Some(false),
+        once: !request.repeat.unwrap_or(!request.background),
+        background: request.background,
+        user: request.user,
+        interactive: request.interactive,
+        terminal: request.terminal,
         ..Step::default()
     };
     let deadline = wait.map_or_else(sessions::deadline, |wait| Instant::now() + wait);
     let run = sessions.run(&client.user, &id, step, deadline).await?;
+    let (mut pid, mut deadline) = (None, deadline);
+    if request.background {
+        pid = sessions
+            .pid(&sessions.find(&client.user.principal, &id).await?, run)
+            .await?;
+        deadline = wait.map_or_else(Instant::now, |_| deadline);
+    }
     let details = sessions.wait(run, deadline).await?;
     let status = match details.job.state {
         JobState::Finished => StatusCode::OK,
         JobState::Queued | JobState::Running => StatusCode::ACCEPTED,
     };
-    Ok((status, Json(render_run(sessions, run, &details).await?)).into_response())
+    let mut rendered = render_run(sessions, run, &details).await?;
+    rendered.pid = rendered.pid.or(pid);
+    Ok((status, Json(rendered)).into_response())
 }
 
 /// Get a run
@@ -326,17 +417,34 @@ pub async fn run_code(
 )]
 pub async fn get_run(client: SessionClient, of: Parts) -> Result<Json<SessionRun>, ApiError> {
     let sessions = &client.sessions;
-    let (id, run) = parts(of)?;
-    let session = sessions.get(&client.user.principal, &id).await?;
-    let number = run.parse::<u32>();
-    let number = number.map_err(|_| ApiError::no_such("run", &run, "the number of a run"))?;
-    let run = sessions.run_of(&session, "run", number).await?;
+    let run = named_run(&client, of).await?;
     let mut rendered = render_run(sessions, run, &sessions.details(run).await?).await?;
     let source = sessions.source(run).await?;
-    let language = source.command.as_ref().map(|_| "bash".to_owned());
+    let command = source.command.or_else(|| command_line(&source.argv));
+    let language = command.as_ref().map(|_| "bash".to_owned());
     rendered.job.language = language.unwrap_or(source.language);
-    rendered.job.source = source.code.or(source.command);
+    rendered.job.source = source.code.or(command);
     Ok(Json(rendered))
+}
+
+/// Returns the run that a path names.
+async fn named_run(client: &SessionClient, of: Parts) -> Result<Run, ApiError> {
+    let (id, run) = parts(of)?;
+    let session = client.session(&id).await?;
+    let number = run.parse::<u32>();
+    let number = number.map_err(|_| ApiError::no_such("run", &run, "the number of a run"))?;
+    Ok(client.sessions.run_of(&session, "run", number).await?)
+}
+
+/// Returns a program with its arguments as a command for Bash.
+fn command_line(argv: &[String]) -> Option<String> {
+    let words: Vec<&str> = argv.iter().map(String::as_str).collect();
+    match words[..] {
+        [] => None,
+        // E2B's clients wrap each command in this way.
+        ["/bin/bash", "-l", "-c", command] => Some(command.to_owned()),
+        _ => shlex::Quoter::new().allow_nul(true).join(words).ok(),
+    }
 }
 
 /// Copy a session

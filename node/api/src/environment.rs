@@ -1,0 +1,146 @@
+//! Environments: named starting points for sessions.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+use super::bounded::{BoundedMap, BoundedVec};
+use super::submission::{FilesRequest, HostsRequest, LimitsRequest, MAX_ENV};
+
+/// Maximum number of steps of a build.
+pub const MAX_STEPS: usize = 128;
+
+/// A version of an environment to build. It begins with at most one of `image`, `environment`,
+/// `dockerfile` and `session`.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schema(as = NewEnvironment)]
+pub struct EnvironmentRequest {
+    /// Image to begin with, as for a session.
+    pub image: Option<String>,
+    /// Environment to begin with.
+    pub environment: Option<String>,
+    /// Text of a Dockerfile with one stage. `steps` follow its instructions.
+    pub dockerfile: Option<String>,
+    /// Values for its `ARG`.
+    #[schema(value_type = Option<BTreeMap<String, String>>)]
+    pub args: Option<BoundedMap<String, MAX_ENV>>,
+    /// Session whose files, variables and settings to take. Only `run` can be combined with it.
+    pub session: Option<Uuid>,
+    /// Run after which to take them, if not as they are now.
+    pub run: Option<u32>,
+    #[schema(value_type = Option<Vec<StepRequest>>, max_items = 128)]
+    pub steps: Option<BoundedVec<StepRequest, MAX_STEPS>>,
+    /// Files that steps can copy.
+    #[schema(value_type = Option<Vec<super::submission::FileRequest>>, max_items = 100)]
+    pub files: Option<FilesRequest>,
+    /// SHA-256 of a stored tar archive with more such files. It may be compressed with gzip.
+    #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
+    pub context: Option<String>,
+    /// Commands that start in the background with each session.
+    #[schema(value_type = Option<Vec<String>>, max_items = 16)]
+    pub start: Option<BoundedVec<String, 16>>,
+    /// Command that a new session repeats until it succeeds, for up to two minutes.
+    pub ready: Option<String>,
+    /// Hosts that the steps can reach; by default those of `--session-network`.
+    #[schema(value_type = Option<Vec<String>>)]
+    pub network: Option<HostsRequest>,
+    /// Limits of each step. Sessions inherit `memory_kb` and `disk_mb`.
+    #[serde(deserialize_with = "super::object::read")]
+    pub limits: LimitsRequest,
+    /// With `false`, cached steps run again.
+    pub cache: Option<bool>,
+}
+
+/// A step, with one of `run`, `copy`, `env` and `workdir`, or with `user` alone.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schema(as = BuildStep)]
+pub struct StepRequest {
+    /// Command to run.
+    pub run: Option<String>,
+    /// Path among the files of the build, with wildcards. A folder stands for what is in it.
+    pub copy: Option<String>,
+    /// Destination of `copy`; by default the current folder.
+    pub to: Option<String>,
+    /// Mode of the copies, such as `755`.
+    pub mode: Option<String>,
+    /// Variables for later steps and for sessions.
+    #[schema(value_type = Option<BTreeMap<String, String>>)]
+    pub env: Option<BoundedMap<String, MAX_ENV>>,
+    /// Folder for later steps and for sessions. It is created.
+    pub workdir: Option<String>,
+    /// User of this `run` or `copy`. Alone, it is the user of later steps and of sessions.
+    pub user: Option<String>,
+}
+
+/// A named starting point for sessions.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct Environment {
+    /// Its builds, newest first, without their logs.
+    pub builds: Vec<Build>,
+    /// Its name; `OWNER/NAME` if it is another owner's.
+    pub name: String,
+    /// Builds with which sessions can begin, by tag.
+    pub tags: BTreeMap<String, Uuid>,
+}
+
+/// A page of a list of environments.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct EnvironmentList {
+    pub environments: Vec<Environment>,
+    /// Cursor of the next page; null on the last one.
+    #[schema(required = true)]
+    pub next_cursor: Option<String>,
+}
+
+/// An attempt to make a version of an environment.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct Build {
+    #[schema(format = DateTime)]
+    pub changed_at: String,
+    /// Cause of its failure.
+    #[schema(required = true)]
+    pub error: Option<String>,
+    pub id: Uuid,
+    /// Job of the step that runs now, whose output can be followed.
+    #[schema(required = true)]
+    pub job: Option<Uuid>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<Vec<LogEntry>>,
+    pub state: BuildState,
+}
+
+/// Progress of a build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum BuildState {
+    Building,
+    Ready,
+    Failed,
+}
+
+/// Entry of a build's log.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+#[schema(as = BuildLogEntry)]
+pub struct LogEntry {
+    pub kind: LogKind,
+    /// Number of its step, from 1.
+    #[schema(required = true)]
+    pub step: Option<u32>,
+    pub text: String,
+}
+
+/// Subject of an entry: a step that begins or is cached, what it has printed, or a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = BuildLogKind)]
+pub enum LogKind {
+    Step,
+    Cached,
+    Stdout,
+    Stderr,
+    Warning,
+}

@@ -1,0 +1,110 @@
+//! `/v1/sessions/{id}/root`: the whole file system of a session.
+
+use axum::body::Body;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::{HeaderMap, StatusCode};
+use quorun_api::session::PathEntries;
+
+use super::paths::{self, Base, PathCall};
+use super::{Parts, SessionClient, parts};
+use crate::app::App;
+use crate::error::ApiError;
+use crate::request::path_parameters::path;
+use crate::request::query::RawQuery;
+
+/// List the root folder of a session
+#[utoipa::path(
+    get, path = "/v1/sessions/{id}/root", operation_id = "list_session_root", tag = "sessions",
+    description = "A parked session is restored first.",
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
+        ("depth" = Option<u32>, Query, description = "Number of levels, 1 by default; 0 for the folder itself"),
+    ),
+    responses((status = 200, description = "The paths", body = PathEntries, example = json!(paths::example()))),
+    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+)]
+pub async fn list(
+    client: SessionClient,
+    id: Result<Path<String>, PathRejection>,
+    query: RawQuery,
+) -> Result<Response, ApiError> {
+    let call = PathCall::new(client, Base::Root, (path(id)?, String::new()), query).await?;
+    call.get(Some(1)).await
+}
+
+/// Get any file of a session
+#[utoipa::path(
+    get, path = "/v1/sessions/{id}/root/{path}", operation_id = "get_session_path", tag = "sessions",
+    description = "As it is now, also while commands run.",
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("path" = String, Path, description = "Path below `/`"),
+        ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
+        ("depth" = Option<u32>, Query, description = "Asks for descriptions instead of the content: 0 for the path itself, or so many levels of a folder"),
+    ),
+    responses((status = 200, description = "Its content, or with `depth` the descriptions", content(
+        (String = "application/octet-stream"),
+        (PathEntries = "application/json", example = json!(paths::example())),
+    ))),
+    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+)]
+pub async fn get_path(
+    client: SessionClient,
+    of: Parts,
+    query: RawQuery,
+) -> Result<Response, ApiError> {
+    let call = PathCall::new(client, Base::Root, parts(of)?, query).await?;
+    call.get(None).await
+}
+
+/// Write any file of a session
+#[utoipa::path(
+    put, path = "/v1/sessions/{id}/root/{path}", operation_id = "put_session_path", tag = "sessions",
+    description = "Makes the folders above it too. This is a run, which waits for no other. The content is streamed, and can be as large as a stored file.",
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("path" = String, Path, description = "Path below `/`"),
+        ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
+        ("mode" = Option<String>, Query, description = "Permissions of a file in octal digits; by default a file that exists keeps its own"),
+        ("type" = Option<String>, Query, description = "`folder` makes a folder, unless there is one"),
+        ("target" = Option<String>, Query, description = "Makes a symbolic link with this target"),
+    ),
+    request_body(content = Option<String>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
+    responses((status = 204, description = "Written")),
+    extensions(("x-problems" = json!(["form-body", "file-not-stored", "unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+)]
+pub async fn put_path(
+    State(app): State<App>,
+    client: SessionClient,
+    of: Parts,
+    query: RawQuery,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<StatusCode, ApiError> {
+    let call = PathCall::new(client, Base::Root, parts(of)?, query).await?;
+    call.put(&app, &headers, body).await
+}
+
+/// Remove any file of a session
+#[utoipa::path(
+    delete, path = "/v1/sessions/{id}/root/{path}", operation_id = "remove_session_path", tag = "sessions",
+    description = "Or a folder with all that is in it. This is a run, which waits for no other.",
+    params(
+        ("id" = String, Path, format = Uuid, description = "The session"),
+        ("path" = String, Path, description = "Path below `/`"),
+        ("user" = Option<String>, Query, description = "User whose permissions apply; by default that of the session"),
+    ),
+    responses((status = 204, description = "It is not there any more")),
+    extensions(("x-problems" = json!(["unknown-session", "unknown-session-file", "permission-denied", "wrong-path-type", "machine-failed", "older-nodes", "session-busy", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing", "attempts-lost"]))),
+)]
+pub async fn remove_path(
+    client: SessionClient,
+    of: Parts,
+    query: RawQuery,
+) -> Result<StatusCode, ApiError> {
+    let call = PathCall::new(client, Base::Root, parts(of)?, query).await?;
+    call.remove().await
+}
