@@ -1,32 +1,29 @@
-//! Paths in the folder of a session, as clients and models write them.
+//! Paths of a session, as clients and models write them.
 
-/// Home folder of a sandbox in E2B, which is the folder of the session here.
-pub const HOME: &str = "/home/user";
-/// Other names of that folder.
-const SAME: [&str; 3] = [HOME, "/box", "~"];
+pub use quorun_engine::sessions::HOME;
 
-/// Returns a path in the folder of the session, or `None` if it is elsewhere.
-pub fn local(path: &str) -> Option<String> {
-    let below = SAME.iter().find_map(|folder| {
-        let rest = path.strip_prefix(*folder)?;
+/// Returns a path from the root, without `.` and `..`. A relative one is below the home folder.
+pub fn absolute(path: &str) -> String {
+    let below = ["/box", "~"].iter().find_map(|home| {
+        let rest = path.strip_prefix(*home)?;
         (rest.is_empty() || rest.starts_with('/')).then_some(rest)
     });
-    let rest = match below {
-        Some(rest) => rest,
-        None if path.starts_with('/') => return None,
-        None => path,
+    let base = if below.is_none() && path.starts_with('/') {
+        ""
+    } else {
+        HOME
     };
     let mut parts = Vec::new();
-    for part in rest.split('/') {
+    for part in base.split('/').chain(below.unwrap_or(path).split('/')) {
         match part {
             "" | "." => {}
             ".." => {
-                parts.pop()?;
+                parts.pop();
             }
             part => parts.push(part),
         }
     }
-    Some(parts.join("/"))
+    format!("/{}", parts.join("/"))
 }
 
 #[cfg(test)]
@@ -34,21 +31,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_below_home_are_local() {
-        for (path, own) in [
-            ("a.txt", Some("a.txt")),
-            ("./a//b/../c", Some("a/c")),
-            ("/home/user/a", Some("a")),
-            ("/home/user", Some("")),
-            ("/home/users", None),
-            ("~/a", Some("a")),
-            ("~a", Some("~a")),
-            ("/box/a", Some("a")),
-            ("/tmp/a", None),
-            ("../a", None),
-            ("/home/user/../x", None),
+    fn paths_begin_at_home() {
+        for (path, expected) in [
+            ("", HOME),
+            ("./a//b/../c/", "/home/user/a/c"),
+            ("~/a", "/home/user/a"),
+            ("~a", "/home/user/~a"),
+            ("/box/a", "/home/user/a"),
+            ("/boxes", "/boxes"),
+            ("../a", "/home/a"),
+            ("/..", "/"),
         ] {
-            assert_eq!(local(path).as_deref(), own, "{path}");
+            assert_eq!(absolute(path), expected, "{path}");
         }
     }
 }

@@ -30,7 +30,7 @@ mod sandboxfusion;
 use axum::extract::{MatchedPath, Request};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use axum::routing::post;
+use axum::routing::{any, post};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
@@ -40,6 +40,7 @@ use quorun_http::render::json::Json;
 use quorun_http::{NeededRole, OtherApis, RouteLabel};
 
 pub use callback_body::delivered as callback_body;
+pub use e2b::ports::reroute;
 
 /// An API of another system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +88,7 @@ impl Api {
             "judge0" => Some(Self::Judge0),
             "jobe" => Some(Self::Jobe),
             "e2b" => Some(Self::E2b),
+            "files" => (path == "/files").then_some(Self::E2b),
             "run_code" | "run_jupyter" => Some(Self::SandboxFusion),
             "v1" => (path == "/v1/ping").then_some(Self::SandboxFusion),
             "api" => (parts.next() == Some("v2")).then_some(Self::Piston),
@@ -125,6 +127,7 @@ pub fn apis() -> OtherApis {
         .merge(sandboxfusion::routes())
         .merge(jobe::routes())
         .merge(e2b::routes())
+        .route(e2b::ports::ROUTE, any(e2b::ports::serve))
         .route(MCP, post(mcp::serve));
     OtherApis {
         routes,
@@ -138,6 +141,8 @@ fn role(method: &Method, route: &str) -> Option<Role> {
     Some(match route {
         // The messages of the WebSocket run programs.
         MCP | "/api/v2/connect" | "/api/v2/piston/connect" => Role::Submit,
+        // Any request can make a sandbox's server act.
+        e2b::ports::ROUTE => Role::Submit,
         "/authenticate" | "/authorize" | "/judge0/authenticate" | "/judge0/authorize" => Role::Read,
         _ if Api::of(route).is_none() => return None,
         _ if matches!(*method, Method::GET | Method::HEAD) => Role::Read,
@@ -162,6 +167,10 @@ async fn adapt(mut request: Request, next: Next) -> Response {
         return next.run(request).await;
     };
     let uri = request.uri().clone();
+    if api == Api::E2b {
+        let account = e2b::Account::of(request.headers());
+        request.extensions_mut().insert(account);
+    }
     take_token(api, &uri, request.headers_mut());
     let form = Form {
         path: uri.path(),

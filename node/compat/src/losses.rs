@@ -2,7 +2,8 @@
 
 use quorun_api::session::Restored;
 use quorun_engine::jobs::Details;
-use quorun_engine::sessions::RunReport;
+use quorun_engine::sessions::{Error, RunReport, Sessions};
+use quorun_executor::Stream;
 
 /// Kind of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +31,29 @@ pub fn of(kind: Kind, report: &RunReport, details: &Details) -> Vec<String> {
     ] {
         notes.extend(is_cut.then(|| format!("{name} was cut after {kept} bytes")));
     }
-    let not_saved = report.not_saved.as_ref();
-    notes.extend(not_saved.map(|why| format!("files and variables are as before: {why}")));
+    let has_checkpoint = output
+        .saved
+        .as_ref()
+        .is_some_and(|saved| saved.failure.is_none());
+    notes.extend(report.not_saved.iter().map(|why| match has_checkpoint {
+        true => why.clone(),
+        false => format!("files and variables are as before: {why}"),
+    }));
     notes
+}
+
+/// Gives a run that has ended all the output that is kept of it. If even that is cut, its stderr says so.
+pub async fn restore_output(sessions: &Sessions, details: &mut Details) -> Result<(), Error> {
+    for stream in Stream::ALL {
+        let whole = sessions.output(details, stream).await?;
+        let output = &mut details.output;
+        let (kept, is_cut) = match stream {
+            Stream::Stdout => (&mut output.stdout, &mut output.stdout_truncated),
+            Stream::Stderr => (&mut output.stderr, &mut output.stderr_truncated),
+        };
+        if whole.len() > kept.len() {
+            (*kept, *is_cut) = (whole, false);
+        }
+    }
+    Ok(())
 }

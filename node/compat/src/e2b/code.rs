@@ -1,7 +1,8 @@
 //! Cells of code, and the contexts that keep their variables.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
+use std::io;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::extract::{Path, State};
@@ -18,16 +19,19 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::output::{Event, Followed, Runs, note, take_text};
+use super::disk::Disk;
+use super::output::{Event, Followed, GONE, QUIET, Runs, note, take_text};
 use super::sandbox::Sandbox;
-use super::{Answer, Failure, files, inside};
-use crate::home::HOME;
+use super::{Account, Answer, Failure, entry, inside};
+use crate::home::{HOME, absolute};
 use crate::losses::{self, Kind};
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
 
+/// Time for which output waits for the end of its line. Clients expect one message for one `print`.
+const LINE_TIMEOUT: Duration = Duration::from_millis(100);
 /// Forms of a result, by media type.
 const FORMS: [(&str, &str); 9] = [
     ("text/plain", "text"),
@@ -82,7 +86,7 @@ impl Context {
         Step {
             language: Some(self.language.clone()),
             context: Some(self.id.clone()).filter(|id| *id != self.language),
-            cwd: files::cwd(Some(&self.cwd)),
+            cwd: Some(absolute(&self.cwd)).filter(|cwd| cwd != HOME),
             is_initial_cwd: true,
             ..Step::default()
         }
@@ -128,17 +132,27 @@ pub async fn execute(
         .run(&client.user, &found.id(), step, sessions::deadline())
         .await?;
     let running = Running {
-        followed: Followed::new(&runs, run.job, true, waits),
+        followed: Followed::new(&runs, client, run, Kind::Code, waits),
         unsent: Default::default(),
-        sessions: client.sessions,
+        due: None,
+        sessions: runs.sessions,
     };
     let begun = line(&json!({ "type": "number_of_executions", "execution_count": run.id.number }));
     let lines = stream::unfold(Some(running), |running| async move {
         let mut running = running?;
-        let (lines, is_over) = running.next().await;
-        Some((lines, (!is_over).then_some(running)))
+        let quiet = running
+            .due
+            .map_or(QUIET, |due| due.saturating_duration_since(Instant::now()));
+        Some(match running.followed.next(quiet).await {
+            // Clients ask whether the sandbox has ended only if the connection breaks.
+            Event::Gone => (Err(io::Error::other(GONE)), None),
+            event => {
+                let (lines, is_over) = running.render(event).await;
+                (Ok(lines), (!is_over).then_some(running))
+            }
+        })
     });
-    let lines = stream::iter([begun]).chain(lines).map(Ok::<_, Infallible>);
+    let lines = stream::iter([Ok(begun)]).chain(lines);
     let kind = [(header::CONTENT_TYPE, "application/x-ndjson")];
     Ok((kind, Body::from_stream(lines)).into_response())
 }
@@ -151,19 +165,26 @@ fn line(message: &Value) -> String {
 struct Running {
     sessions: Sessions,
     followed: Followed,
-    /// Beginning of a character at the end of each stream.
+    /// Beginning of a line or of a character at the end of each stream.
     unsent: [Vec<u8>; 2],
+    /// Time at which unfinished lines are sent.
+    due: Option<Instant>,
 }
 
 impl Running {
     /// Returns the next lines of the answer, and whether they are the last ones.
-    async fn next(&mut self) -> (String, bool) {
-        match self.followed.next().await {
+    async fn render(&mut self, event: Event) -> (String, bool) {
+        match event {
             Event::Output(stream, data) => {
                 let unsent = &mut self.unsent[stream as usize];
                 unsent.extend_from_slice(&data);
-                (self.printed(stream, take_text), false)
+                let due = *self
+                    .due
+                    .get_or_insert_with(|| Instant::now() + LINE_TIMEOUT);
+                let waits = !data.ends_with(b"\n") && Instant::now() < due;
+                (if waits { String::new() } else { self.flush() }, false)
             }
+            Event::Quiet if self.due.is_some() => (self.flush(), false),
             Event::Quiet => (line(&json!({ "type": "keepalive" })), false),
             Event::Ended(details) => {
                 let all = |bytes: &mut Vec<u8>| {
@@ -172,8 +193,16 @@ impl Running {
                 let rest = Std::ALL.map(|stream| self.printed(stream, all)).concat();
                 (rest + &results(&self.sessions, &details).await, true)
             }
-            Event::Lost(why) => (line(&error("Lost", &why, "")), true),
+            Event::Gone => (String::new(), true),
+            Event::Lost(why) => (self.flush() + &line(&error("Lost", &why, "")), true),
         }
+    }
+
+    fn flush(&mut self) -> String {
+        self.due = None;
+        Std::ALL
+            .map(|stream| self.printed(stream, take_text))
+            .concat()
     }
 
     fn printed(&mut self, stream: Std, take: impl Fn(&mut Vec<u8>) -> String) -> String {
@@ -275,7 +304,22 @@ pub async fn create_context(
         language: Context::language(&languages, request.language.as_deref()),
         cwd: request.cwd.unwrap_or_else(|| HOME.to_owned()),
     };
-    // The run fails if the language or the folder is wrong.
+    if !sessions::is_chain(&found.session) {
+        let folder = Disk::new(&client, &found.session, Account(None))
+            .describe(&absolute(&context.cwd))
+            .await;
+        let folder = folder.map_err(|failure| match failure {
+            Failure::Other(_, why) => Failure::new(StatusCode::BAD_REQUEST, format!("cwd: {why}")),
+            failure @ Failure::Error(_) => failure,
+        })?;
+        if !entry::is_folder(&folder) {
+            return Err(Failure::new(
+                StatusCode::BAD_REQUEST,
+                format!("cwd: {} is not a folder", quoted(&folder.path)),
+            ));
+        }
+    }
+    // The run fails if the language is wrong, and on an older node if the folder is.
     client
         .sessions
         .apply(&client.user, &found.id(), context.step())

@@ -23,7 +23,7 @@ use quorun_http::v1::sessions::SessionClient;
 /// Maximum number of entries on a page.
 const PAGE: usize = 100;
 /// Header with the id of the last session on a page, if others follow.
-const NEXT: HeaderName = HeaderName::from_static("x-next-token");
+pub const NEXT: HeaderName = HeaderName::from_static("x-next-token");
 
 /// Sandboxes that a client wants.
 #[derive(Debug, PartialEq)]
@@ -92,8 +92,8 @@ pub async fn list(client: SessionClient, RawQuery(query): RawQuery) -> Answer {
 /// Page that a client wants.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Paging {
-    limit: usize,
-    behind: Option<Uuid>,
+    pub limit: usize,
+    pub behind: Option<Uuid>,
     is_oldest_first: bool,
 }
 

@@ -5,27 +5,39 @@
 //! takes the next call.
 //!
 //! - `sandbox` creates, finds and ends sandboxes, and `list` lists them.
-//! - `snapshots` makes templates of sandboxes.
+//! - `templates` names templates, `builds` builds them, and `snapshots` takes them of sandboxes.
 //! - `code` runs cells in their contexts.
 //! - `files` and `process` are the two services inside of a sandbox. They speak Connect, see `connect`.
-//! - `watch` reports changes of files, and `gzip` decodes uploads.
-//! - `output` follows what a run prints.
+//! - `transfer` moves the content of files, and `gzip` decodes uploads. `watch` reports changes.
+//! - `disk` makes calls about files for an `account`, and `entry` describes files.
+//! - `network` chooses the hosts of a sandbox, and `metrics` measures it.
+//! - `output` follows what a run prints, and `frames` sends that of a process.
 
+mod account;
+mod builds;
 mod code;
 mod connect;
+mod disk;
+mod entry;
 mod files;
+mod frames;
 mod gzip;
 mod list;
+mod metrics;
+mod network;
 mod output;
+pub mod ports;
 mod process;
 mod sandbox;
 mod snapshots;
+mod templates;
+mod transfer;
 mod watch;
 
 use axum::Router;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, delete, get, post};
+use axum::routing::{any, delete, get, post, put};
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode};
 use serde_json::json;
@@ -36,6 +48,8 @@ use quorun_http::error::{ApiError, Explanation};
 use quorun_http::render::json::Json;
 use quorun_http::v1::sessions::SessionClient;
 use sandbox::Found;
+
+pub use account::Account;
 
 /// Lifetime of a sandbox without a timeout, in seconds. The first version of the call has a shorter one.
 const LIFETIME_S: u64 = 300;
@@ -61,21 +75,27 @@ pub fn routes() -> Router<App> {
         .route("/sandboxes/{id}/resume", post(sandbox::connect))
         .route("/v2/sandboxes/{id}/connect", post(sandbox::connect))
         .route("/sandboxes/{id}/timeout", post(sandbox::set_timeout))
+        .route("/sandboxes/{id}/network", put(sandbox::set_network))
+        .route("/sandboxes/{id}/metrics", get(metrics::show))
         .route("/sandboxes/{id}/pause", post(sandbox::pause))
         .route("/sandboxes/{id}/fork", post(sandbox::fork))
         .route("/sandboxes/{id}/snapshots", post(snapshots::create))
         .route("/snapshots", get(snapshots::list))
-        .route("/templates/{id}", delete(snapshots::remove))
+        .merge(templates::routes())
+        .merge(builds::routes())
         .route("/sandboxes/{id}/{call}", any(missing))
         .route("/health", get(health))
         .route("/execute", post(code::execute))
         .route("/contexts", get(code::contexts).post(code::create_context))
         .route("/contexts/{id}", delete(code::remove_context))
         .route("/contexts/{id}/restart", post(code::restart_context))
-        .route("/files", get(files::read).post(files::write))
+        .route("/files", get(transfer::read).post(transfer::write))
         .route("/filesystem.Filesystem/{call}", post(files::call))
         .route("/process.Process/{call}", post(process::call));
-    Router::new().nest("/e2b", all)
+    // The URLs of files that clients hand on have lost the prefix.
+    Router::new()
+        .route("/files", get(transfer::read).post(transfer::write))
+        .nest("/e2b", all)
 }
 
 /// Reason why a call fails. [`adapt`](crate::adapt) gives it the form that the client knows.
@@ -91,11 +111,20 @@ impl Failure {
         Self::Other(status, detail.into())
     }
 
+    /// Returns its status and its text.
+    fn into_parts(self) -> (StatusCode, String) {
+        let mut response = self.into_response();
+        let why = response.extensions_mut().remove::<Explanation>();
+        (
+            response.status(),
+            why.map(|why| why.detail).unwrap_or_default(),
+        )
+    }
+
     /// Returns it as the end of a stream that has begun.
     fn into_frame(self) -> Bytes {
-        let response = self.into_response();
-        let why = response.extensions().get::<Explanation>();
-        connect::end(Some((response.status(), why.map_or("", |why| &why.detail))))
+        let (status, text) = self.into_parts();
+        connect::end(Some((status, &text)))
     }
 }
 
@@ -149,16 +178,14 @@ async fn missing() -> Failure {
     )
 }
 
-/// Returns the sandbox that a request is sent to. Its clients take the status 502 as its end.
+/// Returns the sandbox that a request is sent to.
 async fn inside(client: &SessionClient, headers: &HeaderMap) -> Result<Found, Failure> {
     let id = headers.get("e2b-sandbox-id");
     let id = id.and_then(|id| id.to_str().ok()).ok_or_else(|| {
         let text = "the header E2b-Sandbox-Id is missing; set E2B_SANDBOX_URL";
         Failure::new(StatusCode::BAD_REQUEST, text)
     })?;
-    let found = sandbox::find(client, id).await?;
-    let running = found.filter(|found| found.is_running(client));
-    running.ok_or_else(|| sandbox::unknown(StatusCode::BAD_GATEWAY, id))
+    sandbox::running(client, id).await
 }
 
 async fn health(client: SessionClient, headers: HeaderMap) -> Answer {

@@ -1,6 +1,6 @@
 //! What a run prints, while it goes on.
 
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::time::Duration;
 
 use axum::extract::FromRef;
@@ -10,13 +10,21 @@ use futures::{FutureExt as _, Stream, StreamExt as _};
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
-use quorun_engine::sessions::Sessions;
+use quorun_engine::sessions::{Run, Sessions};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::streams::input_connection::InputConnection;
 use quorun_executor::Stream as Std;
-use quorun_ledger::{JobId, JobState, NodeId};
+use quorun_ledger::{JobId, JobState, NodeId, Verdict};
 
+use super::sandbox;
+use crate::losses::{self, Kind};
 use quorun_http::app::{App, Shutdown};
+use quorun_http::v1::sessions::SessionClient;
+
+/// Meaning of [`Event::Gone`], in the words that clients know.
+pub const GONE: &str = "the sandbox was killed or reached its end of life, or it was paused";
+/// Maximum size of an event with the output of a run that has ended, in bytes.
+const PIECE: usize = 256 << 10;
 
 /// Time without output after which the client gets a sign of life. Writing it also shows whether the
 /// client is still there.
@@ -48,6 +56,8 @@ pub enum Event {
     Ended(Box<Details>),
     /// The run goes on, but cannot be followed here.
     Lost(String),
+    /// The run has ended with its sandbox.
+    Gone,
 }
 
 /// A run that a client follows.
@@ -56,12 +66,17 @@ pub enum Event {
 /// the new attempt they get what is behind the output that they have, after a note on stderr.
 pub struct Followed {
     runs: Runs,
-    job: JobId,
+    client: SessionClient,
+    run: Run,
     events: Pin<Box<dyn Stream<Item = Result<StreamEvent, Error>> + Send>>,
     /// Number of bytes that the client has of each stream.
     sent: [u64; 2],
-    /// Whether the run ends with the client.
-    ends_with_client: bool,
+    /// Code ends with its client, and a command goes on.
+    kind: Kind,
+    /// Last attempt that was seen to run.
+    attempt: Option<u32>,
+    /// The result, until the client has all of its output.
+    ended: Option<Box<Details>>,
     /// Keeps the input of the run open.
     input: Option<InputConnection>,
     is_interactive: bool,
@@ -71,17 +86,20 @@ pub struct Followed {
 }
 
 impl Followed {
-    pub fn new(runs: &Runs, job: JobId, ends_with_client: bool, waits: Permit) -> Self {
+    pub fn new(runs: &Runs, client: SessionClient, run: Run, kind: Kind, waits: Permit) -> Self {
         let runs = runs.clone();
         let cursor = StreamCursor::from_id(None);
-        let events = runs.jobs.follow(job, cursor, FollowUntil::End);
+        let events = runs.jobs.follow(run.job, cursor, FollowUntil::End);
         let closing = runs.clone();
         Self {
             events: Box::pin(events),
             runs,
-            job,
+            client,
+            run,
             sent: [0; 2],
-            ends_with_client,
+            kind,
+            attempt: None,
+            ended: None,
             input: None,
             is_interactive: false,
             closing: async move { closing.shutdown.grace_over().await }.boxed(),
@@ -90,20 +108,74 @@ impl Followed {
         }
     }
 
-    /// Keeps the input open until the run ends or the client leaves.
+    /// Keeps the input open, which an older node closes unless a client is attached.
     pub fn interactive(mut self) -> Self {
         self.is_interactive = true;
         self
     }
 
-    /// Returns the next event. [`Event::Ended`] and [`Event::Lost`] are the last ones.
-    pub async fn next(&mut self) -> Event {
+    /// Returns the next event, or [`Event::Quiet`] after `quiet`. Only that and output are followed by others.
+    pub async fn next(&mut self, quiet: Duration) -> Event {
+        let event = self.next_of_job(quiet).await;
+        let was_stopped = match &event {
+            Event::Ended(details) => details
+                .job
+                .outcome
+                .iter()
+                .any(|outcome| outcome.verdict == Verdict::Cancelled),
+            event => matches!(event, Event::Lost(_)),
+        };
+        if was_stopped
+            && let Ok(found) = sandbox::find(&self.client, &self.run.id.session.to_string()).await
+            && !found
+                .as_ref()
+                .is_some_and(|found| found.is_running(&self.client))
+        {
+            return Event::Gone;
+        }
+        event
+    }
+
+    /// Returns output that exceeds that of the job and that the client lacks, or else the end.
+    fn rest(&mut self, details: Box<Details>) -> Event {
+        for (stream, whole) in [
+            (Std::Stdout, details.output.stdout.clone()),
+            (Std::Stderr, details.output.stderr.clone()),
+        ] {
+            let sent = &mut self.sent[stream as usize];
+            let end = usize::try_from(*sent).map_or(0, |sent| whole.len().min(sent + PIECE));
+            if let Some(data) = unseen(sent, 0, whole.slice(..end)) {
+                self.ended = Some(details);
+                return Event::Output(stream, data);
+            }
+        }
+        Event::Ended(details)
+    }
+
+    /// Returns a note if an attempt replaces one that has left traces.
+    fn repeated(&mut self, attempt: u32) -> Option<Event> {
+        self.attempt
+            .replace(attempt)
+            .filter(|before| *before != attempt)?;
+        let text = format!(
+            "the run is repeated from its start, with the files that were saved last; \
+             the output above is from the failed attempt, and job {} has that of the new one",
+            self.run.job
+        );
+        (self.kind == Kind::Command || self.sent != [0; 2])
+            .then(|| Event::Output(Std::Stderr, note(&text).into()))
+    }
+
+    async fn next_of_job(&mut self, quiet: Duration) -> Event {
+        if let Some(details) = self.ended.take() {
+            return self.rest(details);
+        }
         loop {
             let event = tokio::select! {
-                event = tokio::time::timeout(QUIET, self.events.next()) => event,
+                event = tokio::time::timeout(quiet, self.events.next()) => event,
                 () = &mut self.closing => {
                     self.over = true;
-                    return Event::Lost(format!("this node ends; job {} goes on", self.job));
+                    return Event::Lost(format!("this node ends; job {} goes on", self.run.job));
                 }
             };
             let event = match event {
@@ -115,7 +187,7 @@ impl Followed {
                 }
                 Ok(None) => {
                     self.over = true;
-                    return Event::Lost(format!("job {} was lost sight of", self.job));
+                    return Event::Lost(format!("job {} was lost sight of", self.run.job));
                 }
             };
             match event {
@@ -130,23 +202,25 @@ impl Followed {
                     }
                 }
                 JobEvent::State {
-                    state: JobState::Running,
+                    state,
                     attempt,
-                    node: Some(node),
-                } if self.is_interactive && self.input.is_none() => {
-                    self.input = open_input(&self.runs, self.job, node, attempt).await;
+                    node,
+                } if state != JobState::Queued => {
+                    if let (JobState::Running, Some(node), true) =
+                        (state, node, self.is_interactive && self.input.is_none())
+                    {
+                        self.input = open_input(&self.runs, self.run.job, node, attempt).await;
+                    }
+                    if let Some(note) = self.repeated(attempt) {
+                        return note;
+                    }
                 }
-                JobEvent::Replaced(_) if self.sent != [0; 2] => {
-                    let text = format!(
-                        "the run is repeated from its start, and what it did so far is undone; \
-                         the output above is from the failed attempt, and job {} has that of the new one",
-                        self.job
-                    );
-                    return Event::Output(Std::Stderr, note(&text).into());
-                }
-                JobEvent::Finished(details) => {
+                JobEvent::Finished(mut details) => {
                     self.over = true;
-                    return Event::Ended(details);
+                    return match losses::restore_output(&self.runs.sessions, &mut details).await {
+                        Ok(()) => self.rest(details),
+                        Err(error) => Event::Lost(error.to_string()),
+                    };
                 }
                 _ => {}
             }
@@ -170,24 +244,6 @@ async fn open_input(
     tokio::time::timeout(QUIET, opened).await.ok()?.ok()
 }
 
-/// Opens the input of a run once it has begun. Returns `None` if it has ended.
-pub async fn input(runs: &Runs, job: JobId) -> Option<InputConnection> {
-    let cursor = StreamCursor::from_id(None);
-    let mut events = pin!(runs.jobs.follow(job, cursor, FollowUntil::End));
-    while let Some(Ok((event, _))) = events.next().await {
-        match event {
-            JobEvent::State {
-                state: JobState::Running,
-                attempt,
-                node: Some(node),
-            } => return open_input(runs, job, node, attempt).await,
-            JobEvent::Finished(_) => return None,
-            _ => {}
-        }
-    }
-    None
-}
-
 /// Returns the part of some output that the client does not have.
 fn unseen(sent: &mut u64, offset: u64, mut data: Bytes) -> Option<Bytes> {
     let end = offset + data.len() as u64;
@@ -201,10 +257,10 @@ fn unseen(sent: &mut u64, offset: u64, mut data: Bytes) -> Option<Bytes> {
 
 impl Drop for Followed {
     fn drop(&mut self) {
-        if self.over || !self.ends_with_client {
+        if self.over || self.kind == Kind::Command {
             return;
         }
-        let (runs, job) = (self.runs.clone(), self.job);
+        let (runs, job) = (self.runs.clone(), self.run.job);
         tokio::spawn(async move { runs.jobs.cancel(job).await.map(drop) });
     }
 }

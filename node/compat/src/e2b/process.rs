@@ -1,37 +1,44 @@
-//! Commands in a sandbox. Each is a run of the session, whose number serves as its process id.
+//! The service `process.Process`. Each command or terminal is a run in the background, because a client
+//! does not say whether it will wait.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
+use std::time::Instant;
 
+use axum::Extension;
 use axum::body::Body;
 use axum::extract::{Path, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use bytes::Bytes;
-use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
+use quorun_api::attach;
 use quorun_api::submission::LimitsRequest;
-use quorun_engine::admission::Permit;
-use quorun_engine::jobs::Details;
 use quorun_engine::limits::LEAST;
-use quorun_engine::sessions::{self, Run, Sessions, Step};
+use quorun_engine::sessions::{self, Place, RunningCommand, Sessions, Step, is_chain};
 use quorun_engine::streams::input_channel::InputEvent;
-use quorun_executor::Stream as Std;
-use quorun_ledger::{JobId, JobState, Verdict};
+use quorun_ledger::Terminal;
+use quorun_ledger::session::Session;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::output::{Event, Followed, Runs, input, note};
-use super::sandbox::Found;
-use super::{Answer, Failure, connect, files, inside};
-use crate::ended::Ended;
-use crate::losses::{self, Kind};
-use quorun_http::error::ApiError;
+use super::account::Account;
+use super::frames::{self, SIGKILL};
+use super::output::{Followed, QUIET, Runs};
+use super::{Answer, Failure, connect, inside};
+use crate::home::absolute;
+use crate::losses::Kind;
+use quorun_http::error::{ApiError, quoted};
 use quorun_http::render::json::Json;
 use quorun_http::request::body;
 use quorun_http::v1::sessions::SessionClient;
 
+const SIGTERM: i32 = 15;
+/// Number of a session's last runs among which a process that has ended is found.
+const REMEMBERED: usize = 100;
+/// Maximum number of rows and of columns.
+const MAX_SIZE: u16 = 1000;
+
+/// A process to start, or the choice of one that runs.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Process {
@@ -39,71 +46,126 @@ struct Process {
     args: Vec<String>,
     envs: BTreeMap<String, String>,
     cwd: Option<String>,
-    /// Number of a process that runs.
-    pid: Option<u32>,
+    pid: Option<i32>,
+    tag: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Input {
     /// In base64.
+    #[serde(alias = "pty")]
     stdin: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Pty {
+    size: Size,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Size {
+    rows: u16,
+    cols: u16,
+}
+
+impl Pty {
+    fn size(self) -> Result<Terminal, ApiError> {
+        let Size {
+            rows,
+            cols: columns,
+        } = self.size;
+        if rows.min(columns) == 0 || rows.max(columns) > MAX_SIZE {
+            return Err(ApiError::invalid(
+                "pty.size",
+                format!("pty.size needs rows and cols from 1 to {MAX_SIZE}"),
+            ));
+        }
+        Ok(Terminal { rows, columns })
+    }
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Request {
     process: Process,
-    pty: Option<Value>,
+    pty: Option<Pty>,
+    tag: Option<String>,
     stdin: bool,
     input: Input,
+    /// Its name or its number.
+    signal: Value,
 }
 
-/// Answers a call of the service `process.Process`.
 pub async fn call(
     State(runs): State<Runs>,
+    Extension(account): Extension<Account>,
     client: SessionClient,
     Path(call): Path<String>,
     headers: HeaderMap,
     body: Body,
 ) -> Answer {
-    let is_stream = matches!(call.as_str(), "Start" | "Connect");
-    let request: Request = if is_stream {
+    let request: Request = if matches!(call.as_str(), "Start" | "Connect" | "StreamInput") {
         let limit = client.requester.largest_body();
         connect::read(&body::whole(&headers, body, limit).await?)?
     } else {
         client.read(&headers, body).await?
     };
-    let found = inside(&client, &headers).await?;
-    let waits = || client.requester.waiting_slot();
-    match call.as_str() {
-        "Start" => start(&runs, &client, &headers, &found, request, waits()?).await,
+    let (session, sessions) = (&inside(&client, &headers).await?.session, &runs.sessions);
+    let event = match call.as_str() {
+        "Start" => {
+            let step = step(session, request, account, connect::timeout_ms(&headers))?;
+            return Box::pin(start(&runs, client, session, step)).await;
+        }
         "Connect" => {
-            let run = run_of(&client, &found, &request).await?;
-            Ok(follow(&runs, run, false, waits()?))
+            let RunningCommand { run, pid } = match running(sessions, session, &request.process)
+                .await?
+            {
+                Some(command) => command,
+                None => recent(sessions, session, request.process.pid.ok_or_else(ended)?).await?,
+            };
+            let is_terminal = sessions.has_terminal(run).await?;
+            let waits = client.requester.waiting_slot()?;
+            let followed = Followed::new(&runs, client, run, Kind::Command, waits);
+            return Ok(frames::stream(sessions.clone(), followed, pid, is_terminal));
         }
-        "List" => list(&client.sessions, Run::last_of(&found.session)).await,
+        "List" => return list(sessions, session).await,
         "SendInput" => {
-            let job = run_of(&client, &found, &request).await?.job;
-            let input = request.input.stdin;
-            let input = input.and_then(|input| BASE64.decode(input).ok());
+            let input = request
+                .input
+                .stdin
+                .and_then(|input| BASE64.decode(input).ok());
             let wrong = || ApiError::invalid("input.stdin", "input.stdin is missing or not base64");
-            let input = input.ok_or_else(wrong)?;
-            send(&runs, job, InputEvent::Stdin(input.into())).await
+            InputEvent::Stdin(input.ok_or_else(wrong)?.into())
         }
-        "CloseStdin" => {
-            let job = run_of(&client, &found, &request).await?.job;
-            send(&runs, job, InputEvent::Eof).await
-        }
-        "SendSignal" => {
-            let job = run_of(&client, &found, &request).await?.job;
-            runs.jobs.cancel(job).await.map_err(|_| ended())?;
-            Ok(Json(json!({})).into_response())
-        }
+        "CloseStdin" => InputEvent::Eof,
+        "Update" => InputEvent::Size(request.pty.unwrap_or_default().size()?),
+        "SendSignal" => InputEvent::Signal(match &request.signal {
+            signal if signal == "SIGNAL_SIGTERM" || signal == SIGTERM => SIGTERM,
+            signal if signal == "SIGNAL_SIGKILL" || signal == SIGKILL || signal.is_null() => {
+                SIGKILL
+            }
+            _ => {
+                return Err(ApiError::invalid(
+                    "signal",
+                    "signal should be SIGNAL_SIGTERM or SIGNAL_SIGKILL",
+                )
+                .into());
+            }
+        }),
         call => {
-            let text = format!("Quorun does not have {call}: commands have no terminal");
-            Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text))
+            let text = format!("Quorun does not have the call {}", quoted(call));
+            return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
         }
+    };
+    let command = running(sessions, session, &request.process)
+        .await?
+        .ok_or_else(ended)?;
+    match Box::pin(send(&runs, session, command, event)).await? {
+        true => Ok(Json(json!({})).into_response()),
+        false => Err(ended()),
     }
 }
 
@@ -114,191 +176,185 @@ fn ended() -> Failure {
     )
 }
 
-/// Returns the run of the process that a request names.
-async fn run_of(client: &SessionClient, found: &Found, request: &Request) -> Result<Run, Failure> {
-    let pid = request.process.pid.ok_or_else(ended)?;
-    client
-        .sessions
-        .run_of(&found.session, "pid", pid)
-        .await
-        .map_err(|_| ended())
-}
-
-/// Returns the command line for bash.
-fn command(process: &Process) -> Result<String, ApiError> {
-    let args: Vec<&str> = process.args.iter().map(String::as_str).collect();
-    // This is how clients send a command.
-    if let ("/bin/bash", ["-l", "-c", command] | ["-c", command]) = (&*process.cmd, &args[..]) {
-        return Ok((*command).to_owned());
+/// Returns the command that a request names, if it is under way.
+async fn running(
+    sessions: &Sessions,
+    session: &Session,
+    wanted: &Process,
+) -> Result<Option<RunningCommand>, Failure> {
+    for command in sessions.commands(session).await? {
+        if wanted.pid == Some(command.pid)
+            || wanted.tag.is_some() && sessions.source(command.run).await?.tag == wanted.tag
+        {
+            return Ok(Some(command));
+        }
     }
-    let joined = shlex::try_join([&*process.cmd].into_iter().chain(args));
-    joined.map_err(|_| ApiError::invalid("process.args", "process.args has a null byte"))
+    Ok(None)
 }
 
-async fn start(
-    runs: &Runs,
-    client: &SessionClient,
-    headers: &HeaderMap,
-    found: &Found,
+/// Returns the last command that had a process ID.
+async fn recent(
+    sessions: &Sessions,
+    session: &Session,
+    pid: i32,
+) -> Result<RunningCommand, Failure> {
+    // A run whose process has ended tells its ID only after it has saved.
+    let (under_way, deadline) = (sessions.commands(session).await?, Instant::now() + QUIET);
+    for number in (1..=session.last_run).rev().take(REMEMBERED) {
+        let Ok(run) = sessions.run_of(session, "pid", number).await else {
+            continue;
+        };
+        if under_way.iter().any(|command| command.run.job == run.job) {
+            continue;
+        }
+        let own = match is_chain(session) {
+            true => Some(number.cast_signed()),
+            false => {
+                sessions
+                    .report(&sessions.wait(run, deadline).await?)
+                    .await?
+                    .pid
+            }
+        };
+        if own == Some(pid) {
+            return Ok(RunningCommand { run, pid });
+        }
+    }
+    Err(ended())
+}
+
+fn step(
+    session: &Session,
     request: Request,
-    waits: Permit,
-) -> Answer {
-    if request.pty.is_some() {
-        let text = "commands have no terminal; run them without pty";
-        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
+    account: Account,
+    timeout_ms: Option<u64>,
+) -> Result<Step, ApiError> {
+    let Process {
+        cmd,
+        args,
+        envs,
+        cwd,
+        ..
+    } = request.process;
+    let mut argv = [vec![cmd], args].concat();
+    if argv[0].is_empty() || argv.iter().any(|word| word.contains('\0')) {
+        return Err(ApiError::invalid(
+            "process",
+            "process.cmd is missing, or the command has a null byte",
+        ));
     }
-    let command = command(&request.process)?;
-    let most = client.sessions.most_limits().wall_ms;
-    let wall_ms = connect::timeout_ms(headers).map(|asked| asked.clamp(LEAST.wall_ms, most));
-    let step = Step {
-        command: Some(command),
-        env: request.process.envs,
-        cwd: files::cwd(request.process.cwd.as_deref()),
+    // On an older node, a login shell would lose the session's PATH.
+    let is_plain = is_chain(session) && argv.len() == 4 && argv[..3] == ["/bin/bash", "-l", "-c"];
+    let terminal = request.pty.map(Pty::size).transpose()?;
+    Ok(Step {
+        command: is_plain.then(|| std::mem::take(&mut argv).swap_remove(3)),
+        argv,
+        user: account.within(session),
+        background: true,
+        tag: request.tag,
+        terminal: terminal.map(|size| attach::Terminal {
+            rows: size.rows.into(),
+            columns: size.columns.into(),
+        }),
+        env: envs,
+        cwd: cwd.filter(|cwd| !cwd.is_empty()).map(|cwd| absolute(&cwd)),
         interactive: request.stdin,
         limits: LimitsRequest {
-            wall_ms,
+            wall_ms: timeout_ms
+                .filter(|asked| *asked > 0)
+                .map(|asked| asked.max(LEAST.wall_ms)),
             ..LimitsRequest::default()
         },
         ..Step::default()
-    };
-    let run = client
-        .sessions
-        .run(&client.user, &found.id(), step, sessions::deadline())
-        .await?;
-    Ok(follow(runs, run, request.stdin, waits))
+    })
 }
 
-/// Answers with what a run prints. It goes on if the client leaves.
-fn follow(runs: &Runs, run: Run, is_interactive: bool, waits: Permit) -> Response {
-    let followed = Followed::new(runs, run.job, false, waits);
-    let followed = if is_interactive {
+async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step) -> Answer {
+    let (sessions, waits) = (&runs.sessions, client.requester.waiting_slot()?);
+    let (cwd, account) = (step.cwd.clone(), step.user.clone());
+    let (is_terminal, must_attach) = (
+        step.terminal.is_some(),
+        step.interactive && is_chain(session),
+    );
+    let run = sessions
+        .run(
+            &client.user,
+            &session.id.to_string(),
+            step,
+            sessions::deadline(),
+        )
+        .await?;
+    let pid = sessions.pid(session, run).await?;
+    // Clients expect an error for a missing folder, and a failed command for any other reason.
+    if let (None, Some(path)) = (pid, &cwd) {
+        let place = Place {
+            user: &client.user,
+            session,
+            account: account.as_deref(),
+            path,
+        };
+        if let Err(sessions::Error::Path { reason, .. }) = sessions.stat(place).await {
+            return Err(ApiError::invalid("process.cwd", format!("cwd: {reason}")).into());
+        }
+    }
+    let followed = Followed::new(runs, client, run, Kind::Command, waits);
+    let followed = if must_attach {
         followed.interactive()
     } else {
         followed
     };
-    let begun = connect::message(&json!({ "event": { "start": { "pid": run.id.number } } }));
-    let frames = stream::unfold(
-        Some((followed, runs.sessions.clone())),
-        |state| async move {
-            let (mut followed, sessions) = state?;
-            let event = followed.next().await;
-            let (notes, is_over) = match &event {
-                Event::Ended(details) => (notes(&sessions, details).await, true),
-                event => (Bytes::new(), matches!(event, Event::Lost(_))),
-            };
-            let frames = Bytes::from([notes, render(event)].concat());
-            Some((frames, (!is_over).then_some((followed, sessions))))
-        },
-    );
-    let frames = stream::iter([begun]).chain(frames).map(Ok::<_, Infallible>);
-    connect::stream(Body::from_stream(frames))
+    // No process has this ID. A client that ran `kill 0` would hit its own processes.
+    Ok(frames::stream(
+        sessions.clone(),
+        followed,
+        pid.unwrap_or(i32::MAX),
+        is_terminal,
+    ))
 }
 
-/// Returns the frame that tells what a command has lost, or nothing.
-async fn notes(sessions: &Sessions, details: &Details) -> Bytes {
-    let notes = match sessions.report(details).await {
-        Ok(report) => losses::of(Kind::Command, &report, details),
-        Err(error) => vec![format!(
-            "it is not known whether the files were saved: {error}"
-        )],
-    };
-    let text: String = notes.iter().map(|text| note(text)).collect();
-    match text.is_empty() {
-        true => Bytes::new(),
-        false => render(Event::Output(Std::Stderr, text.into())),
-    }
-}
-
-fn render(event: Event) -> Bytes {
-    let event = match event {
-        Event::Output(stream, data) => {
-            let name = match stream {
-                Std::Stdout => "stdout",
-                Std::Stderr => "stderr",
-            };
-            json!({ "data": { name: BASE64.encode(data) } })
-        }
-        Event::Quiet => json!({ "keepalive": {} }),
-        Event::Lost(why) => return connect::end(Some((StatusCode::SERVICE_UNAVAILABLE, &why))),
-        Event::Ended(details) => return end(&details),
-    };
-    connect::message(&json!({ "event": event }))
-}
-
-/// Returns the last frames of a command.
-fn end(details: &Details) -> Bytes {
-    let Some(ended) = Ended::of(details) else {
-        return connect::end(None);
-    };
-    let message = ended.outcome.message.as_deref();
-    if ended.verdict == Verdict::TimeLimit {
-        let text = format!(
-            "the command was ended: {}; commands cannot go on in the background",
-            message.unwrap_or("time limit")
-        );
-        return connect::end(Some((StatusCode::GATEWAY_TIMEOUT, &text)));
-    }
-    if ended.verdict == Verdict::InternalError {
-        let text = message.unwrap_or_default();
-        return connect::end(Some((StatusCode::INTERNAL_SERVER_ERROR, text)));
-    }
-    let code = ended.exit_code();
-    let status = code.map_or_else(
-        || "signal: killed".to_owned(),
-        |code| format!("exit status {code}"),
-    );
-    let mut end =
-        json!({ "exitCode": code.unwrap_or(-1), "exited": code.is_some(), "status": status });
-    if code != Some(0) {
-        end["error"] = message.unwrap_or(&status).into();
-    }
-    let last = connect::message(&json!({ "event": { "end": end } }));
-    [last, connect::end(None)].concat().into()
-}
-
-async fn list(sessions: &Sessions, last: Run) -> Answer {
+async fn list(sessions: &Sessions, session: &Session) -> Answer {
     let mut processes = Vec::new();
-    if sessions.details(last).await?.job.state != JobState::Finished {
-        let command = sessions.source(last).await?.command;
-        processes.extend(command.map(|command| {
-            let config = json!({ "cmd": "/bin/bash", "args": ["-l", "-c", command] });
-            json!({ "pid": last.id.number, "config": config })
-        }));
+    for RunningCommand { run, pid } in sessions.commands(session).await? {
+        let source = sessions.source(run).await?;
+        let mut config = match (source.argv.split_first(), &source.command) {
+            (Some((cmd, args)), _) => json!({ "cmd": cmd, "args": args }),
+            (None, Some(command)) => json!({ "cmd": "/bin/bash", "args": ["-l", "-c", command] }),
+            (None, None) => continue,
+        };
+        config["envs"] = source.own_env().into_iter().collect();
+        config["cwd"] = (source.cwd != ".").then_some(source.cwd).into();
+        processes.push(json!({ "pid": pid, "tag": source.tag, "config": config }));
     }
     Ok(Json(json!({ "processes": processes })).into_response())
 }
 
-/// Sends input to a command, once it runs.
-async fn send(runs: &Runs, job: JobId, event: InputEvent) -> Answer {
-    let jobs = &runs.jobs;
-    if jobs.is_interactive(job).await? != Some(true) {
-        let text = "the command was started without stdin";
-        return Err(Failure::new(StatusCode::BAD_REQUEST, text));
-    }
-    let input = input(runs, job).await;
-    let sent = input.ok_or_else(ended)?.send(event).await;
-    sent.map_err(|lost| Failure::new(StatusCode::SERVICE_UNAVAILABLE, lost.to_string()))?;
-    Ok(Json(json!({})).into_response())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn commands_are_lines_for_bash() {
-        for (cmd, args, expected) in [
-            ("/bin/bash", &["-l", "-c", "echo $HOME"][..], "echo $HOME"),
-            ("/bin/bash", &["-c", "ls | wc"], "ls | wc"),
-            ("/bin/sh", &["-c", "a b"], "/bin/sh -c 'a b'"),
-            ("ls", &[], "ls"),
-        ] {
-            let process = Process {
-                cmd: cmd.to_owned(),
-                args: args.iter().map(|arg| (*arg).to_owned()).collect(),
-                ..Process::default()
-            };
-            assert_eq!(command(&process).unwrap(), expected);
+/// Passes an event to a command. Returns whether that was still under way.
+async fn send(
+    runs: &Runs,
+    session: &Session,
+    RunningCommand { run, pid }: RunningCommand,
+    event: InputEvent,
+) -> Result<bool, Failure> {
+    let sessions = &runs.sessions;
+    let missing = match event {
+        InputEvent::Signal(signal) => {
+            let exists = sessions.signal(session, pid, signal, true).await?;
+            if exists && signal == SIGKILL {
+                // The client's next call must not see the process.
+                sessions.wait(run, Instant::now() + QUIET).await?;
+            }
+            return Ok(exists);
         }
+        InputEvent::Size(_) => (!sessions.has_terminal(run).await?).then_some("a terminal"),
+        _ => (runs.jobs.is_interactive(run.job).await? != Some(true)).then_some("stdin"),
+    };
+    if let Some(missing) = missing {
+        return Err(Failure::new(
+            StatusCode::BAD_REQUEST,
+            format!("the command was started without {missing}"),
+        ));
     }
+    // On an older node, a command has its ID while it is still queued.
+    sessions.wait_for_start(run).await?;
+    Ok(sessions.send(session, run, event).await?)
 }

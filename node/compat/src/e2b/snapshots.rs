@@ -1,134 +1,35 @@
-//! Snapshots: templates that are made from a sandbox.
-//!
-//! A snapshot is a fork of the sandbox's session whose settings hold a [`Snapshot`]. A sandbox that is
-//! created from it is a fork of that.
+//! Snapshots: templates that are taken of a sandbox.
 
-use std::pin::pin;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use axum::body::Body;
 use axum::extract::{Path, RawQuery};
 use axum::response::IntoResponse;
-use futures::{Stream, TryStreamExt as _, future};
 use http::{HeaderMap, StatusCode};
-use quorun_engine::sessions;
-use quorun_ledger::session::{Session, SessionSettings};
-use serde::{Deserialize, Serialize};
+use quorun_engine::sessions::environments::{name_for, split_tag};
+use quorun_http::render::json::Json;
+use quorun_http::v1::sessions::SessionClient;
+use quorun_ledger::session::SessionSettings;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use url::form_urlencoded::parse;
 use uuid::Uuid;
 
-use super::code::{self, Context};
-use super::list::{self, Paging};
-use super::sandbox::{self, TEMPLATES};
-use super::{Answer, Failure};
-use quorun_http::error::{ApiError, quoted};
-use quorun_http::render::json::Json;
-use quorun_http::v1::sessions::SessionClient;
+use super::list::{NEXT, Paging};
+use super::{Answer, code, sandbox, templates};
 
-/// Maximum length of a name with its tag, in bytes.
-const MAX_NAME: usize = 128;
-/// Tag of a name that has none.
-const DEFAULT_TAG: &str = "default";
-/// Time after which a snapshot expires if its request has not completed it, in milliseconds.
+/// Time after which the fork for a snapshot expires if its request has not removed it, in milliseconds.
 const INCOMPLETE_MS: u64 = 600_000;
+/// Number of environments that are read at once.
+const AT_ONCE: usize = 500;
 
-/// Data of a snapshot that its session keeps.
-#[derive(Deserialize, Serialize)]
-pub struct Snapshot {
-    /// Id of the sandbox that it was taken of.
-    snapshot_of: String,
-    /// Name with its tag.
-    name: Option<String>,
-    pub contexts: Vec<Context>,
-}
-
-/// A snapshot with its session.
-pub struct Stored {
-    pub session: Session,
-    pub snapshot: Snapshot,
-}
-
-impl Stored {
-    /// Returns the snapshot of a session. Each owner has names of its own, so an admin knows the
-    /// snapshots of others only by their ids.
-    fn of(client: &SessionClient, session: Session) -> Option<Self> {
-        let mut snapshot: Snapshot = serde_json::from_str(session.settings.data.as_ref()?).ok()?;
-        let own = client.user.principal.owner_name();
-        snapshot
-            .name
-            .take_if(|_| session.owner.as_ref().is_some_and(|owner| owner != own));
-        Some(Self { session, snapshot })
-    }
-
-    /// Returns the id by which clients name it.
-    fn id(&self) -> String {
-        let name = self.snapshot.name.clone();
-        name.unwrap_or_else(|| tagged(&self.session.id.to_string()))
-    }
-
-    fn render(&self) -> Value {
-        json!({ "snapshotID": self.id(), "names": self.snapshot.name.as_slice() })
-    }
-}
-
-/// Returns a name with a tag.
-fn tagged(name: &str) -> String {
-    match name.contains(':') {
-        true => name.to_owned(),
-        false => format!("{name}:{DEFAULT_TAG}"),
-    }
-}
-
-/// Returns a new name with its tag, if it cannot be taken for another template.
-fn checked(name: &str) -> Result<String, ApiError> {
-    let is_word = |word: &str| {
-        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-        !word.is_empty() && word.bytes().all(is_allowed)
-    };
-    let (plain, tag) = name.split_once(':').unwrap_or((name, DEFAULT_TAG));
-    if name.len() > MAX_NAME || !is_word(plain) || !is_word(tag) {
-        let should = format!("NAME or NAME:TAG, in up to {MAX_NAME} letters, digits and -_.");
-        return Err(ApiError::no_such("name", name, &should));
-    }
-    if TEMPLATES.contains(&plain) || plain.parse::<Uuid>().is_ok() {
-        let text = format!("name: {} is that of a template, or an id", quoted(plain));
-        return Err(ApiError::invalid("name", text));
-    }
-    Ok(tagged(name))
-}
-
-/// Returns the snapshots with a name and tag, newest first.
-fn named<'a>(
-    client: &'a SessionClient,
-    name: &'a str,
-) -> impl Stream<Item = Result<Stored, sessions::Error>> + 'a {
-    list::newest(client, None).try_filter_map(move |session| {
-        let stored = Stored::of(client, session).filter(|stored| stored.id() == name);
-        future::ready(Ok(stored))
-    })
-}
-
-/// Returns the snapshot with an id or a name.
-pub async fn find(client: &SessionClient, id: &str) -> Result<Stored, Failure> {
-    let name = tagged(id);
-    let plain = name
-        .strip_suffix(DEFAULT_TAG)
-        .and_then(|rest| rest.strip_suffix(':'));
-    let stored = match plain.filter(|plain| plain.parse::<Uuid>().is_ok()) {
-        Some(id) => match client.sessions.get(&client.user.principal, id).await {
-            Err(sessions::Error::Unknown(_)) => None,
-            session => Stored::of(client, session?),
-        },
-        None => pin!(named(client, &name)).try_next().await?,
-    };
-    stored.ok_or_else(|| {
-        let text = format!(
-            "there is no snapshot {}; the other templates are {}",
-            quoted(&name),
-            TEMPLATES.join(" and ")
-        );
-        Failure::new(StatusCode::NOT_FOUND, text)
-    })
+/// Returns a snapshot as clients see it. One that they have not named has a UUID.
+fn render(name: &str, tags: &[&str]) -> Value {
+    let mut names = Vec::from_iter(tags.iter().map(|tag| format!("{name}:{tag}")));
+    let id = names.first().cloned();
+    names.retain(|_| name.parse::<Uuid>().is_err());
+    json!({ "snapshotID": id, "names": names })
 }
 
 #[derive(Default, Deserialize)]
@@ -146,106 +47,90 @@ pub async fn create(
     body: Body,
 ) -> Answer {
     let new: New = client.read(&headers, body).await?;
-    let name = new.name.as_deref().map(checked).transpose()?;
+    let reference = new.name.unwrap_or_else(|| Uuid::now_v7().to_string());
+    let target = templates::target(&reference, BTreeSet::new())?;
     let found = sandbox::known(&client, &id).await?;
-    let (sessions, user) = (&client.sessions, &client.user);
-    // Until it is complete, the fork is a plain session.
-    let plain = |settings: &mut SessionSettings| {
-        (settings.data, settings.paused, settings.idle_s) = (None, false, 0);
-        settings.retention_ms = settings.retention_ms.min(INCOMPLETE_MS);
-    };
-    let last = Some(found.session.last_run);
-    let fork = sessions.fork(user, &id, last, None, &plain).await?.id;
-    let contexts = found.sandbox.contexts;
+    let (sessions, principal) = (&client.sessions, &client.user.principal);
+    let mut fork = None;
     if new.memory == Some(false) {
-        code::forget_variables(&client, &fork.to_string(), &contexts).await?;
+        // The sandbox keeps its variables.
+        let plain = |settings: &mut SessionSettings| {
+            (settings.data, settings.paused, settings.until_ms) = (None, false, None);
+            settings.start.clear();
+            settings.retention_ms = settings.retention_ms.min(INCOMPLETE_MS);
+        };
+        let id = sessions
+            .fork(&client.user, &id, None, None, &plain)
+            .await?
+            .id
+            .to_string();
+        code::forget_variables(&client, &id, &found.sandbox.contexts).await?;
+        fork = Some(sessions.get(principal, &id).await?);
     }
-    let snapshot = Snapshot {
-        snapshot_of: id,
-        name,
-        contexts,
-    };
-    let keep = |settings: &mut SessionSettings| {
-        settings.data = Some(json!(snapshot).to_string());
-        settings.retention_ms = sessions.longest_retention_s() * 1000;
-    };
-    let session = sessions.change(user, &fork.to_string(), &keep).await?;
-    let stored = Stored { session, snapshot };
-    if stored.snapshot.name.is_some() {
-        remove_all(&client, &stored, 1).await?;
+    let state = sessions
+        .present_state(fork.as_ref().unwrap_or(&found.session))
+        .await?;
+    sessions
+        .environments()
+        .take(principal, target, found.session, state)
+        .await?;
+    if let Some(fork) = fork {
+        sessions.remove(principal, &fork.id.to_string()).await?;
     }
-    Ok((StatusCode::CREATED, Json(stored.render())).into_response())
-}
-
-/// Removes the snapshots that have the owner and the id of this one, but for the `kept` newest.
-async fn remove_all(
-    client: &SessionClient,
-    like: &Stored,
-    kept: usize,
-) -> Result<(), sessions::Error> {
-    let mut ids = vec![like.session.id];
-    if let Some(name) = &like.snapshot.name {
-        let all: Vec<Stored> = named(client, name).try_collect().await?;
-        let all = all
-            .iter()
-            .filter(|other| other.session.owner == like.session.owner);
-        ids = all.map(|other| other.session.id).collect();
-    }
-    // The newest goes last, so that the name never falls back to an older one.
-    for id in ids.iter().skip(kept).rev().map(Uuid::to_string) {
-        match client.sessions.remove(&client.user.principal, &id).await {
-            Ok(()) | Err(sessions::Error::Unknown(_)) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
-}
-
-pub async fn remove(client: SessionClient, Path(id): Path<String>) -> Answer {
-    remove_all(&client, &find(&client, &id).await?, 0).await?;
-    Ok(StatusCode::NO_CONTENT.into_response())
+    let (name, tag) = split_tag(&reference);
+    Ok((StatusCode::CREATED, Json(render(name, &[tag]))).into_response())
 }
 
 pub async fn list(client: SessionClient, RawQuery(query): RawQuery) -> Answer {
     let query = query.unwrap_or_default();
-    let asked = |wanted: &str| {
-        let pair = parse(query.as_bytes()).find(|(name, _)| name == wanted);
-        pair.map(|(_, value)| value.into_owned())
-    };
-    let (sandbox, name) = (asked("sandboxID"), asked("name"));
-    let pick = |session| {
-        let stored = Stored::of(&client, session)?;
-        let id = stored.id();
-        // A name without a tag stands for all of its tags.
-        let is_named = |name: &String| id == *name || id.split(':').next() == Some(name);
-        let is_of = |sandbox: &String| *sandbox == stored.snapshot.snapshot_of;
-        (name.iter().all(is_named) && sandbox.iter().all(is_of)).then(|| stored.render())
-    };
-    list::page(&client, Paging::read(&query)?, &pick).await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_words_with_a_tag() {
-        assert_eq!(checked("my-app").unwrap(), "my-app:default");
-        assert_eq!(checked("app:v1.2").unwrap(), "app:v1.2");
-        let (id, long) = (Uuid::now_v7().to_string(), "a".repeat(MAX_NAME + 1));
-        for wrong in [
-            "",
-            "a b",
-            "a/b",
-            "a:",
-            ":a",
-            "a:b:c",
-            "base",
-            "base:mine",
-            &id,
-            &long,
-        ] {
-            assert!(checked(wrong).is_err(), "{wrong}");
+    let asked: BTreeMap<_, _> = parse(query.as_bytes()).collect();
+    let (paging, principal) = (Paging::read(&query)?, &client.user.principal);
+    let (mut found, mut behind) = (BTreeMap::new(), None::<String>);
+    loop {
+        let page = client
+            .sessions
+            .environments()
+            .list(principal, behind.as_deref(), AT_ONCE)
+            .await?;
+        for environment in &page {
+            let name = behind.insert(name_for(principal, environment));
+            // A name without a tag stands for all of its tags.
+            let is_named = |tag: &str| {
+                asked
+                    .get("name")
+                    .is_none_or(|asked| *asked == *name || *asked == format!("{name}:{tag}"))
+            };
+            let is_of = |sandbox: Uuid| {
+                asked
+                    .get("sandboxID")
+                    .is_none_or(|asked| *asked == sandbox.to_string())
+            };
+            for (id, build) in environment
+                .builds
+                .range(..paging.behind.unwrap_or(Uuid::max()))
+            {
+                let tags = environment
+                    .tags
+                    .iter()
+                    .filter(|(tag, tagged)| *tagged == id && is_named(tag));
+                let tags = Vec::from_iter(tags.map(|(tag, _)| tag.as_str()));
+                if build.taken_of.is_some_and(is_of) && !tags.is_empty() {
+                    found.insert(Reverse(*id), render(name, &tags));
+                }
+            }
+        }
+        if page.len() < AT_ONCE {
+            break;
         }
     }
+    let last = found
+        .keys()
+        .nth(paging.limit - 1)
+        .filter(|_| found.len() > paging.limit);
+    let next = last.map(|Reverse(id)| [(NEXT, id.to_string())]);
+    Ok((
+        next,
+        Json(Vec::from_iter(found.into_values().take(paging.limit))),
+    )
+        .into_response())
 }

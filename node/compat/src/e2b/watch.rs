@@ -1,25 +1,27 @@
 //! Watching folders.
 //!
-//! Events are the differences between two checkpoints, so they come when a run has ended. A client
-//! either keeps a stream open, or asks a watcher, which is kept with the sandbox.
+//! Events are the differences between two checkpoints. A client either keeps a stream open, which
+//! remembers the first of them, or asks a watcher. That is kept with the sandbox, and names a run.
 
 use std::convert::Infallible;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
-use quorun_engine::sessions::{self, Change, Difference, Entry};
-use quorun_ledger::session::{Session, SessionSettings};
+use quorun_engine::sessions::{self, Change, Difference, FileInfo, Origin};
+use quorun_ledger::session::SessionSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::files::Request;
-use super::output::{QUIET, Runs};
+use super::output::QUIET;
 use super::sandbox::{Found, Sandbox};
-use super::{Answer, Failure, connect, files};
+use super::{Answer, Failure, connect, entry};
+use crate::home::{HOME, absolute};
+use quorun_http::app::Shutdown;
 use quorun_http::error::quoted;
 use quorun_http::v1::sessions::SessionClient;
 
@@ -27,6 +29,9 @@ use quorun_http::v1::sessions::SessionClient;
 const MAX_WATCHERS: usize = 100;
 /// Maximum number of paths whose events are sent at once.
 const MAX_CHANGES: usize = 20_000;
+/// Intervals at which a stream looks for a new checkpoint, and at which it asks for one.
+const READ_EVERY: Duration = Duration::from_millis(100);
+const SAVE_EVERY: Duration = Duration::from_secs(1);
 
 /// A folder that is watched.
 #[derive(Clone, Deserialize, Serialize)]
@@ -40,58 +45,54 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    async fn new(
-        client: &SessionClient,
-        session: &Session,
-        request: &Request,
-    ) -> Result<Self, Failure> {
-        let seen = client.sessions.last_ended(session).await?;
-        let files = files::with_home(client.sessions.files_after(session, seen).await?);
+    pub fn new(folder: FileInfo, recursive: bool, include_entry: bool) -> Result<Self, Failure> {
+        let is_folder = entry::is_folder(&folder);
+        let folder = folder.target.unwrap_or(folder.path);
+        if !is_folder
+            || ["/dev", "/proc", "/sys"]
+                .iter()
+                .any(|other| Path::new(&folder).starts_with(other))
+        {
+            let text = format!("{} is not a folder on the sandbox's disk", quoted(&folder));
+            return Err(Failure::new(StatusCode::BAD_REQUEST, text));
+        }
         Ok(Self {
             id: Uuid::now_v7().to_string(),
-            folder: files::folder(&files, &request.path)?,
-            recursive: request.recursive,
-            include_entry: request.include_entry,
-            seen,
+            folder,
+            recursive,
+            include_entry,
+            seen: 0,
         })
     }
 
-    /// Returns the events of the runs that have ended since the last call.
+    /// Returns the events between two states.
     async fn events(
-        &mut self,
+        &self,
         client: &SessionClient,
-        session: &Session,
+        old: Origin,
+        new: Origin,
     ) -> Result<Vec<Value>, Failure> {
-        let sessions = &client.sessions;
-        let last = sessions.last_ended(session).await?;
-        if last <= self.seen {
-            return Ok(Vec::new());
+        let (changes, folder) = (
+            Box::pin(client.sessions.compare(old, new)).await?,
+            absolute(&self.folder),
+        );
+        let watched = Vec::from_iter(changes.iter().filter_map(|change| {
+            let path = Path::new(HOME).join(&change.entry.path);
+            let name = path.strip_prefix(&folder).ok()?.to_str()?;
+            (!name.is_empty() && (self.recursive || !name.contains('/')))
+                .then(|| (name.to_owned(), change))
+        }));
+        if watched.len() > MAX_CHANGES {
+            return Err(lost(&format!("more than {MAX_CHANGES} paths have changed")));
         }
-        let depth = if self.recursive { usize::MAX } else { 1 };
-        let is_watched = |file: &Entry| files::is_below(&file.path, &self.folder, depth);
-        let why = match sessions
-            .changes(session, Some(self.seen), last, &is_watched)
-            .await
-        {
-            Ok(changes) if changes.len() <= MAX_CHANGES => {
-                self.seen = last;
-                return Ok(changes
-                    .iter()
-                    .flat_map(|change| self.render(change))
-                    .collect());
-            }
-            Ok(_) => format!("more than {MAX_CHANGES} paths have changed"),
-            Err(sessions::Error::Invalid(_)) => "the state before them has expired".to_owned(),
-            Err(error) => return Err(error.into()),
-        };
-        // A watcher goes on from here.
-        self.seen = last;
-        let text =
-            format!("events are lost, because {why}; list the folder to see what it has now");
-        Err(Failure::new(StatusCode::GONE, text))
+        Ok(watched
+            .iter()
+            .flat_map(|(name, change)| self.render(name, change))
+            .collect())
     }
 
-    fn render(&self, Change { difference, entry }: &Change) -> Vec<Value> {
+    fn render(&self, name: &str, change: &Change) -> Vec<Value> {
+        let Change { difference, entry } = change;
         let kinds: &[&str] = match *difference {
             Difference::Added if entry.is_file() && entry.size > 0 => &["CREATE", "WRITE"],
             Difference::Added => &["CREATE"],
@@ -100,17 +101,21 @@ impl Watcher {
             Difference::Modified { content: false, .. } => &["CHMOD"],
             Difference::Modified { .. } => &["WRITE", "CHMOD"],
         };
-        let name = entry.path[self.folder.len()..].trim_start_matches('/');
         let has_entry = self.include_entry && *difference != Difference::Removed;
         let event = |kind| {
             let mut event = json!({ "name": name, "type": format!("EVENT_TYPE_{kind}") });
             if has_entry {
-                event["entry"] = files::render(entry);
+                event["entry"] = entry::render(&change.described());
             }
             event
         };
         kinds.iter().map(event).collect()
     }
+}
+
+fn lost(why: &str) -> Failure {
+    let text = format!("events are lost, because {why}; list the folder to see what it has now");
+    Failure::new(StatusCode::GONE, text)
 }
 
 /// Changes the watchers of a sandbox.
@@ -129,8 +134,7 @@ async fn change(
     Ok(())
 }
 
-fn known<'a>(found: &'a Found, request: &Request) -> Result<&'a Watcher, Failure> {
-    let id = &request.watcher_id;
+fn known<'a>(found: &'a Found, id: &str) -> Result<&'a Watcher, Failure> {
     let mut watchers = found.sandbox.watchers.iter();
     watchers.find(|watcher| watcher.id == *id).ok_or_else(|| {
         let text = format!("there is no watcher {}", quoted(id));
@@ -141,7 +145,7 @@ fn known<'a>(found: &'a Found, request: &Request) -> Result<&'a Watcher, Failure
 pub async fn create(
     client: &SessionClient,
     found: &Found,
-    request: &Request,
+    mut new: Watcher,
 ) -> Result<Value, Failure> {
     // Each change of such a session is a run, and older nodes would drop its watchers.
     if sessions::is_chain(&found.session) {
@@ -152,7 +156,8 @@ pub async fn create(
         let text = format!("the sandbox has {MAX_WATCHERS} watchers; stop one");
         return Err(Failure::new(StatusCode::TOO_MANY_REQUESTS, text));
     }
-    let new = Watcher::new(client, &found.session, request).await?;
+    client.sessions.save_background(&found.session).await?;
+    new.seen = client.sessions.mark(&client.user, &found.session).await?;
     let add = |watchers: &mut Vec<Watcher>| {
         watchers.retain(|known| known.id != new.id);
         watchers.push(new.clone());
@@ -161,18 +166,37 @@ pub async fn create(
     Ok(json!({ "watcherId": new.id }))
 }
 
-pub async fn events(
-    client: &SessionClient,
-    found: &Found,
-    request: &Request,
-) -> Result<Value, Failure> {
-    let before = known(found, request)?;
-    let mut watcher = before.clone();
-    let events = watcher.events(client, &found.session).await;
-    if watcher.seen > before.seen {
+pub async fn events(client: &SessionClient, found: &Found, id: &str) -> Result<Value, Failure> {
+    let (watcher, sessions, session) = (known(found, id)?, &client.sessions, &found.session);
+    sessions.save_background(session).await?;
+    let old = sessions.marked(session, watcher.seen).await?;
+    // Without events nothing is written, until the run needs a successor.
+    if let Some((old, false)) = &old {
+        let events = watcher
+            .events(client, old.clone(), sessions.last_state(session).await?)
+            .await;
+        if events.is_ok_and(|events| events.is_empty()) {
+            return Ok(json!({ "events": [] }));
+        }
+    }
+    let seen = sessions.mark(&client.user, session).await?;
+    let events = match old {
+        Some((old, _)) => {
+            watcher
+                .events(
+                    client,
+                    old,
+                    sessions.state_after(session, "run", seen).await?,
+                )
+                .await
+        }
+        None => Err(lost("the state before them has expired")),
+    };
+    // After any other failure, the client can ask for the same events again.
+    if matches!(events, Ok(_) | Err(Failure::Other(StatusCode::GONE, _))) {
         let advance = |watchers: &mut Vec<Watcher>| {
-            for known in watchers.iter_mut().filter(|known| known.id == watcher.id) {
-                known.seen = known.seen.max(watcher.seen);
+            for known in watchers.iter_mut().filter(|known| known.id == id) {
+                known.seen = known.seen.max(seen);
             }
         };
         change(client, found, advance).await?;
@@ -180,12 +204,8 @@ pub async fn events(
     Ok(json!({ "events": events? }))
 }
 
-pub async fn remove(
-    client: &SessionClient,
-    found: &Found,
-    request: &Request,
-) -> Result<Value, Failure> {
-    let id = &known(found, request)?.id;
+pub async fn remove(client: &SessionClient, found: &Found, id: &str) -> Result<Value, Failure> {
+    known(found, id)?;
     let remove = |watchers: &mut Vec<Watcher>| watchers.retain(|known| known.id != *id);
     change(client, found, remove).await?;
     Ok(json!({}))
@@ -194,28 +214,36 @@ pub async fn remove(
 /// Answers with the events of a folder, until the client leaves, its timeout is over, or the sandbox stops
 /// running.
 pub async fn stream(
-    runs: Runs,
+    shutdown: Shutdown,
     client: SessionClient,
     found: &Found,
-    request: &Request,
+    watcher: Watcher,
     timeout_ms: Option<u64>,
 ) -> Answer {
     let waits = client.requester.waiting_slot()?;
     let begun = Instant::now();
     let timeout = timeout_ms.map_or(Duration::MAX, Duration::from_millis);
-    let watcher = Watcher::new(&client, &found.session, request).await?;
-    let first = Some((runs, client, found.id(), watcher, waits));
+    client.sessions.save_background(&found.session).await?;
+    let seen = client.sessions.last_state(&found.session).await?;
+    let watch = Watch {
+        client,
+        id: found.id(),
+        watcher,
+        seen,
+        saved: begun,
+    };
+    let first = Some((shutdown, watch, waits));
     let frames = stream::unfold(first, move |state| async move {
-        let (runs, client, id, mut watcher, waits) = state?;
+        let (shutdown, mut watch, waits) = state?;
         let frames = tokio::select! {
-            frames = next_frames(&client, &id, &mut watcher) => frames,
-            () = runs.shutdown.grace_over() => Err(ended("this node is shutting down; watch the folder again")),
+            frames = watch.next() => frames,
+            () = shutdown.grace_over() => Err(ended("this node is shutting down; watch the folder again")),
             () = tokio::time::sleep(timeout.saturating_sub(begun.elapsed())) => {
                 Err(Failure::new(StatusCode::GATEWAY_TIMEOUT, "the timeout of the watch is over"))
             }
         };
         Some(match frames {
-            Ok(frames) => (frames, Some((runs, client, id, watcher, waits))),
+            Ok(frames) => (frames, Some((shutdown, watch, waits))),
             Err(failure) => (failure.into_frame(), None),
         })
     });
@@ -228,26 +256,48 @@ fn ended(why: &str) -> Failure {
     Failure::new(StatusCode::SERVICE_UNAVAILABLE, why)
 }
 
-/// Returns the next events or a sign of life.
-async fn next_frames(
-    client: &SessionClient,
-    id: &str,
-    watcher: &mut Watcher,
-) -> Result<Bytes, Failure> {
-    let next = client
-        .sessions
-        .after_next_run(&client.user.principal, id, watcher.seen, QUIET);
-    let session = match next.await {
-        Err(sessions::Error::Unknown(_)) => return Err(ended("the sandbox has ended")),
-        session => session?,
-    };
-    let events = watcher.events(client, &session).await?;
-    if !events.is_empty() {
-        let frame = |event| connect::message(&json!({ "filesystem": event }));
-        return Ok(Vec::from_iter(events.iter().map(frame)).concat().into());
-    }
-    match Found::of(client, session).is_some_and(|found| found.is_running(client)) {
-        true => Ok(connect::message(&json!({ "keepalive": {} }))),
-        false => Err(ended("the sandbox has ended or is paused")),
+/// State of a stream.
+struct Watch {
+    client: SessionClient,
+    /// ID of the sandbox.
+    id: String,
+    watcher: Watcher,
+    seen: Origin,
+    saved: Instant,
+}
+
+impl Watch {
+    /// Returns the next events or a sign of life.
+    async fn next(&mut self) -> Result<Bytes, Failure> {
+        let (client, began) = (&self.client, Instant::now());
+        let sessions = &client.sessions;
+        while began.elapsed() < QUIET {
+            tokio::time::sleep(READ_EVERY).await;
+            let session = match sessions.find(&client.user.principal, &self.id).await {
+                Err(sessions::Error::Unknown(_)) => return Err(ended("the sandbox has ended")),
+                session => session?,
+            };
+            if self.saved.elapsed() >= SAVE_EVERY {
+                // If the machine is lost, the stream goes on with the next one.
+                let _ = sessions.save_background(&session).await;
+                self.saved = Instant::now();
+            }
+            let new = sessions
+                .last_state(&session)
+                .await
+                .map_err(|error| ended(&error.to_string()))?;
+            let events = self
+                .watcher
+                .events(client, std::mem::replace(&mut self.seen, new.clone()), new)
+                .await?;
+            if !events.is_empty() {
+                let frame = |event| connect::message(&json!({ "filesystem": event }));
+                return Ok(Vec::from_iter(events.iter().map(frame)).concat().into());
+            }
+            if !Found::of(client, session).is_some_and(|found| found.is_running(client)) {
+                return Err(ended("the sandbox has ended or is paused"));
+            }
+        }
+        Ok(connect::message(&json!({ "keepalive": {} })))
     }
 }

@@ -2,8 +2,11 @@
 
 use std::num::NonZeroUsize;
 
+use futures::TryStreamExt as _;
+use quorun_engine::sessions::Place;
 use quorun_http::error::ApiError;
 use quorun_http::v1::sessions::SessionClient;
+use quorun_ledger::session::Session;
 
 use super::results::shortened;
 
@@ -13,20 +16,29 @@ const MAX_READ: u64 = 8 << 20;
 const MAX_PAGE: usize = 8_000;
 
 /// Returns the text of a file.
-pub async fn read(client: &SessionClient, id: &str, path: &str) -> Result<String, ApiError> {
-    let (archive, file) = client
-        .sessions
-        .file(&client.user.principal, id, path)
-        .await?;
-    if file.size > MAX_READ {
-        let hint = format!(
-            "the file has {} bytes; run code that works on a part of it",
-            file.size
-        );
-        return Err(ApiError::invalid("path", hint));
+pub async fn read(
+    client: &SessionClient,
+    session: &Session,
+    path: &str,
+) -> Result<String, ApiError> {
+    let place = Place {
+        user: &client.user,
+        session,
+        account: None,
+        path,
+    };
+    let (file, mut pieces) = Box::pin(client.sessions.open_file(place)).await?;
+    let mut content = Vec::new();
+    while let Some(piece) = pieces.try_next().await? {
+        content.extend_from_slice(&piece);
+        // The file may be growing.
+        let size = file.size.max(content.len() as u64);
+        if size > MAX_READ {
+            let hint = format!("the file has {size} bytes; run code that works on a part of it");
+            return Err(ApiError::invalid("path", hint));
+        }
     }
-    let content = archive.content(&file, 0, file.size).await?;
-    String::from_utf8(content.into()).map_err(|_| ApiError::invalid("path", "the file is not text"))
+    String::from_utf8(content).map_err(|_| ApiError::invalid("path", "the file is not text"))
 }
 
 /// Returns some lines of a text, and where to go on if others follow. Without a choice of lines, a long
@@ -36,8 +48,8 @@ pub fn lines(
     offset: Option<NonZeroUsize>,
     limit: Option<NonZeroUsize>,
 ) -> Result<String, ApiError> {
-    let all: Vec<&str> = text.split_inclusive('\n').collect();
-    let count = all.len();
+    let all = text.split_inclusive('\n');
+    let count = all.clone().count();
     if offset.is_none() && limit.is_none() {
         let short = shortened(text);
         return Ok(match short == text {
@@ -53,8 +65,8 @@ pub fn lines(
         ));
     }
     let (mut page, mut size, mut next) = (String::new(), 0, first);
-    for line in all[first - 1..]
-        .iter()
+    for line in all
+        .skip(first - 1)
         .take(limit.map_or(count, NonZeroUsize::get))
     {
         size += line.chars().count();
@@ -108,26 +120,22 @@ impl Edit<'_> {
     }
 }
 
-/// Edits a file, and returns the number of replacements. If another run comes between reading and
-/// writing, it begins again, because models send several edits at once.
+/// Edits a file, and returns the number of replacements. Models send several edits at once, and all take
+/// effect.
 pub async fn edit(
     client: &SessionClient,
     id: &str,
     path: &str,
     edit: &Edit<'_>,
 ) -> Result<usize, ApiError> {
-    let SessionClient { sessions, user, .. } = client;
-    let deadline = quorun_engine::sessions::deadline();
-    loop {
-        let before = sessions.get(&user.principal, id).await?;
-        let (content, count) = edit.apply(&read(client, id, path).await?)?;
-        if sessions
-            .write_file_after(user, &before, path, content.into(), deadline)
-            .await?
-        {
-            return Ok(count);
-        }
-    }
+    let edited = move |session: Session| async move {
+        let (content, count) = edit.apply(&read(client, &session, path).await?)?;
+        Ok((content.into(), count))
+    };
+    client
+        .sessions
+        .edit_file(&client.user, id, path, edited)
+        .await
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! which leaves no state here either, so every node answers every request.
 
 mod files;
+mod processes;
 mod request;
 mod results;
 mod tools;
@@ -40,7 +41,7 @@ const PROGRESS: Duration = Duration::from_secs(1);
 /// Time after which a call becomes a task, if the client knows tasks.
 const TASK_AFTER: Duration = Duration::from_secs(5);
 
-const INSTRUCTIONS: &str = "Runs code in isolated sandboxes without network. Use run_code for a program that stands alone, and a session for several steps that share files and variables.";
+const INSTRUCTIONS: &str = "Runs code in isolated sandboxes. Use run_code for a program that stands alone, and a session for several steps that share files, variables and processes.";
 
 /// Handles a message.
 pub async fn serve(

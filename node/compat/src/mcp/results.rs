@@ -122,6 +122,29 @@ pub fn of_job(details: &Details) -> Value {
     Report::new(details).into_result()
 }
 
+/// Returns the result of a command in the background, which may still run.
+pub fn of_process(run: &RunReport, details: &Details) -> Value {
+    let mut report = Report::new(details);
+    let is_running = report.verdict.is_none();
+    report.notes = losses::of(Kind::Command, run, details);
+    if details.job.attempt > 1 {
+        report.notes.push("the command was started again, because its machine was lost; this is the output since then".to_owned());
+    }
+    report.notes.push(
+        if is_running {
+            "it is still running"
+        } else {
+            "it has ended"
+        }
+        .to_owned(),
+    );
+    let mut result = report.into_result();
+    if is_running {
+        result["isError"] = false.into();
+    }
+    result
+}
+
 /// Returns the result of a run in a session.
 pub fn of_run(kind: Kind, run: &RunReport, details: &Details) -> Value {
     let mut report = Report::new(details);

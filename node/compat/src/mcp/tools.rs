@@ -9,7 +9,7 @@ use axum::extract::FromRef;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::registry::LanguageRegistry;
-use quorun_engine::sessions::{LANGUAGES, Step};
+use quorun_engine::sessions::{LANGUAGES, Sessions, Step, is_chain};
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
 use quorun_ledger::{IdempotencyKey, JobId};
 use serde::Deserialize;
@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::files;
+use super::processes::Processes;
 use super::results::{of_job, of_run, shortened, text};
 use crate::home;
 use crate::losses::Kind;
@@ -27,12 +28,13 @@ use quorun_http::v1::sessions::SessionClient;
 /// Maximum time for a tool.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Services that the tools use beside sessions.
+/// Services that the tools use.
 #[derive(Clone)]
 pub struct Services {
     pub jobs: Jobs,
     pub languages: LanguageRegistry,
     pub submissions: Submissions,
+    pub sessions: Sessions,
     pub shutdown: Shutdown,
 }
 
@@ -42,6 +44,7 @@ impl FromRef<App> for Services {
             jobs: app.jobs.clone(),
             languages: app.languages.clone(),
             submissions: app.submissions.clone(),
+            sessions: app.sessions.clone(),
             shutdown: Shutdown::from_ref(app),
         }
     }
@@ -54,6 +57,10 @@ pub enum Tool {
     CreateSession,
     RunInSession,
     RunCommand,
+    StartProcess,
+    ProcessOutput,
+    ListProcesses,
+    StopProcess,
     ReadFile,
     WriteFile,
     EditFile,
@@ -61,7 +68,7 @@ pub enum Tool {
     ListLanguages,
 }
 
-const TOOLS: [(Tool, &str, &str); 9] = [
+const TOOLS: [(Tool, &str, &str); 13] = [
     (
         Tool::RunCode,
         "run_code",
@@ -80,7 +87,27 @@ const TOOLS: [(Tool, &str, &str); 9] = [
     (
         Tool::RunCommand,
         "run_command",
-        "Run a command in Bash, in the folder of a session. Files are kept, but nothing may stay in the background.",
+        "Run a command in Bash, in the folder of a session, and wait for its end. Files are kept. Use start_process for a server or for long work.",
+    ),
+    (
+        Tool::StartProcess,
+        "start_process",
+        "Start a command of Bash in the background of a session, without a time limit. Returns its run for process_output, and its pid for stop_process.",
+    ),
+    (
+        Tool::ProcessOutput,
+        "process_output",
+        "Return what a command in the background has printed so far, and whether it has ended.",
+    ),
+    (
+        Tool::ListProcesses,
+        "list_processes",
+        "List the processes that run in a session.",
+    ),
+    (
+        Tool::StopProcess,
+        "stop_process",
+        "End a process of a session, with those that it has started.",
     ),
     (
         Tool::ReadFile,
@@ -121,7 +148,8 @@ impl Tool {
         let text = |about: &str| json!({ "type": "string", "description": about });
         let session = || text("The id that create_session has returned");
         let timeout = || json!({ "type": "integer", "minimum": 1, "description": "Time limit in milliseconds; 10000 by default" });
-        let path = || text("Path of the file, relative to the session's folder");
+        let path =
+            || text("Path of the file: absolute, or relative to the session's folder /home/user");
         let (properties, required): (Value, &[&str]) = match self {
             Self::RunCode => (
                 json!({
@@ -150,6 +178,22 @@ impl Tool {
                 json!({ "session_id": session(), "command": text("The command line"), "timeout_ms": timeout() }),
                 &["session_id", "command"],
             ),
+            Self::StartProcess => (
+                json!({ "session_id": session(), "command": text("The command line") }),
+                &["session_id", "command"],
+            ),
+            Self::ProcessOutput => (
+                json!({
+                    "session_id": session(),
+                    "run": { "type": "integer", "minimum": 1, "description": "The run that start_process has returned" },
+                    "wait_ms": { "type": "integer", "minimum": 0, "maximum": TIMEOUT.as_secs() * 1000, "description": "Time to wait for its end, in milliseconds; 0 by default" },
+                }),
+                &["session_id", "run"],
+            ),
+            Self::StopProcess => (
+                json!({ "session_id": session(), "pid": { "type": "integer", "minimum": 1, "description": "A pid from start_process or list_processes" } }),
+                &["session_id", "pid"],
+            ),
             Self::EditFile => (
                 json!({
                     "session_id": session(),
@@ -173,7 +217,9 @@ impl Tool {
                 json!({ "session_id": session(), "path": path(), "content": text("The whole content") }),
                 &["session_id", "path", "content"],
             ),
-            Self::CloseSession => (json!({ "session_id": session() }), &["session_id"]),
+            Self::CloseSession | Self::ListProcesses => {
+                (json!({ "session_id": session() }), &["session_id"])
+            }
             Self::ListLanguages => (json!({}), &[]),
         };
         json!({ "type": "object", "properties": properties, "required": required, "additionalProperties": false })
@@ -189,12 +235,28 @@ pub fn list(services: &Services) -> Vec<Value> {
         .map(|known| known.language.name.as_str())
         .collect();
     let tools = TOOLS.iter().map(|(tool, name, about)| {
-        let reads = matches!(tool, Tool::ReadFile | Tool::ListLanguages);
+        let reads = matches!(
+            tool,
+            Tool::ReadFile | Tool::ListLanguages | Tool::ProcessOutput | Tool::ListProcesses
+        );
+        let hosts = &services.sessions.policy().network;
+        let is_open = !hosts.is_empty()
+            && matches!(
+                tool,
+                Tool::RunInSession | Tool::RunCommand | Tool::StartProcess
+            );
+        let about = match tool {
+            Tool::CreateSession if hosts.is_empty() => format!("{about} It has no network."),
+            Tool::CreateSession => {
+                format!("{about} It reaches only these hosts: {}.", hosts.join(", "))
+            }
+            _ => (*about).to_owned(),
+        };
         json!({
             "name": name,
             "description": about,
             "inputSchema": tool.schema(&languages),
-            "annotations": { "readOnlyHint": reads, "openWorldHint": false },
+            "annotations": { "readOnlyHint": reads, "openWorldHint": is_open },
         })
     });
     tools.collect()
@@ -225,6 +287,9 @@ struct InSession {
     old_text: String,
     new_text: String,
     replace_all: bool,
+    run: u32,
+    pid: i32,
+    wait_ms: u64,
     timeout_ms: Option<u64>,
 }
 
@@ -321,19 +386,57 @@ impl Call {
         *self.started.lock().unwrap_or_else(PoisonError::into_inner) = Some(job);
     }
 
-    async fn in_session(&self, tool: Tool, mut arguments: InSession) -> Result<Value, ApiError> {
-        arguments.path = home::local(&arguments.path).ok_or_else(|| {
-            ApiError::invalid(
-                "path",
-                "path: only the files in the session's folder are kept",
-            )
-        })?;
+    async fn in_background(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
+        let (SessionClient { sessions, user, .. }, id) = (&self.client, &arguments.session_id);
+        let session = sessions.get(&user.principal, id).await?;
+        if is_chain(&session) {
+            return Err(quorun_engine::jobs::Error::OlderNodes.into());
+        }
+        let processes = Processes {
+            requester: &self.client.requester,
+            jobs: &self.services.jobs,
+            sessions,
+            session,
+        };
+        match tool {
+            Tool::StartProcess => {
+                let step = Step {
+                    command: Some(arguments.command),
+                    background: true,
+                    key: self.key.clone(),
+                    ..Step::default()
+                };
+                let run = sessions
+                    .run(user, id, step, Instant::now() + TIMEOUT)
+                    .await?;
+                self.start(run.job);
+                processes.started(run).await
+            }
+            Tool::ProcessOutput => {
+                let run = sessions
+                    .run_of(&processes.session, "run", arguments.run)
+                    .await?;
+                processes
+                    .output(run, Duration::from_millis(arguments.wait_ms).min(TIMEOUT))
+                    .await
+            }
+            Tool::StopProcess => processes.stop(arguments.pid).await,
+            _ => processes.list().await,
+        }
+    }
+
+    async fn in_session(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
+        let path = home::absolute(&arguments.path);
         let SessionClient { sessions, user, .. } = &self.client;
         let id = arguments.session_id.as_str();
         match tool {
+            Tool::StartProcess | Tool::ProcessOutput | Tool::ListProcesses | Tool::StopProcess => {
+                Box::pin(self.in_background(tool, arguments)).await
+            }
             Tool::CreateSession => {
                 let mut settings = sessions.default_settings();
                 settings.language = arguments.language.unwrap_or(settings.language);
+                settings.network.clone_from(&sessions.policy().network);
                 settings.labels = vec!["mcp".to_owned()];
                 let id = sessions
                     .create(user, settings, Step::default())
@@ -364,7 +467,12 @@ impl Call {
                 Ok(of_run(kind, &sessions.report(&details).await?, &details))
             }
             Tool::ReadFile => {
-                let content = files::read(&self.client, id, &arguments.path).await?;
+                let content = files::read(
+                    &self.client,
+                    &sessions.get(&user.principal, id).await?,
+                    &path,
+                )
+                .await?;
                 let part = files::lines(
                     &content,
                     NonZeroUsize::new(arguments.offset),
@@ -378,7 +486,7 @@ impl Call {
                     new: &arguments.new_text,
                     all: arguments.replace_all,
                 };
-                let count = files::edit(&self.client, id, &arguments.path, &edit).await?;
+                let count = files::edit(&self.client, id, &path, &edit).await?;
                 Ok(text(
                     &format!("replacements in {}: {count}", arguments.path),
                     false,
@@ -387,9 +495,7 @@ impl Call {
             Tool::WriteFile => {
                 let content = arguments.content.into_bytes();
                 let size = content.len();
-                sessions
-                    .write_file(user, id, &arguments.path, content.into())
-                    .await?;
+                sessions.write_file(user, id, &path, content.into()).await?;
                 Ok(text(
                     &format!("{size} bytes written to {}", arguments.path),
                     false,
