@@ -6,7 +6,8 @@ import time
 from collections.abc import AsyncGenerator, Iterable, Sequence
 from contextlib import aclosing, closing
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
+from urllib.parse import urlencode
 
 from typing_extensions import Self, Unpack
 
@@ -14,8 +15,8 @@ from ._batch import CONCURRENCY, Batch
 from ._events import follow
 from ._transport import WAIT_S, Transport, segment
 from .errors import JobError, RequestError
-from .options import JobOptions, ProblemOptions, RunOptions, SessionOptions, Submission
-from .results import Event, Job, Problem, Run, SessionFile
+from .options import JobOptions, ProblemOptions, RunOptions, SessionChange, SessionOptions, Submission
+from .results import ChangedPath, Event, Job, PathEntry, Problem, Run, SessionFile, SessionInfo, SessionProcess
 
 TIMEOUT_S = 3600
 RETRY_S = 60
@@ -26,6 +27,10 @@ def _require_verdict(job: Job) -> Job:
     if job.verdict in ("internal_error", "cancelled"):
         raise JobError(f"job {job.id} has the verdict {job.verdict}" + (f": {job.message}" if job.message else ""), job)
     return job
+
+
+def _query(parameters: dict[str, object]) -> str:
+    return urlencode({name: value for name, value in parameters.items() if value is not None})
 
 
 class AsyncClient:
@@ -153,10 +158,14 @@ class AsyncSession:
         return await self._run({"code": code, **options})
 
     async def command(self, command: str, **options: Unpack[RunOptions]) -> Run:
-        """Runs a command in a new Bash."""
+        """Runs a command in a new Bash. With `background`, returns as soon as it has started."""
         return await self._run({"command": command, **options})
 
     async def _run(self, body: dict[str, object]) -> Run:
+        if body.get("background"):
+            started = Run.model_validate(await self._client.request("POST", f"{self._path}/runs", body))
+            _require_verdict(started)
+            return started
         began = time.monotonic()
         run = Run.model_validate(await self._client.request("POST", f"{self._path}/runs?wait={self._client._wait_s}", body))
         await self._client._finish(run, began)
@@ -165,12 +174,50 @@ class AsyncSession:
     async def files(self) -> list[SessionFile]:
         return [SessionFile.model_validate(file) for file in (await self._client.request("GET", f"{self._path}/files"))["files"]]
 
-    async def read(self, path: str) -> bytes:
-        return await self._client._transport.bytes_of("GET", f"{self._path}/files/{segment(path)}")
+    def _file(self, path: str, **query: object) -> str:
+        """Returns the address of a path. A relative one is below the home folder."""
+        place = "root" if path == "/" else f"root/{segment(path[1:])}" if path.startswith("/") else f"files/{segment(path)}"
+        return f"{self._path}/{place}?{_query(query)}"
 
-    async def write(self, path: str, content: str | bytes) -> None:
+    async def entries(self, path: str = "/home/user", *, depth: int = 1, user: str | None = None) -> list[PathEntry]:
+        """Describes what is in a folder, or with depth 0 the path itself."""
+        listed = await self._client.request("GET", self._file(path, depth=depth, user=user))
+        return [PathEntry.model_validate(entry) for entry in listed["entries"]]
+
+    async def read(self, path: str, *, user: str | None = None) -> bytes:
+        return await self._client._transport.bytes_of("GET", self._file(path, user=user))
+
+    async def write(self, path: str, content: str | bytes, *, mode: str | None = None, user: str | None = None) -> None:
+        """Writes a file. `mode` has octal digits, such as "755"."""
         data = content.encode() if isinstance(content, str) else content
-        await self._client._transport.bytes_of("PUT", f"{self._path}/files/{segment(path)}", data)
+        await self._client._transport.bytes_of("PUT", self._file(path, mode=mode, user=user), data)
+
+    async def remove(self, path: str, *, user: str | None = None) -> None:
+        """Removes a file, or a folder with all that is in it."""
+        await self._client.request("DELETE", self._file(path, user=user))
+
+    async def output(self, run: int, stream: Literal["stdout", "stderr"] = "stdout") -> bytes:
+        """Returns all output that is kept of a run."""
+        return await self._client._transport.bytes_of("GET", f"{self._path}/runs/{run}/{stream}")
+
+    async def processes(self) -> list[SessionProcess]:
+        listed = await self._client.request("GET", f"{self._path}/processes")
+        return [SessionProcess.model_validate(process) for process in listed["processes"]]
+
+    async def kill(self, pid: int, signal: str = "KILL") -> None:
+        """Sends a signal to a process and its children."""
+        await self._client.request("DELETE", f"{self._path}/processes/{pid}?{_query({'signal': signal})}")
+
+    async def info(self) -> SessionInfo:
+        return SessionInfo.model_validate(await self._client.request("GET", self._path))
+
+    async def update(self, **settings: Unpack[SessionChange]) -> SessionInfo:
+        return SessionInfo.model_validate(await self._client.request("PATCH", self._path, settings))
+
+    async def diff(self, from_run: int | None = None, to_run: int | None = None) -> list[ChangedPath]:
+        """Returns the paths that differ between two runs, by default the last two."""
+        found = await self._client.request("GET", f"{self._path}/diff?{_query({'from': from_run, 'to': to_run})}")
+        return [ChangedPath.model_validate(path) for path in found["changes"]]
 
     async def fork(self, run: int | None = None) -> "AsyncSession":
         """Returns a new session with the state after a run, by default the last one."""

@@ -15,6 +15,7 @@ class Limits(TypedDict, total=False):
     open_files: int
     file_kb: int
     stack_kb: int
+    disk_mb: int
 
 
 class File(TypedDict, total=False):
@@ -106,18 +107,25 @@ class _SessionOrRun(TypedDict, total=False):
     files: Sequence[File]
     limits: Limits
     env: Mapping[str, str]
+    user: str
+    cwd: str
 
 
-class SessionOptions(_SessionOrRun, total=False):
-    image: str
+class SessionChange(TypedDict, total=False):
     ttl_s: int
     idle_s: int
-    labels: Sequence[str]
     network: Sequence[str]
+
+
+class SessionOptions(_SessionOrRun, SessionChange, total=False):
+    image: str
+    environment: str
+    start: Sequence[str]
+    labels: Sequence[str]
 
 
 class RunOptions(_SessionOrRun, total=False):
     context: str
     stdin: str
-    cwd: str
     repeat: bool
+    background: bool

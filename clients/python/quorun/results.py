@@ -94,6 +94,7 @@ class Run(Job):
     """A run of a session."""
 
     run: int
+    pid: int | None = None
     results: list[dict[str, Any]]
     value: int | None = None
     error: CodeError | None
@@ -109,6 +110,44 @@ class Run(Job):
 class SessionFile(_Answer):
     path: str
     size: int
+
+
+class PathEntry(SessionFile):
+    type: str
+    mode: str
+    owner: str
+    group: str
+    modified_at: str
+    target: str | None = None
+
+
+class ChangedPath(SessionFile):
+    change: Literal["added", "removed", "modified"]
+    type: str
+    mode: str
+
+
+class SessionProcess(_Answer):
+    pid: int
+    run: int | None
+    uid: int
+    command: str
+    cpu_ms: int
+    memory_kb: int
+
+
+class SessionInfo(_Answer):
+    state: Literal["live", "parked"]
+    node: int | None
+    run: int
+    image: str | None
+    environment: str | None
+    user: str
+    root: bool
+    network: list[str]
+    ttl_s: int
+    idle_s: int
+    expires_at: str | None
 
 
 class Problem(_Answer):

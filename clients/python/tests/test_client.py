@@ -72,6 +72,21 @@ def test_session(client: Client) -> None:
         session.files()
 
 
+def test_session_has_paths_and_processes(client: Client) -> None:
+    with client.session() as session:
+        session.write("/home/user/a b", "echo up; exec sleep 600", mode="750")
+        assert [(entry.path, entry.mode) for entry in session.entries()] == [("/home/user/a b", "750")]
+        assert "/home" in [entry.path for entry in session.entries("/")]
+        server = session.command("'./a b'", background=True)
+        eventually(lambda: ("sleep 600", server.run) in [(process.command, process.run) for process in session.processes()])
+        assert server.pid and session.info().state == "live"
+        session.kill(server.pid, "TERM")
+        assert (client.wait(server.id).signal, session.output(server.run)) == (15, b"up\n")
+        session.remove("a b")
+        assert [(path.change, path.path) for path in session.diff(0, 1) + session.diff()] == [("added", "a b"), ("removed", "a b")]
+        assert session.update(ttl_s=777).ttl_s == 777
+
+
 def test_run_outlasts_its_request_and_waits_for_its_turn(
     gate: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -79,8 +94,8 @@ def test_run_outlasts_its_request_and_waits_for_its_turn(
     caplog.set_level("INFO", "quorun")
 
     async def main() -> None:
-        async with await AsyncClient().session(limits={"wall_ms": 60000}) as session:
-            runs = asyncio.gather(*(session.command(f"while [ -e {gate} ]; do sleep 0.1; done; echo {n}") for n in (1, 2)))
+        async with await AsyncClient().session(language="bash", limits={"wall_ms": 60000}) as session:
+            runs = asyncio.gather(*(session.run(f"while [ -e {gate} ]; do sleep 0.1; done; echo {n}") for n in (1, 2)))
             await asyncio.to_thread(eventually, lambda: "HTTP 409" in caplog.text)
             gate.unlink()
             assert [run.stdout for run in await runs] == ["1\n", "2\n"]
@@ -123,6 +138,7 @@ def test_options_are_fields_of_the_api(client: Client) -> None:
         "File": "SourceFile",
         "ProblemOptions": "ProblemContent",
         "SessionOptions": "NewSession",
+        "SessionChange": "SessionChange",
         "RunOptions": "NewRun",
         "Submission": "Submission",
         "Limits": "Limits",

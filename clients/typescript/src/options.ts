@@ -14,6 +14,7 @@ export interface Limits {
   open_files?: number;
   file_kb?: number;
   stack_kb?: number;
+  disk_mb?: number;
 }
 
 /** A file with its content, or with the hash that `upload` has returned. */
@@ -102,19 +103,31 @@ interface SessionOrRun {
   files?: SourceFile[];
   limits?: Limits;
   env?: Record<string, string>;
+  user?: string;
+  cwd?: string;
 }
 
-export interface SessionOptions extends SessionOrRun {
-  image?: string;
+export interface SessionChange {
   ttl_s?: number;
   idle_s?: number;
-  labels?: string[];
   network?: string[];
+}
+
+export interface SessionOptions extends SessionOrRun, SessionChange {
+  image?: string;
+  environment?: string;
+  start?: string[];
+  labels?: string[];
 }
 
 export interface RunOptions extends SessionOrRun, Abortable {
   context?: string;
   stdin?: string;
-  cwd?: string;
   repeat?: boolean;
+  background?: boolean;
+}
+
+export interface PathOptions {
+  /** User within the session, if it is not the session's own. */
+  user?: string;
 }

@@ -66,6 +66,7 @@ export interface Job extends Judged {
 /** A run of a session. */
 export interface Run extends Job {
   run: number;
+  pid?: number;
   /** Values, plots and tables by media type. */
   results: Record<string, unknown>[];
   /** Index of the last expression's value in `results`. */
@@ -84,6 +85,42 @@ export interface Run extends Job {
 export interface SessionFile {
   path: string;
   size: number;
+}
+
+export interface PathEntry extends SessionFile {
+  type: "file" | "folder" | "link" | "fifo" | "other";
+  mode: string;
+  owner: string;
+  group: string;
+  modified_at: string;
+  target?: string;
+}
+
+export interface ChangedPath extends Pick<PathEntry, "path" | "size" | "type" | "mode"> {
+  change: "added" | "removed" | "modified";
+}
+
+export interface SessionProcess {
+  pid: number;
+  run: number | null;
+  uid: number;
+  command: string;
+  cpu_ms: number;
+  memory_kb: number;
+}
+
+export interface SessionInfo {
+  state: "live" | "parked";
+  node: number | null;
+  run: number;
+  image: string | null;
+  environment: string | null;
+  user: string;
+  root: boolean;
+  network: string[];
+  ttl_s: number;
+  idle_s: number;
+  expires_at: string | null;
 }
 
 export interface Problem {

@@ -1,8 +1,19 @@
 import type { Client } from "./client.js";
-import type { RunOptions } from "./options.js";
-import type { Run, SessionFile } from "./results.js";
+import type { PathOptions, RunOptions, SessionChange } from "./options.js";
+import type {
+  ChangedPath,
+  PathEntry,
+  Run,
+  SessionFile,
+  SessionInfo,
+  SessionProcess,
+} from "./results.js";
 import { type Content, segment } from "./transport.js";
-import { finish } from "./waiting.js";
+import { finish, requireVerdict } from "./waiting.js";
+
+function queryOf(parameters: object): URLSearchParams {
+  return new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== undefined));
+}
 
 /** Files and variables that last from run to run. */
 export class Session {
@@ -20,7 +31,7 @@ export class Session {
     return this.post({ code }, options);
   }
 
-  /** Runs a command in a new Bash. */
+  /** Runs a command in a new Bash. With `background`, returns as soon as it has started. */
   command(command: string, options: RunOptions = {}): Promise<Run> {
     return this.post({ command }, options);
   }
@@ -33,6 +44,10 @@ export class Session {
       run = await transport.json("POST", `${this.path}/runs${query}`, body, { signal });
       return run;
     };
+    if (options.background) {
+      requireVerdict(await first(""));
+      return run;
+    }
     await finish(transport, first, signal);
     return run.state === "finished"
       ? run
@@ -43,12 +58,66 @@ export class Session {
     return (await this.client.request<{ files: SessionFile[] }>("GET", `${this.path}/files`)).files;
   }
 
-  async read(path: string): Promise<Uint8Array> {
-    return this.client.transport.bytes("GET", `${this.path}/files/${segment(path)}`);
+  /** Returns the address of a path. A relative one is below the home folder. */
+  private file(path: string, query: object): string {
+    const [top, rest] = path.startsWith("/") ? ["root", path.slice(1)] : ["files", path];
+    return `${this.path}/${top}${path === "/" ? "" : `/${segment(rest)}`}?${queryOf(query)}`;
   }
 
-  async write(path: string, body: Content): Promise<void> {
-    await this.client.transport.bytes("PUT", `${this.path}/files/${segment(path)}`, { body });
+  /** Describes what is in a folder, or with depth 0 the path itself. */
+  async entries(
+    path = "/home/user",
+    { depth = 1, user }: PathOptions & { depth?: number } = {},
+  ): Promise<PathEntry[]> {
+    const address = this.file(path, { depth, user });
+    return (await this.client.request<{ entries: PathEntry[] }>("GET", address)).entries;
+  }
+
+  async read(path: string, options: PathOptions = {}): Promise<Uint8Array> {
+    return this.client.transport.bytes("GET", this.file(path, options));
+  }
+
+  /** Writes a file. `mode` has octal digits, such as "755". */
+  async write(
+    path: string,
+    body: Content,
+    options: PathOptions & { mode?: string } = {},
+  ): Promise<void> {
+    await this.client.transport.bytes("PUT", this.file(path, options), { body });
+  }
+
+  /** Removes a file, or a folder with all that is in it. */
+  async remove(path: string, options: PathOptions = {}): Promise<void> {
+    await this.client.request("DELETE", this.file(path, options));
+  }
+
+  /** Returns all output that is kept of a run. */
+  output(run: number, stream: "stdout" | "stderr" = "stdout"): Promise<Uint8Array> {
+    return this.client.transport.bytes("GET", `${this.path}/runs/${run}/${stream}`);
+  }
+
+  async processes(): Promise<SessionProcess[]> {
+    const address = `${this.path}/processes`;
+    return (await this.client.request<{ processes: SessionProcess[] }>("GET", address)).processes;
+  }
+
+  /** Sends a signal to a process and its children. */
+  async kill(pid: number, signal = "KILL"): Promise<void> {
+    await this.client.request("DELETE", `${this.path}/processes/${pid}?${queryOf({ signal })}`);
+  }
+
+  info(): Promise<SessionInfo> {
+    return this.client.request("GET", this.path);
+  }
+
+  update(settings: SessionChange): Promise<SessionInfo> {
+    return this.client.request("PATCH", this.path, settings);
+  }
+
+  /** Returns the paths that differ between two runs, by default the last two. */
+  async diff(from?: number, to?: number): Promise<ChangedPath[]> {
+    const address = `${this.path}/diff?${queryOf({ from, to })}`;
+    return (await this.client.request<{ changes: ChangedPath[] }>("GET", address)).changes;
   }
 
   /** Returns a new session with the state after a run, by default the last one. */

@@ -9,7 +9,7 @@ const WAIT_MS = 10_000;
 const EVENTS = ["state", "output", "test", "replaced", "finished"];
 
 /** Throws if a finished job says nothing about its program. */
-function requireVerdict<T extends Job>(job: T): T {
+export function requireVerdict<T extends Job>(job: T): T {
   if (job.verdict === "internal_error" || job.verdict === "cancelled") {
     const reason = job.message ? `: ${job.message}` : "";
     throw new JobError(`job ${job.id} has the verdict ${job.verdict}${reason}`, job);

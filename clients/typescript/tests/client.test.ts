@@ -112,6 +112,26 @@ test("a session keeps files and variables", async () => {
   await assert.rejects(session.files(), { type: "unknown-session" });
 });
 
+test("a session has paths and processes", async () => {
+  const session = await client.session();
+  await session.write("/home/user/a b", "echo up", { mode: "750" });
+  const [entry] = await session.entries();
+  assert.deepEqual([entry.path, entry.mode], ["/home/user/a b", "750"]);
+  assert.ok((await session.entries("/")).some(({ path }) => path === "/home"));
+  const { run } = await session.command("'./a b'");
+  assert.equal(new TextDecoder().decode(await session.output(run)), "up\n");
+  const server = await session.command("sleep 600", { background: true });
+  const [{ pid }] = await session.processes();
+  assert.deepEqual([pid, (await session.info()).state], [server.pid, "live"]);
+  await session.kill(pid, "TERM");
+  assert.equal((await client.wait(server.id)).signal, 15);
+  await session.remove("a b");
+  assert.equal((await session.diff(0, 1))[0].change, "added");
+  assert.equal((await session.diff())[0].change, "removed");
+  assert.equal((await session.update({ ttl_s: 777 })).ttl_s, 777);
+  await session.delete();
+});
+
 test("mistakes are named", async () => {
   const batch = ["bash", "pyton"].map((language) => ({ language, source: "true" }));
   await assert.rejects(client.runMany(batch), { type: "unknown-language", index: 1 });

@@ -30,6 +30,7 @@ pub mod session;
 mod stream;
 mod table;
 mod uploads;
+mod websocket;
 
 /// Exit code of `quorun run` and `quorun logs` if Quorun, not the program, is the reason. These
 /// commands otherwise exit with the program's code. `docker run` uses 125 in the same way.

@@ -7,6 +7,7 @@
 use std::fmt::Arguments;
 use std::io::{self, Write};
 use std::panic;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::Context as _;
 
@@ -19,11 +20,19 @@ pub const READER_GONE: u8 = 128 + 13;
 #[error("nobody reads the output any more")]
 pub struct ReaderGone;
 
+static WRITTEN: AtomicUsize = AtomicUsize::new(0);
+
+/// Returns the number of bytes that this process has written to stdout.
+pub fn written() -> usize {
+    WRITTEN.load(Ordering::Relaxed)
+}
+
 /// Writes to stdout and flushes it.
 ///
 /// # Errors
 /// Returns [`ReaderGone`] if the reader is gone, or another error if the write fails.
 pub fn write(bytes: &[u8]) -> anyhow::Result<()> {
+    WRITTEN.fetch_add(bytes.len(), Ordering::Relaxed);
     write_all_to(io::stdout().lock(), bytes).context("write to stdout")
 }
 

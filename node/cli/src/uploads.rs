@@ -91,7 +91,7 @@ fn hash(file: &Path) -> io::Result<(String, u64)> {
 }
 
 /// Returns the content of a file, which is read while it is sent.
-fn content(file: PathBuf, bar: &ProgressBar) -> RequestBody {
+pub fn content(file: PathBuf, bar: &ProgressBar) -> RequestBody {
     let opened = async move {
         let file = tokio::fs::File::open(file).await?;
         io::Result::Ok(ReaderStream::with_capacity(file, PIECE))

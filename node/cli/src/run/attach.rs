@@ -7,32 +7,25 @@
 
 use std::collections::VecDeque;
 use std::io::IsTerminal;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use futures::{Sink, SinkExt, StreamExt};
-use http::{Method, header};
+use http::Method;
 use quorun_api::attach::{
     CLOSE, PROTOCOL, SIGNAL, SIZE, STATE, STDERR, STDIN, STDOUT, State, Terminal,
 };
 use quorun_api::job::Job;
-use quorun_client::error::{ErrorResponse, NoAnswer};
-use quorun_client::{Client, is_secure};
+use quorun_client::Client;
+use quorun_client::error::NoAnswer;
 use rustix::termios::{OptionalActions, Termios};
 use serde_json::{Value, json};
-use tokio::net::TcpStream;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{self, Message};
-use tokio_util::either::Either;
 
 use super::input::StdinReader;
 use super::write;
+use crate::websocket::{self, ConnectError, Socket};
 
 /// Maximum time without a connection to any node. Nodes end the stdin of a program that has had no
 /// client for this long.
@@ -96,8 +89,6 @@ struct OutputPosition {
     attempt: u32,
     printed: [u64; 2],
 }
-
-type Socket = WebSocketStream<Either<TcpStream, TlsStream<TcpStream>>>;
 
 /// Input for the program. It outlives the connection that carries it.
 struct InputMessages {
@@ -288,22 +279,11 @@ pub async fn attach(client: &Client, id: &str, options: AttachOptions) -> anyhow
     Ok(job)
 }
 
-/// Reason why a connection attempt failed. Only `Retry` is worth a retry.
-enum ConnectError {
-    Final(anyhow::Error),
-    Retry(String),
-}
-
 async fn connect(
     client: &Client,
     id: &str,
     position: &OutputPosition,
 ) -> Result<Socket, ConnectError> {
-    let again = |error: &dyn std::fmt::Display| ConnectError::Retry(error.to_string());
-    let base = client.base();
-    let secure = is_secure(base);
-    let (scheme, usual_port) = if secure { ("wss", 443) } else { ("ws", 80) };
-    let host = base.split_once("://").map_or(base, |(_, host)| host);
     let last = match position.attempt {
         0 => String::new(),
         attempt => {
@@ -311,53 +291,12 @@ async fn connect(
             format!("?last_event_id={attempt}-{stdout}-{stderr}")
         }
     };
-    let url = format!("{scheme}://{host}/v1/jobs/{id}/attach{last}");
-    let mut request = url
-        .into_client_request()
-        .map_err(|error| ConnectError::Final(error.into()))?;
-    let headers = request.headers_mut();
-    headers.insert(
-        header::SEC_WEBSOCKET_PROTOCOL,
-        header::HeaderValue::from_static(PROTOCOL),
-    );
-    if let Some(token) = client.authorization() {
-        headers.insert(header::AUTHORIZATION, token.clone());
-    }
-    let authority = request.uri().authority().cloned();
-    let (name, port) = match &authority {
-        Some(authority) => (
-            authority.host().trim_matches(['[', ']']).to_owned(),
-            authority.port_u16().unwrap_or(usual_port),
-        ),
-        None => return Err(again(&"the URL has no host")),
-    };
-    let stream = TcpStream::connect((name.as_str(), port))
-        .await
-        .map_err(|error| again(&error))?;
-    let _ = stream.set_nodelay(true);
-    let stream = if secure {
-        let name = ServerName::try_from(name).map_err(|error| ConnectError::Final(error.into()))?;
-        let connector = TlsConnector::from(Arc::clone(client.tls()));
-        let stream = connector.connect(name, stream).await;
-        Either::Right(stream.map_err(|error| again(&error))?)
-    } else {
-        Either::Left(stream)
-    };
-    match tokio_tungstenite::client_async(request, stream).await {
-        Ok((socket, _)) => Ok(socket),
-        Err(tungstenite::Error::Http(answer)) => {
-            let status = answer.status();
-            let body = answer.body().as_deref().unwrap_or_default();
-            let body: Value = serde_json::from_slice(body).unwrap_or_default();
-            let refused = ErrorResponse::new(status, body);
-            if status.is_server_error() || status.as_u16() == 429 {
-                Err(ConnectError::Retry(refused.to_string()))
-            } else {
-                Err(ConnectError::Final(refused.into()))
-            }
-        }
-        Err(error) => Err(again(&error)),
-    }
+    websocket::connect(
+        client,
+        &format!("/v1/jobs/{id}/attach{last}"),
+        Some(PROTOCOL),
+    )
+    .await
 }
 
 /// WebSocket close codes that ask the client to attach through another node.

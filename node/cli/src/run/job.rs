@@ -147,11 +147,7 @@ pub fn program<'a>(path: &Path, content: &'a [u8]) -> anyhow::Result<Option<Cow<
 /// Returns the members of a submission that the options define.
 pub fn options(args: &RunArgs) -> anyhow::Result<Value> {
     let limits = limits(&args.limit)?;
-    let mut env = Map::new();
-    for variable in &args.env {
-        let (name, value) = pair("--env", variable)?;
-        env.insert(name.to_owned(), value.into());
-    }
+    let env = variables(&args.env)?;
     let mut options =
         json!({ "args": args.args, "env": env, "limits": limits, "labels": args.label });
     if !args.require.is_empty() {
@@ -176,6 +172,14 @@ pub fn limits(options: &[String]) -> anyhow::Result<Map<String, Value>> {
         limits.insert(name.to_owned(), number.into());
     }
     Ok(limits)
+}
+
+/// Returns the variables of `--env` options.
+pub fn variables(options: &[String]) -> anyhow::Result<Map<String, Value>> {
+    let pairs = options.iter().map(|variable| pair("--env", variable));
+    pairs
+        .map(|pair| pair.map(|(name, value)| (name.to_owned(), value.into())))
+        .collect()
 }
 
 /// Returns a file of a submission.

@@ -1,6 +1,6 @@
 //! The `quorun run` command.
 
-mod attach;
+pub(crate) mod attach;
 pub mod cases;
 mod difference;
 mod each;

@@ -1,6 +1,10 @@
 //! The `quorun session` commands.
 
+mod copy;
+mod create;
+mod exec;
 mod files;
+mod forward;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -16,8 +20,9 @@ use quorun_client::target::Target;
 use quorun_client::{Client, IDEMPOTENCY_KEY, parse, success_body};
 use serde_json::{Value, json};
 
-use self::files::{SessionFilesCommand, stored};
-use super::files::remove;
+use self::files::SessionFilesCommand;
+use super::files::{receive, remove};
+use super::out;
 use super::outcome::{self, SIGNALLED, narrow};
 use super::run::{input, job, outputs, watch};
 use super::table::{cell, table};
@@ -31,32 +36,21 @@ const IMAGES: [(&str, &str); 3] = [
     ("image/svg+xml", "svg"),
 ];
 
-/// Run code in several steps that share files and variables.
+/// Run code and commands in a machine that keeps its files and variables.
 #[derive(Debug, Subcommand)]
 pub enum SessionCommand {
     /// Create a session, and print its id
-    Create {
-        /// Files that it begins with
-        #[arg(value_name = "FILE")]
-        files: Vec<PathBuf>,
-        /// Language of the code: python, javascript or bash
-        #[arg(long, value_name = "NAME", default_value = "python")]
-        lang: String,
-        /// Image of the sandbox: that of any language of the cluster
-        #[arg(long, value_name = "NAME")]
-        image: Option<String>,
-        /// Host that the code can reach; repeatable
-        #[arg(long, value_name = "HOST")]
-        network: Vec<String>,
-        /// Limit of each run, such as wall_ms=10000; repeatable
-        #[arg(long, value_name = "NAME=NUMBER")]
-        limit: Vec<String>,
-        /// Cluster to talk to.
-        #[command(flatten)]
-        target: Target,
-    },
+    Create(Box<create::CreateArgs>),
     /// Run code, and print its output and results
     Run(RunArgs),
+    /// Run a command, and exit with its code
+    Exec(exec::ExecArgs),
+    /// Open a shell
+    Shell(exec::ProcessArgs),
+    /// Copy a file or a folder into a session, or out of it
+    Cp(copy::CopyArgs),
+    /// Forward local TCP ports to servers in a session
+    PortForward(forward::ForwardArgs),
     /// List, read and change the files of a session
     #[command(subcommand)]
     Files(SessionFilesCommand),
@@ -139,22 +133,11 @@ pub struct RunArgs {
 pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         match command {
-            SessionCommand::Create {
-                files,
-                lang,
-                image,
-                network,
-                limit,
-                target,
-            } => {
-                let client = target.client()?;
-                let limits = job::limits(&limit)?;
-                let files = stored(&client, &files).await?;
-                let request = json!({
-                    "language": lang, "image": image, "network": network, "limits": limits, "files": files,
-                });
-                created(&client, SESSIONS, &request, &target).await
-            }
+            SessionCommand::Create(args) => create::create(&args).await,
+            SessionCommand::Exec(args) => exec::exec(&args).await,
+            SessionCommand::Shell(args) => exec::shell(&args).await,
+            SessionCommand::Cp(args) => copy::copy(&args).await,
+            SessionCommand::PortForward(args) => forward::forward(&args).await,
             SessionCommand::Run(args) => run(&args).await,
             SessionCommand::Files(command) => files::files(command).await,
             SessionCommand::Fork {
@@ -238,21 +221,59 @@ async fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let begun = begin(&client, &session, &request).await?;
     let (json, id) = (args.target.json, begun.job.id.to_string());
     let (_, signal) = watch(&client, &id, json).await?;
-    let path = format!("{session}/runs/{}", begun.run);
-    let body: Value = client.ask(Method::GET, &path, None).await?;
-    let run: SessionRun = parse(&body)?;
-    if json {
-        println!("{body:#}");
-    } else {
-        show(&run);
-    }
+    let run = report(&client, &session, begun.run, json).await?;
     if let Some(folder) = &args.images {
         outputs::save(&client, &images(&run), folder).await?;
     }
-    Ok(match signal {
+    Ok(exit_code(&run, signal))
+}
+
+/// Prints what the output of a finished run does not show, and returns the run.
+async fn report(
+    client: &Client,
+    session: &str,
+    run: u32,
+    json: bool,
+) -> anyhow::Result<SessionRun> {
+    let path = format!("{session}/runs/{run}");
+    let body: Value = client.ask(Method::GET, &path, None).await?;
+    let mut run: SessionRun = parse(&body)?;
+    if json {
+        println!("{body:#}");
+    } else {
+        if let Some(truncated) = run
+            .job
+            .truncated
+            .as_mut()
+            .filter(|cut| cut.stdout && run.pid.is_some())
+        {
+            let in_job = run.job.stdout.as_ref().map_or(0, String::len);
+            // If the node keeps more than the job has but not all, it says so on stderr.
+            truncated.stdout = print_rest(client, &path).await? <= in_job;
+        }
+        show(&run);
+    }
+    Ok(run)
+}
+
+/// Prints the part of a command's stdout that had not arrived at its end. Returns the whole length.
+async fn print_rest(client: &Client, run: &str) -> anyhow::Result<usize> {
+    let (printed, mut length) = (out::written(), 0);
+    let mut write = |piece: &[u8]| {
+        let new = piece.get(printed.saturating_sub(length)..);
+        length += piece.len();
+        out::write(new.unwrap_or_default())
+    };
+    receive(client, &format!("{run}/stdout"), &mut write).await?;
+    Ok(length)
+}
+
+/// Returns the exit code of a run, or that of the signal that this process has received.
+fn exit_code(run: &SessionRun, signal: Option<i32>) -> ExitCode {
+    match signal {
         Some(signal) => ExitCode::from(narrow(SIGNALLED + signal)),
         None => outcome::exit_code(&run.job),
-    })
+    }
 }
 
 /// Returns the code from the command line, a file or stdin.
@@ -305,10 +326,10 @@ fn show(run: &SessionRun) {
     }
     eprint!("{}", outcome::words(&run.job));
     for note in run.restored.iter().flat_map(Restored::notes) {
-        eprintln!("quorun: {note}");
+        eprintln!("quorun: {}", crate::printable::line(&note));
     }
     if let Some(why) = &run.not_saved {
-        eprintln!("quorun: files and variables are as before: {why}");
+        eprintln!("quorun: files and variables may not be saved: {why}");
     }
 }
 

@@ -1,0 +1,136 @@
+//! Copies out of a session.
+//!
+//! The session chooses names, types and links, and can change them during the copy. These
+//! invariants keep it within the destination:
+//!
+//! - A local path is a folder of the copy joined with one plain name.
+//! - Such a folder is never a link, and nothing replaces it.
+//! - A file is renamed to its path, so it replaces a link instead of following it.
+
+use std::fs::{self, Permissions};
+use std::io::Write as _;
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorun_api::session::{PathEntry, PathType};
+
+use super::{CONCURRENCY, HOME, PERMISSIONS, Transfer, label, within};
+use crate::files::receive;
+use crate::partial_file::PartialFile;
+
+impl Transfer<'_> {
+    /// Copies a path of the session, and returns the path of the copy.
+    pub(super) async fn download(
+        &self,
+        source: &str,
+        destination: &str,
+    ) -> anyhow::Result<PathBuf> {
+        let entry = self.stat(&Path::new(HOME).join(source)).await?;
+        let mut top = PathBuf::from(destination);
+        if destination.ends_with('/') {
+            fs::create_dir_all(&top).with_context(|| label(&top))?;
+        }
+        // An earlier copy may have made this link.
+        ensure!(
+            !top.is_symlink(),
+            "{destination} is a link; to copy into its folder, write {destination}/"
+        );
+        if top.is_dir() {
+            top = within(&top, source);
+        }
+        let mut pending = vec![(entry, top.clone())];
+        let (mut files, mut new_folders) = (Vec::new(), Vec::new());
+        while let Some((entry, local)) = pending.pop() {
+            let remote = Path::new(&entry.path);
+            match entry.kind {
+                PathType::Folder => {
+                    if make_folder(&local).with_context(|| label(&local))? {
+                        new_folders.push((local.clone(), permissions(&entry)?));
+                    }
+                    for child in self.list(remote, 1).await? {
+                        let name = Path::new(&child.path).file_name();
+                        let path =
+                            local.join(name.context("the session lists a path without a name")?);
+                        pending.push((child, path));
+                    }
+                }
+                PathType::Link => make_link(&entry, &local).with_context(|| label(&local))?,
+                PathType::File => {
+                    self.bar.inc_length(entry.size);
+                    files.push((entry, local));
+                }
+                PathType::Fifo | PathType::Other => {
+                    self.skip(remote, "it is not a file, a folder or a link");
+                }
+            }
+        }
+        let saved = stream::iter(files).map(|(entry, local)| async move {
+            self.save(&entry, &local)
+                .await
+                .with_context(|| label(&local))
+        });
+        saved
+            .buffer_unordered(CONCURRENCY)
+            .try_collect::<()>()
+            .await?;
+        // Last and from the inside, because a mode can close its folder.
+        for (folder, mode) in new_folders.into_iter().rev() {
+            fs::set_permissions(&folder, mode).with_context(|| label(&folder))?;
+        }
+        Ok(top)
+    }
+
+    async fn save(&self, entry: &PathEntry, local: &Path) -> anyhow::Result<()> {
+        check_replaceable(local)?;
+        // The file's own name may leave no room for a suffix.
+        let unique = local.with_file_name(format!(".{}", uuid::Uuid::now_v7()));
+        let mut partial = PartialFile::create_beside(&unique)?;
+        let mut write = |piece: &[u8]| {
+            self.bar.inc(piece.len() as u64);
+            Ok(partial.file.write_all(piece)?)
+        };
+        receive(
+            &self.client,
+            &self.url(Path::new(&entry.path), ""),
+            &mut write,
+        )
+        .await?;
+        partial.file.set_permissions(permissions(entry)?)?;
+        Ok(partial.finish(local)?)
+    }
+}
+
+fn permissions(entry: &PathEntry) -> anyhow::Result<Permissions> {
+    let mode = u32::from_str_radix(&entry.mode, 8).context("the node has sent an invalid mode")?;
+    Ok(Permissions::from_mode(mode & PERMISSIONS))
+}
+
+/// Makes a folder unless it exists. Returns whether it is new.
+fn make_folder(path: &Path) -> anyhow::Result<bool> {
+    if let Ok(found) = fs::symlink_metadata(path) {
+        ensure!(found.is_dir(), "a folder cannot replace a file or a link");
+        return Ok(false);
+    }
+    fs::DirBuilder::new().mode(0o700).create(path)?;
+    Ok(true)
+}
+
+fn make_link(entry: &PathEntry, path: &Path) -> anyhow::Result<()> {
+    let target = entry.target.as_ref().context("the link has no target")?;
+    check_replaceable(path)?;
+    // If something stays in the way, creating the link says so.
+    let _ = fs::remove_file(path);
+    Ok(symlink(target, path)?)
+}
+
+fn check_replaceable(path: &Path) -> anyhow::Result<()> {
+    if let Ok(found) = fs::symlink_metadata(path) {
+        ensure!(
+            found.is_file() || found.is_symlink(),
+            "a file or a link cannot replace a folder or a special file"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! The `quorun session cp` command.
+
+mod download;
+mod upload;
+
+use std::cell::Cell;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, anyhow, ensure};
+use clap::Args;
+use http::Method;
+use indicatif::ProgressBar;
+use quorun_api::session::{PathEntries, PathEntry};
+use quorun_client::Client;
+use quorun_client::error::usage;
+use quorun_client::target::Target;
+use serde_json::json;
+
+use crate::jobs::escaped;
+use crate::{printable, progress};
+
+/// Folder in which relative paths of a session begin.
+const HOME: &str = "/home/user";
+/// Bits of a mode that are copied. Set-user-ID and its like are not among them.
+const PERMISSIONS: u32 = 0o777;
+/// Number of files that are copied at a time.
+const CONCURRENCY: usize = 8;
+
+/// Paths to copy between.
+#[derive(Args, Debug)]
+pub struct CopyArgs {
+    /// Local path, or SESSION:PATH. FOLDER/. stands for the content of a folder
+    source: String,
+    /// SESSION:PATH, or local path. If it is a folder or ends with /, the copy goes into it
+    destination: String,
+    /// User who reads or writes in the session [default: that of the session]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// A copy that is under way.
+struct Transfer<'a> {
+    client: Client,
+    /// API path of the session.
+    session: String,
+    user: Option<&'a str>,
+    bar: ProgressBar,
+    /// Number of paths that cannot be copied.
+    skipped: Cell<u64>,
+}
+
+impl Transfer<'_> {
+    /// Returns the API path of an absolute path in the session.
+    fn url(&self, path: &Path, query: &str) -> String {
+        let path = escaped(path.to_string_lossy().trim_matches('/'));
+        let url = format!("{}/root/{path}", self.session);
+        let user = self.user.map(|user| format!("&user={}", escaped(user)));
+        format!(
+            "{}?{query}{}",
+            url.trim_end_matches('/'),
+            user.unwrap_or_default()
+        )
+    }
+
+    async fn list(&self, path: &Path, depth: u32) -> anyhow::Result<Vec<PathEntry>> {
+        let url = self.url(path, &format!("depth={depth}"));
+        let listed: PathEntries = self.client.ask(Method::GET, &url, None).await?;
+        Ok(listed.entries)
+    }
+
+    async fn stat(&self, path: &Path) -> anyhow::Result<PathEntry> {
+        self.list(path, 0)
+            .await?
+            .pop()
+            .context("the node has not described the path")
+    }
+
+    fn skip(&self, path: &Path, reason: &str) {
+        self.skipped.set(self.skipped.get() + 1);
+        self.bar
+            .suspend(|| eprintln!("quorun: skipped {}: {reason}", label(path)));
+    }
+}
+
+fn label(path: &Path) -> String {
+    printable::line(&path.to_string_lossy())
+}
+
+/// Splits `SESSION:PATH` into the session's API path and the path. Returns `None` for a local path.
+fn in_session(argument: &str) -> Option<(String, &str)> {
+    let (id, path) = argument.split_once(':')?;
+    Some((super::path(id).ok()?, path))
+}
+
+/// Returns the path that the copy of `source` has in a folder.
+fn within(folder: &Path, source: &str) -> PathBuf {
+    match source.trim_end_matches('/').rsplit('/').next() {
+        None | Some("" | "." | "..") => folder.to_owned(),
+        Some(name) => folder.join(name),
+    }
+}
+
+/// Copies a file, a link or a folder.
+pub async fn copy(args: &CopyArgs) -> anyhow::Result<ExitCode> {
+    let (source, destination) = (in_session(&args.source), in_session(&args.destination));
+    let is_download = source.is_some();
+    let (session, path) = source.xor(destination).ok_or_else(|| {
+        usage(&anyhow!(
+            "exactly one of the paths must be SESSION:PATH, with the id of a session"
+        ))
+    })?;
+    let transfer = Transfer {
+        client: args.target.client()?,
+        session,
+        user: args.user.as_deref(),
+        bar: progress::bar(0),
+        skipped: Cell::new(0),
+    };
+    let copy = if is_download {
+        transfer.download(path, &args.destination).await?
+    } else {
+        transfer.upload(&args.source, path).await?
+    };
+    let skipped = transfer.skipped.get();
+    ensure!(
+        skipped == 0,
+        "the copy is incomplete; skipped paths: {skipped}"
+    );
+    if args.target.json {
+        println!("{:#}", json!({ "path": copy.to_string_lossy() }));
+    }
+    Ok(ExitCode::SUCCESS)
+}

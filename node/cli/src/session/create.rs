@@ -1,0 +1,72 @@
+//! The `quorun session create` command.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use quorun_client::target::Target;
+use serde_json::json;
+
+use super::files::stored;
+use super::{SESSIONS, created};
+use crate::run::job;
+
+/// Settings of a new session.
+#[derive(Args, Debug)]
+pub struct CreateArgs {
+    /// Files that it begins with
+    #[arg(value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Language of the code: python, javascript or bash
+    #[arg(long, value_name = "NAME", default_value = "python")]
+    lang: String,
+    /// Image of its machine: that of a language, or one that the operator allows
+    #[arg(long, value_name = "NAME")]
+    image: Option<String>,
+    /// Environment to begin with, instead of an image
+    #[arg(long, value_name = "NAME", conflicts_with = "image")]
+    environment: Option<String>,
+    /// User of its runs, such as root [default: user]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Folder in which its runs begin [default: /home/user]
+    #[arg(long, value_name = "DIR")]
+    cwd: Option<String>,
+    /// Environment variable of each run; repeatable
+    #[arg(long, value_name = "NAME=VALUE")]
+    env: Vec<String>,
+    /// Command to start in the background, also after each restore; repeatable
+    #[arg(long, value_name = "COMMAND")]
+    start: Option<Vec<String>>,
+    /// Host that the code can reach; repeatable
+    #[arg(long, value_name = "HOST")]
+    network: Option<Vec<String>>,
+    /// Limit, such as wall_ms=10000 for each run or disk_mb=2048; repeatable
+    #[arg(long, value_name = "NAME=NUMBER")]
+    limit: Vec<String>,
+    /// Time for which the session is kept after its last run
+    #[arg(long, value_name = "SECONDS")]
+    ttl_s: Option<u64>,
+    /// Idle time after which the session is parked
+    #[arg(long, value_name = "SECONDS")]
+    idle_s: Option<u32>,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Creates a session, and prints its id.
+pub async fn create(args: &CreateArgs) -> anyhow::Result<ExitCode> {
+    let client = args.target.client()?;
+    let mut request = json!({
+        "language": args.lang, "image": args.image, "environment": args.environment,
+        "user": args.user, "cwd": args.cwd, "start": args.start, "network": args.network,
+        "ttl_s": args.ttl_s, "idle_s": args.idle_s,
+        "env": job::variables(&args.env)?, "limits": job::limits(&args.limit)?,
+        "files": stored(&client, &args.files).await?,
+    });
+    if let Some(fields) = request.as_object_mut() {
+        // An older node rejects a field that it does not know, even if it is null.
+        fields.retain(|_, value| !value.is_null());
+    }
+    created(&client, SESSIONS, &request, &args.target).await
+}

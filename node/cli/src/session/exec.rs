@@ -1,0 +1,138 @@
+//! The `quorun session exec` and `quorun session shell` commands.
+
+use std::io::IsTerminal as _;
+use std::process::ExitCode;
+
+use clap::Args;
+use http::Method;
+use quorun_api::session::SessionRun;
+use quorun_api::words::JobState;
+use quorun_client::parse;
+use quorun_client::target::Target;
+use serde_json::{Value, json};
+
+use super::{exit_code, path, post_once, report, show};
+use crate::run::attach::{self, AttachOptions};
+use crate::run::input::StdinReader;
+use crate::run::{job, watch};
+
+/// Command that starts Bash, or `sh` in an image without it.
+const SHELL: &str = r#"exec "${BASH:-sh}""#;
+
+/// Session and settings of a new process.
+#[derive(Args, Debug)]
+pub struct ProcessArgs {
+    /// Id of the session
+    session: String,
+    /// User, such as root [default: that of the session]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Folder to begin in [default: that of the session]
+    #[arg(long, value_name = "DIR")]
+    cwd: Option<String>,
+    /// Environment variable; repeatable
+    #[arg(long, value_name = "NAME=VALUE")]
+    env: Vec<String>,
+    /// Limit, such as wall_ms=10000; repeatable [default: no time limit]
+    #[arg(long, value_name = "NAME=NUMBER")]
+    limit: Vec<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Command to run in a session.
+#[derive(Args, Debug)]
+pub struct ExecArgs {
+    #[command(flatten)]
+    process: ProcessArgs,
+    /// Pass stdin on to the command. On a terminal, the command gets one too
+    #[arg(long, short)]
+    interactive: bool,
+    /// Leave the command running, and print the id of its job
+    #[arg(long, short = 'd', conflicts_with = "interactive")]
+    background: bool,
+    /// Program with its arguments, or a single line for the shell
+    #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
+    command: Vec<String>,
+}
+
+/// Runs a command.
+pub async fn exec(args: &ExecArgs) -> anyhow::Result<ExitCode> {
+    let command = match args.command.as_slice() {
+        [line] => line.clone(),
+        words => shlex::try_join(words.iter().map(String::as_str))?,
+    };
+    if args.background {
+        start(&args.process, &command).await
+    } else {
+        follow(&args.process, &command, args.interactive).await
+    }
+}
+
+/// Runs a shell that reads the stdin of this process.
+pub async fn shell(args: &ProcessArgs) -> anyhow::Result<ExitCode> {
+    follow(args, SHELL, true).await
+}
+
+fn request(args: &ProcessArgs, command: &str) -> anyhow::Result<Value> {
+    // In the background, a command has no time limit and runs only once.
+    Ok(json!({
+        "command": command, "background": true, "user": args.user, "cwd": args.cwd,
+        "env": job::variables(&args.env)?, "limits": job::limits(&args.limit)?,
+    }))
+}
+
+/// Starts a command, and prints the id of its job.
+async fn start(args: &ProcessArgs, command: &str) -> anyhow::Result<ExitCode> {
+    let runs = format!("{}/runs", path(&args.session)?);
+    let body = post_once(&args.target.client()?, &runs, &request(args, command)?).await?;
+    let run: SessionRun = parse(&body)?;
+    let has_ended = run.job.state == JobState::Finished;
+    if args.target.json {
+        println!("{body:#}");
+    } else {
+        println!("{}", run.job.id);
+        if has_ended {
+            eprint!("{}", run.job.stderr.as_deref().unwrap_or_default());
+            show(&run);
+        }
+    }
+    Ok(if has_ended {
+        exit_code(&run, None)
+    } else {
+        ExitCode::SUCCESS
+    })
+}
+
+/// Runs a command to its end, and prints its output.
+async fn follow(args: &ProcessArgs, command: &str, interactive: bool) -> anyhow::Result<ExitCode> {
+    let (session, client) = (path(&args.session)?, args.target.client()?);
+    let mut request = request(args, command)?;
+    if interactive {
+        attach::add_to(&mut request);
+    }
+    let runs = format!("{session}/runs?wait=0");
+    let begun: SessionRun = parse(&post_once(&client, &runs, &request).await?)?;
+    let (json, id) = (args.target.json, begun.job.id.to_string());
+    let ended = if interactive {
+        let options = AttachOptions {
+            stdin: StdinReader::begin(),
+            streamed: !std::io::stdin().is_terminal(),
+            silent: json,
+        };
+        attach::attach(&client, &id, options).await.map(|_| None)
+    } else {
+        watch(&client, &id, json).await.map(|(_, signal)| signal)
+    };
+    if ended.is_err() {
+        // No time limit would end it. The first error is the one to report.
+        let _ = client
+            .send(Method::DELETE, &format!("/v1/jobs/{id}"), None)
+            .await;
+    }
+    let signal = ended?;
+    Ok(exit_code(
+        &report(&client, &session, begun.run, json).await?,
+        signal,
+    ))
+}
