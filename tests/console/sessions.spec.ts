@@ -58,7 +58,7 @@ test("code runs in a session, with results and files", async ({ ui, cluster }) =
   await run("lock = __import__('threading').Lock()\nopen('made.txt', 'w').write('made')\n1 / 0");
   const third = page.getByRole("region", { name: "Run 3" });
   await expect(third.getByLabel("Error")).toContainText("ZeroDivisionError");
-  const files = page.getByRole("region", { name: "Files" }).locator("tbody tr");
+  const files = page.getByRole("region", { name: "Files" }).getByRole("listitem");
   await expect(files).toContainText("made.txt");
   const file = { name: "a b.txt", mimeType: "text/plain", buffer: Buffer.from("1 2 3\n") };
   await page.getByLabel("Add files…").setInputFiles([file]);
@@ -104,6 +104,53 @@ test("a run that is under way is followed and stopped", async ({ ui, cluster }) 
   await ui.expectAccessible();
   await run.getByRole("button", { name: "Stop" }).click();
   await expect(run).toContainText("Cancelled");
-  await expect(run).toContainText("Files and variables are as before");
+  await expect(run).toContainText("Files and variables may not be saved");
   await expect(page.getByRole("button", { name: "Run", exact: true })).toBeEnabled();
+});
+
+test("work in a terminal shows in files, processes and history", async ({ ui, cluster }) => {
+  const { page } = ui;
+  await ui.open(cluster.url(1), `#/sessions/${await create(cluster.url(2), {})}`);
+  const terminal = page.getByRole("region", { name: "Terminal" });
+  const type = async (line: string): Promise<void> => {
+    await terminal.getByRole("textbox").focus();
+    await page.keyboard.type(line);
+    await page.keyboard.press("Enter");
+  };
+  await page.getByRole("button", { name: "Open terminal" }).click();
+  await expect(terminal).toContainText("$");
+  await type("mkdir '<i>d'; ln -s '<b>t' '<i>d/link'; (trap '' TERM; exec -a '<u>p' sleep 600)");
+  const files = page.getByRole("region", { name: "Files" });
+  await files.getByRole("button", { name: "<i>d", exact: true }).click();
+  await expect(files).toContainText("link → <b>t");
+  const processes = page.getByRole("region", { name: "Processes" });
+  const stubborn = processes.getByRole("listitem").filter({ hasText: "<u>p 600" });
+  await stubborn.getByRole("button", { name: "Stop" }).click();
+  await ui.expectAccessible();
+  await stubborn.getByRole("button", { name: "Kill" }).click();
+  await expect(terminal).toContainText("Killed");
+
+  // Code runs beside the shell.
+  await page.getByRole("textbox", { name: "Code" }).fill("open('/tmp/made', 'w').close()");
+  await ui.run();
+  await page.getByRole("button", { name: "Actions for run 2" }).click();
+  await page.getByRole("button", { name: "Show changed files" }).click();
+  const changes = page.getByRole("dialog");
+  await expect(changes).toContainText("Run 0 is used");
+  await expect(changes.getByRole("row", { name: "<i>d/link" })).toContainText("Added");
+  await changes.getByLabel("Compared with run").fill("99");
+  await expect(changes.getByRole("alert")).toContainText("no run 99");
+  await page.keyboard.press("Escape");
+  await files.getByLabel("Top folder").selectOption("/");
+  await files.getByRole("button", { name: "tmp", exact: true }).click();
+  await expect(files).toContainText("made");
+
+  await type("exit");
+  await expect(terminal).toContainText("The shell has ended");
+  await page.getByRole("button", { name: "Close terminal" }).click();
+  await expect(processes).toContainText("No processes.");
+  await page.getByRole("button", { name: "Open terminal" }).click();
+  await expect(processes).toContainText("bash");
+  await page.reload();
+  await expect(processes).toContainText("No processes.");
 });

@@ -3,14 +3,14 @@
 /// Name and compressed content of each file.
 #[rustfmt::skip]
 pub(crate) const FILES: &[(&str, &[u8])] = &[
-    ("chunk-6UJVY3HP.js", include_bytes!("../assets/chunk-6UJVY3HP.js.gz")),
+    ("chunk-6AOYT4GQ.js", include_bytes!("../assets/chunk-6AOYT4GQ.js.gz")),
     ("chunk-MEAWCKHD.js", include_bytes!("../assets/chunk-MEAWCKHD.js.gz")),
     ("chunk-NIXADJFL.js", include_bytes!("../assets/chunk-NIXADJFL.js.gz")),
     ("chunk-RV4PN2O2.js", include_bytes!("../assets/chunk-RV4PN2O2.js.gz")),
     ("chunk-U55K35FY.js", include_bytes!("../assets/chunk-U55K35FY.js.gz")),
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
-    ("console-6NIEIFJB.css", include_bytes!("../assets/console-6NIEIFJB.css.gz")),
-    ("console-Y43NSZWX.js", include_bytes!("../assets/console-Y43NSZWX.js.gz")),
+    ("console-JO2X5SSJ.css", include_bytes!("../assets/console-JO2X5SSJ.css.gz")),
+    ("console-QZ62T77Z.js", include_bytes!("../assets/console-QZ62T77Z.js.gz")),
     ("dist-CSX5TMLJ.js", include_bytes!("../assets/dist-CSX5TMLJ.js.gz")),
     ("dist-D2PUE4VD.js", include_bytes!("../assets/dist-D2PUE4VD.js.gz")),
     ("dist-FCKCFOOR.js", include_bytes!("../assets/dist-FCKCFOOR.js.gz")),
@@ -19,7 +19,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("dist-UGJBBT44.js", include_bytes!("../assets/dist-UGJBBT44.js.gz")),
     ("dist-VIMVE5VL.js", include_bytes!("../assets/dist-VIMVE5VL.js.gz")),
     ("dist-ZND7NJ54.js", include_bytes!("../assets/dist-ZND7NJ54.js.gz")),
-    ("editor-UNNZNH7I.js", include_bytes!("../assets/editor-UNNZNH7I.js.gz")),
+    ("editor-3TQLZJBC.js", include_bytes!("../assets/editor-3TQLZJBC.js.gz")),
     ("icon-JFQ5XNPJ.svg", include_bytes!("../assets/icon-JFQ5XNPJ.svg.gz")),
     ("index.html", include_bytes!("../assets/index.html.gz")),
     ("perl-QNZ6PUJQ.js", include_bytes!("../assets/perl-QNZ6PUJQ.js.gz")),

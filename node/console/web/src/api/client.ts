@@ -15,11 +15,12 @@ export type JobState = Schemas["JobState"];
 export type JobSummary = Schemas["JobSummary"];
 export type Language = Schemas["Language"];
 export type OutputFile = Schemas["OutputFile"];
+export type PathEntry = Schemas["PathEntry"];
 export type Priority = Schemas["Priority"];
 export type Problem = Schemas["Problem"];
 export type ProblemContent = Schemas["ProblemContent"];
+export type Processes = Schemas["SessionProcesses"];
 export type Session = Schemas["Session"];
-export type SessionFile = Schemas["SessionFile"];
 export type SessionRun = Schemas["SessionRun"];
 export type StoredFile = Schemas["StoredFile"];
 export type StoredProblem = Schemas["StoredProblem"];
@@ -48,8 +49,8 @@ export const api = createClient<paths>({
   fetch: async (request) => {
     // A body that can be sent again has to be read first.
     const body = request.body ? await request.arrayBuffer() : null;
-    const { method, headers, signal } = request;
-    return ask(request.url.slice(BASE.length + 1), { method, headers, signal, body });
+    const { method, headers, signal, keepalive } = request;
+    return ask(request.url.slice(BASE.length + 1), { method, headers, signal, keepalive, body });
   },
 });
 

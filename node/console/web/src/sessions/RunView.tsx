@@ -1,23 +1,23 @@
 /** One run of a session: its code, output and results. */
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 
 import { api, data, type SessionRun } from "../api/client";
 import { maySubmit } from "../api/session";
 import { visible } from "../format";
+import { href } from "../route";
 import { Execution } from "../run/execution";
 import { OutputView } from "../run/OutputView";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
-import { Icon } from "../ui/icons";
 import { Measures } from "../ui/Measures";
-import { Popup } from "../ui/menu";
-import { usePoll } from "../ui/poll";
+import { Menu } from "../ui/menu";
+import { NEVER, usePoll } from "../ui/poll";
 import { JobBadge } from "../ui/status";
 import { copy, type Act } from "./actions";
+import { Changes } from "./Changes";
+import { SHELL } from "./SessionTerminal";
 
 const REFRESH = 1_000;
-/** Interval for a finished run, which does not change. */
-const NEVER = 86_400_000;
 /** Pictures cannot run scripts. */
 const IMAGES = ["image/png", "image/jpeg", "image/svg+xml"];
 /** Longest document that browsers take from an address. */
@@ -27,12 +27,16 @@ interface RunViewProps {
   session: string;
   run: number;
   isLast: boolean;
-  isBusy: boolean;
+  /** True while the editor waits for this run. */
+  isAwaited: boolean;
   act: Act;
+  onEnd: () => void;
 }
 
-export function RunView({ session: id, run: number, isLast, isBusy, act }: RunViewProps) {
+export function RunView({ session: id, run: number, isLast, isAwaited, act, onEnd }: RunViewProps) {
   const [isOver, setOver] = useState(false);
+  const [isComparing, setComparing] = useState(false);
+  const wasUnderWay = useRef(false);
   const path = { id, run: number };
   const {
     value: run,
@@ -44,13 +48,14 @@ export function RunView({ session: id, run: number, isLast, isBusy, act }: RunVi
     `${id} ${number}`,
   );
   const hasEnded = run?.state === "finished";
+  wasUnderWay.current ||= run !== undefined && !hasEnded;
+  useEffect(() => setOver(hasEnded || error !== undefined), [hasEnded, error]);
   useEffect(() => {
-    setOver(hasEnded || error !== undefined);
-    if (hasEnded && isLast && isBusy) {
-      // The session is free again.
-      void act(() => Promise.resolve());
+    if (isOver && (isAwaited || wasUnderWay.current)) {
+      wasUnderWay.current = false;
+      onEnd();
     }
-  }, [hasEnded, error]);
+  }, [isOver, isAwaited]);
   const names = texts.sessions;
   const stop = (): Promise<unknown> =>
     data(api.DELETE("/v1/jobs/{id}", { params: { path: { id: run?.id ?? "" } } }));
@@ -72,63 +77,55 @@ export function RunView({ session: id, run: number, isLast, isBusy, act }: RunVi
         {run && !hasEnded && maySubmit.value && (
           <Button icon="stop" label={names.stop} onClick={() => void act(stop)} />
         )}
-        {hasEnded && !isBusy && maySubmit.value && (
-          <Popup
-            class="button quiet short"
+        {hasEnded && (
+          <Menu
             label={names.actions(number)}
-            button={<Icon name="more" />}
-          >
-            {(close) => (
-              <div class="menu">
-                {!isLast && (
-                  <button
-                    type="button"
-                    onClick={() => {
-                      close();
-                      void act(rewind);
-                    }}
-                  >
-                    {names.rewind}
-                  </button>
-                )}
-                <button
-                  type="button"
-                  onClick={() => {
-                    close();
-                    void act(() => copy(id, number));
-                  }}
-                >
-                  {names.copyFrom}
-                </button>
-              </div>
-            )}
-          </Popup>
+            items={[
+              { label: names.changes.show, action: () => setComparing(true) },
+              maySubmit.value && { label: names.rewind, action: () => act(rewind) },
+              maySubmit.value && {
+                label: names.copyFrom,
+                action: () => act(() => copy(id, number)),
+              },
+            ]}
+          />
         )}
       </header>
       {error && <p class="note">{error.message}</p>}
-      {run && <Content run={run} onEnd={refresh} />}
+      {run && <Content run={run} follows={isLast || isAwaited} onEnd={refresh} />}
+      {isComparing && <Changes session={id} run={number} onClose={() => setComparing(false)} />}
     </section>
   );
 }
 
 interface ContentProps {
   run: SessionRun;
+  /** True if output is shown as it arrives. That takes one of a browser's six connections. */
+  follows: boolean;
   onEnd: () => void;
 }
 
-function Content({ run, onEnd }: ContentProps) {
+function Content({ run, follows, onEnd }: ContentProps) {
   const names = texts.sessions;
   const { error, restored, not_saved: notSaved, results, ...job } = run;
   const about = run.run === 0 ? names.created : names.noCode;
+  const isShell = job.source === SHELL;
   const { lost = [], changed = [], processes = [] } = restored ?? {};
   return (
     <>
-      {job.source ? (
+      {job.source && !isShell ? (
         <Text class="session-source" label={names.code} text={job.source} />
       ) : (
-        <p class="note">{about}</p>
+        <p class="note">{isShell ? names.terminal.opened : about}</p>
       )}
-      <Output job={job} onEnd={onEnd} />
+      {!isShell &&
+        (follows || job.state === "finished" ? (
+          <Output job={job} onEnd={onEnd} />
+        ) : (
+          <p class="note">
+            <a href={href(`jobs/${job.id}`)}>{names.follow}</a>
+          </p>
+        ))}
       {error && <Text class="stderr" label={names.error} text={error.traceback} />}
       {results.map((forms, place) => (
         <Result key={place} forms={forms} />

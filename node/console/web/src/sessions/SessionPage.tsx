@@ -1,5 +1,5 @@
-/** One session: a place to run code, its runs and its files. */
-import { useRef, useState } from "preact/hooks";
+/** One session: code, a terminal, files, processes and the history of its runs. */
+import { useState } from "preact/hooks";
 
 import { api, ApiError, data, messageOf, type Session } from "../api/client";
 import { titleOf } from "../api/languages";
@@ -11,13 +11,15 @@ import { randomKey } from "../run/execution";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { Question } from "../ui/dialog";
-import { usePoll } from "../ui/poll";
+import { usePoll, useRefresh } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { copy, type Act } from "./actions";
 import { RunView } from "./RunView";
 import { SessionFiles } from "./SessionFiles";
+import { SessionProcesses } from "./SessionProcesses";
+import { SessionTerminal } from "./SessionTerminal";
 
-const REFRESH = 5_000;
+const REFRESH = 3_000;
 /** Number of runs that are added at a time. */
 const RUNS = 10;
 /** Names of files by language, from which the editor takes the syntax. */
@@ -47,12 +49,26 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
   const [isRemoving, setRemoving] = useState(false);
   const [shown, setShown] = useState(RUNS);
   const [problem, setProblem] = useState("");
-  const isBusy = session.expires_at === null;
-  // The files of a session are known when its run has ended.
-  const settled = useRef<number>(undefined);
-  if (!isBusy) {
-    settled.current = last;
-  }
+  const [hasTerminal, setTerminal] = useState(false);
+  // The run of the editor's code, until it ends.
+  const [awaited, setAwaited] = useState<number>();
+  const [version, setVersion] = useState(0);
+  const processes = usePoll(
+    (signal) => data(api.GET("/v1/sessions/{id}/processes", { params: { path: { id } }, signal })),
+    REFRESH,
+  );
+  const readFiles = (): void => setVersion((before) => before + 1);
+  // Files change with each run, and at any time while there are processes. Reading them can restore
+  // a parked session, which an open page must not do again and again.
+  useRefresh(
+    () => session.state === "live" && readFiles(),
+    processes.value?.processes.length ? processes.value : `${last} ${session.expires_at}`,
+  );
+  const refresh = (): void => {
+    onChange();
+    processes.refresh();
+    readFiles();
+  };
   const act: Act = async (action) => {
     setProblem("");
     try {
@@ -60,9 +76,9 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
     } catch (error) {
       setProblem(messageOf(error));
     }
-    onChange();
+    refresh();
   };
-  const count = Math.min(shown, last + 1);
+  const count = Math.min(Math.max(shown, last + 1 - (awaited ?? last)), last + 1);
   return (
     <>
       <header class="page-head job-head">
@@ -71,15 +87,18 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
           <span class="soft">
             <span class="code">{id}</span>, {names.about(fullTime(session.created_at))}
           </span>
+          <p class="soft">
+            {names.machine(session.node, session.user, session.environment ?? session.image)}
+          </p>
         </div>
         {maySubmit.value && (
           <div class="row">
             <Button
-              icon="copy"
-              label={names.copy}
-              disabled={isBusy}
-              onClick={() => void act(() => copy(id, last))}
+              label={names.terminal.open}
+              disabled={hasTerminal}
+              onClick={() => setTerminal(true)}
             />
+            <Button icon="copy" label={names.copy} onClick={() => void act(() => copy(id, null))} />
             <Button kind="danger" label={names.remove.action} onClick={() => setRemoving(true)} />
           </div>
         )}
@@ -89,24 +108,41 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
           {problem}
         </p>
       )}
-      <div class="columns">
+      <div class="columns session">
+        {maySubmit.value && (
+          <div>
+            {hasTerminal && (
+              <SessionTerminal session={id} onChange={refresh} onClose={() => setTerminal(false)} />
+            )}
+            <CodePanel
+              session={session}
+              isBusy={awaited !== undefined}
+              act={act}
+              onStart={setAwaited}
+            />
+          </div>
+        )}
+        <div class="session-machine">
+          <SessionProcesses session={id} polled={processes} act={act} />
+          <SessionFiles session={id} version={version} act={act} />
+        </div>
         <div>
-          {maySubmit.value && <CodePanel session={session} isBusy={isBusy} act={act} />}
           {Array.from({ length: count }, (_, place) => last - place).map((run) => (
             <RunView
               key={run}
               session={id}
               run={run}
               isLast={run === last}
-              isBusy={isBusy}
+              isAwaited={run === awaited}
+              onEnd={() => {
+                setAwaited((own) => (own === run ? undefined : own));
+                refresh();
+              }}
               act={act}
             />
           ))}
           {count <= last && <Button label={names.earlier} onClick={() => setShown(shown + RUNS)} />}
         </div>
-        {settled.current !== undefined && (
-          <SessionFiles session={id} run={settled.current} act={act} />
-        )}
       </div>
       {isRemoving && (
         <Question
@@ -129,9 +165,10 @@ interface CodePanelProps {
   session: Session;
   isBusy: boolean;
   act: Act;
+  onStart: (run: number) => void;
 }
 
-function CodePanel({ session: { id, language }, isBusy, act }: CodePanelProps) {
+function CodePanel({ session: { id, language }, isBusy, act, onStart }: CodePanelProps) {
   const [code, setCode] = useState("");
   const names = texts.sessions;
   const run = (): void => {
@@ -143,7 +180,10 @@ function CodePanel({ session: { id, language }, isBusy, act }: CodePanelProps) {
       query: { wait: 0 },
       header: { "Idempotency-Key": randomKey() },
     };
-    void act(() => data(api.POST("/v1/sessions/{id}/runs", { params, body: { code } })));
+    void act(async () => {
+      const begun = await data(api.POST("/v1/sessions/{id}/runs", { params, body: { code } }));
+      onStart(begun.run);
+    });
   };
   return (
     <section class="panel session-code" aria-label={names.code}>

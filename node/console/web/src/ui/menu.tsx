@@ -2,6 +2,8 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 
+import { Icon } from "./icons";
+
 interface PopupProps {
   /** Content of the button. */
   button: ComponentChildren;
@@ -57,5 +59,40 @@ export function Popup({ button, label, class: name = "button", children }: Popup
       </button>
       {isOpen && <div class="popup-content">{children(close)}</div>}
     </div>
+  );
+}
+
+interface MenuItem {
+  label: string;
+  class?: string;
+  action: () => unknown;
+}
+
+/** The actions for one thing. `items` has false in place of those that do not apply. */
+export function Menu({ label, items }: { label: string; items: (MenuItem | false)[] }) {
+  const shown = items.filter((item) => item !== false);
+  if (shown.length === 0) {
+    return null;
+  }
+  return (
+    <Popup class="button quiet short" label={label} button={<Icon name="more" />}>
+      {(close) => (
+        <div class="menu">
+          {shown.map((item) => (
+            <button
+              key={item.label}
+              type="button"
+              class={item.class}
+              onClick={() => {
+                close();
+                item.action();
+              }}
+            >
+              {item.label}
+            </button>
+          ))}
+        </div>
+      )}
+    </Popup>
   );
 }

@@ -4,6 +4,9 @@ import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "../api/client";
 import { sleep } from "../api/connection";
 
+/** Interval for data that does not change by itself. */
+export const NEVER = 86_400_000;
+
 export interface Polled<T> {
   /** The latest data. It stays while the cluster does not answer. */
   value: T | undefined;
@@ -64,4 +67,15 @@ export function usePoll<T>(
     error: isCurrent ? state.error : undefined,
     refresh,
   };
+}
+
+/** Calls `refresh` when `version` changes. Unlike with a new key, the old data stays meanwhile. */
+export function useRefresh(refresh: () => void, version: unknown): void {
+  const seen = useRef(version);
+  useEffect(() => {
+    if (seen.current !== version) {
+      seen.current = version;
+      refresh();
+    }
+  }, [version]);
 }
