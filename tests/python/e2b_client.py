@@ -81,8 +81,8 @@ def run_commands() -> None:
     printed: list[str] = []
     done = at().commands.run("cat d/e/f; echo $B >&2", envs={"B": "2"}, on_stdout=printed.append)
     assert (done.stdout, done.stderr, "".join(printed)) == ("three", "2\n", "three"), done
-    cut = at().commands.run("head -c 5000000 /dev/zero")
-    assert cut.stderr == f"quorun: stdout was cut after {len(cut.stdout)} bytes\n", cut.stderr
+    long = at().commands.run("head -c 5000000 /dev/zero")
+    assert (len(long.stdout), long.stderr) == (5_000_000, ""), long.stderr
     try:
         at().commands.run("pwd; exit 3", cwd="d")
     except CommandExitException as error:

@@ -26,11 +26,25 @@ EVENT = {
 @schemathesis.hook
 def before_load_schema(context: Any, raw_schema: dict[str, Any]) -> None:
     """Validates answers strictly: an undocumented field is a failure, too."""
-    for name, schema in raw_schema["components"]["schemas"].items():
+    schemas = raw_schema["components"]["schemas"]
+    # A run is a job with more fields, which a strict schema of jobs would refuse.
+    job, (_, own) = schemas["Job"], schemas["SessionRun"]["allOf"]
+    schemas["SessionRun"] = own | {
+        "properties": job["properties"] | own["properties"],
+        "required": job["required"] + own["required"],
+    }
+    for name, schema in schemas.items():
         if name not in OPEN and "properties" in schema:
             schema.setdefault("additionalProperties", False)
     events = raw_schema["paths"]["/v1/jobs/{id}/events"]["get"]["responses"]["200"]
     events["content"]["text/event-stream"]["schema"] = EVENT
+
+
+@schemathesis.hook
+def filter_failure(context: Any, failure: Any, case: Any, response: Any) -> bool:
+    """Accepts one server error: the node executes nothing, so it rightly says that a session gets no machine."""
+    has_no_machine = response.status_code == 503 and b"the no-op executor has no sandboxes" in response.content
+    return not (has_no_machine and failure.title == "Server error")
 
 
 def _shorter(value: Any) -> Any:

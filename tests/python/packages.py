@@ -1,4 +1,4 @@
-"""An index for pip and a registry for npm, with a package called greeting in each, on a port of 127.0.0.1.
+"""Sources for pip, npm, apt, cargo and git, with a package called greeting in each, on a port of 127.0.0.1.
 
 The first line of the output is the port. Each further line is a request: its path, and its header Authorization. With a
 certificate and its key as arguments, the server speaks TLS.
@@ -12,6 +12,7 @@ import ssl
 import sys
 import tarfile
 import zipfile
+import zlib
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 
@@ -38,6 +39,11 @@ def tarball() -> bytes:
         "package/package.json": json.dumps({"name": "greeting", "version": "1.0.0", "main": "index.js"}),
         "package/index.js": "module.exports = 'hello from npm'\n",
     }
+    return tar(files)
+
+
+def tar(files: dict[str, str]) -> bytes:
+    """Return a compressed archive."""
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w:gz") as archive:
         for name, text in files.items():
@@ -45,6 +51,54 @@ def tarball() -> bytes:
             entry.size = len(text)
             archive.addfile(entry, io.BytesIO(text.encode()))
     return packed.getvalue()
+
+
+def apt_pages() -> dict[str, bytes]:
+    """Return a flat repository for apt."""
+    control = "Package: greeting\nVersion: 1\nArchitecture: all\nMaintainer: tests\nDescription: greets\n"
+    members = {
+        "debian-binary": b"2.0\n",
+        "control.tar.gz": tar({"./control": control}),
+        "data.tar.gz": tar({"./opt/greeting": "hello from apt\n"}),
+    }
+    deb = b"!<arch>\n"
+    for name, content in members.items():
+        head = f"{name:16}{0:<12}{0:<6}{0:<6}{644:<8}{len(content):<10}`\n"
+        deb += head.encode() + content + b"\n" * (len(content) % 2)
+    index = f"{control}Filename: greeting.deb\nSize: {len(deb)}\nSHA256: {hashlib.sha256(deb).hexdigest()}\n"
+    return {"/apt/./Packages": index.encode(), "/apt/greeting.deb": deb}
+
+
+def cargo_pages(url: str) -> dict[str, bytes]:
+    """Return a sparse registry for cargo."""
+    files = {
+        "greeting-1.0.0/Cargo.toml": '[package]\nname = "greeting"\nversion = "1.0.0"\n',
+        "greeting-1.0.0/src/lib.rs": 'pub const TEXT: &str = "hello from cargo";\n',
+    }
+    crate = tar(files)
+    digest = hashlib.sha256(crate).hexdigest()
+    entry = {"name": "greeting", "vers": "1.0.0", "deps": [], "features": {}, "cksum": digest}
+    return {
+        "/cargo/config.json": json.dumps({"dl": f"{url}/crates"}).encode(),
+        "/cargo/gr/ee/greeting": json.dumps(entry).encode(),
+        "/crates/greeting/1.0.0/download": crate,
+    }
+
+
+def git_pages() -> dict[str, bytes]:
+    """Return a repository with one commit, for git's protocol of plain files."""
+    files = {"HEAD": b"ref: refs/heads/main\n"}
+
+    def add(kind: str, content: bytes) -> str:
+        whole = f"{kind} {len(content)}\0".encode() + content
+        name = hashlib.sha1(whole, usedforsecurity=False).hexdigest()
+        files[f"objects/{name[:2]}/{name[2:]}"] = zlib.compress(whole)
+        return name
+
+    tree = add("tree", b"100644 text\0" + bytes.fromhex(add("blob", b"hello from git\n")))
+    commit = add("commit", f"tree {tree}\nauthor a <a> 0 +0000\ncommitter a <a> 0 +0000\n\nGreet\n".encode())
+    files["info/refs?service=git-upload-pack"] = f"{commit}\trefs/heads/main\n".encode()
+    return {f"/greeting.git/{path}": content for path, content in files.items()}
 
 
 def pages(url: str) -> dict[str, bytes]:
@@ -56,6 +110,9 @@ def pages(url: str) -> dict[str, bytes]:
     registry = {"name": "greeting", "dist-tags": {"latest": "1.0.0"}, "versions": {"1.0.0": version}}
     file = "greeting-1.0-py3-none-any.whl"
     return {
+        **apt_pages(),
+        **cargo_pages(url),
+        **git_pages(),
         "/": b"index",
         "/simple/greeting/": f'<!DOCTYPE html><a href="{url}/{file}">{file}</a>'.encode(),
         f"/{file}": wheel(),

@@ -4,8 +4,8 @@
     tests/scripts/sessions.py --url http://127.0.0.1:8080 --url http://127.0.0.1:8081 --url http://127.0.0.1:8082 \\
         --sessions 100 --minutes 5 --kill main_node1_1 --kill main_node2_1 --kill main_node3_1
 
-Each run counts in a variable and in a file. In every second session it takes a lock, which cannot be saved; the runs of the others
-start early. Fails if an answered run does not count once, or if an interpreter or a lock is lost in silence. Prints how long the
+Each run counts in a variable and in a file. In every second session it takes a lock, which cannot be saved.
+Fails if an answered run does not count once, or if an interpreter or a lock is lost in silence. Prints how long the
 runs took, from request to answer.
 """
 

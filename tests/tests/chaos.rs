@@ -35,6 +35,7 @@ async fn invariants_hold_under_all_faults() {
     assert!(report.acknowledged > 100, "{} jobs", report.acknowledged);
     assert!(report.samples.1 > 50, "{:?} states", report.samples);
     assert!(report.sessions.restored > 0, "{:?}", report.sessions);
+    assert!(report.sessions.commands > 0, "{:?}", report.sessions);
 }
 
 #[test]

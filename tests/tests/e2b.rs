@@ -1,6 +1,8 @@
 //! The API of E2B: requests with the answers that its reference describes, and its public SDK.
 
+mod machine;
 mod snapshots;
+mod templates;
 mod watch;
 
 use std::process::Stdio;
@@ -58,21 +60,93 @@ async fn sandboxes_are_managed() {
     let next = (0..).map(|n| cluster.client(n % 3 + 1));
     for ((method, path, body, status, expected), client) in [
         (Method::GET, path(""), json!(null), 200, &running),
-        (Method::POST, path("/timeout"), json!({ "timeout": 100 }), 204, &json!({})),
+        (
+            Method::POST,
+            path("/timeout"),
+            json!({ "timeout": 100 }),
+            204,
+            &json!({}),
+        ),
         (Method::POST, path("/connect"), json!({}), 200, &running),
         (Method::POST, path("/pause"), json!(null), 204, &json!({})),
-        (Method::POST, path("/pause"), json!({}), 409, &json!({ "code": 409 })),
-        (Method::GET, path(""), json!(null), 200, &json!({ "state": "paused" })),
-        (Method::GET, "/e2b/v2/sandboxes?state=running".to_owned(), json!(null), 200, &json!([])),
-        (Method::POST, path("/connect").replace("e2b", "e2b/v2"), json!({ "timeout": 50 }), 201, &running),
-        (Method::POST, path("/fork"), json!({ "count": 0 }), 201, &json!([])),
-        (Method::GET, path("/metrics"), json!(null), 501, &json!({ "code": 501 })),
-        (Method::POST, path("/timeout"), json!({}), 400, &json!({ "code": 400, "message": "timeout is missing" })),
-        (Method::POST, "/e2b/sandboxes".to_owned(), json!({ "templateID": "mine" }), 404,
-            &json!({ "message": "there is no snapshot \"mine:default\"; the other templates are code-interpreter-v1 and base" })),
-        (Method::GET, "/e2b/sandboxes/x".to_owned(), json!(null), 404, &json!({ "code": 404 })),
+        (
+            Method::POST,
+            path("/pause"),
+            json!({}),
+            409,
+            &json!({ "code": 409 }),
+        ),
+        (
+            Method::GET,
+            path(""),
+            json!(null),
+            200,
+            &json!({ "state": "paused" }),
+        ),
+        (
+            Method::GET,
+            "/e2b/v2/sandboxes?state=running".to_owned(),
+            json!(null),
+            200,
+            &json!([]),
+        ),
+        (
+            Method::POST,
+            path("/connect").replace("e2b", "e2b/v2"),
+            json!({ "timeout": 50 }),
+            201,
+            &running,
+        ),
+        (
+            Method::POST,
+            path("/fork"),
+            json!({ "count": 0 }),
+            201,
+            &json!([]),
+        ),
+        (
+            Method::GET,
+            path("/metrics?end=1"),
+            json!(null),
+            200,
+            &json!([]),
+        ),
+        (
+            Method::GET,
+            path("/logs"),
+            json!(null),
+            501,
+            &json!({ "code": 501 }),
+        ),
+        (
+            Method::POST,
+            path("/timeout"),
+            json!({}),
+            400,
+            &json!({ "code": 400, "message": "timeout is missing" }),
+        ),
+        (
+            Method::POST,
+            "/e2b/sandboxes".to_owned(),
+            json!({ "templateID": "mine" }),
+            404,
+            &json!({ "message": "the environment \"mine\" does not exist" }),
+        ),
+        (
+            Method::GET,
+            "/e2b/sandboxes/x".to_owned(),
+            json!(null),
+            404,
+            &json!({ "code": 404 }),
+        ),
         (Method::DELETE, path(""), json!(null), 204, &json!({})),
-        (Method::DELETE, path(""), json!(null), 404, &json!({ "code": 404 })),
+        (
+            Method::DELETE,
+            path(""),
+            json!(null),
+            404,
+            &json!({ "code": 404 }),
+        ),
     ]
     .into_iter()
     .zip(next)
@@ -114,10 +188,9 @@ async fn timeout_and_pause_do_not_wait_for_a_run() {
             204
         );
     }
-    let session_now = client.get(&session).await.expect(200);
     assert_eq!(
-        (&session_now["job"], &session_now["expires_at"]),
-        (&run["id"], &Value::Null)
+        client.finished(run["id"].as_str().unwrap()).await["verdict"],
+        "cancelled"
     );
     assert_eq!(client.delete(&session).await.status, 204);
 }
@@ -226,7 +299,7 @@ async fn cells_answer_with_lines() {
             json!({ "code": "os._exit(0)" }),
             vec![printed(
                 "stderr",
-                "quorun: files and variables are as before: the run was ended before it could save them\n",
+                "quorun: the run was ended before it could save its variables; its files are saved\n",
             )],
         ),
         (
@@ -339,14 +412,14 @@ async fn files_are_used_like_in_e2b() {
     assert_eq!(read("c").await.text(), "three");
     for (header, value, status) in [
         ("Content-Encoding", "gzip", 400),
-        ("X-Metadata-A", "b", 501),
+        ("X-Metadata-A", &"b".repeat(4000), 400),
     ] {
         let request = to(client, &id, Method::POST, "/files?path=c").header(header, value);
         let answer = client.send(request.body("neither of the two")).await;
         answer.expect(status);
         assert_eq!(read("c").await.text(), "three");
     }
-    assert_eq!(read("/etc/passwd").await.expect(404)["code"], 404);
+    assert_eq!(read("/etc/none").await.expect(404)["code"], 404);
     let entry = |path: &str, more: Value| {
         let mut entry = json!({ "path": format!("/home/user/{path}") });
         entry
@@ -386,6 +459,12 @@ async fn files_are_used_like_in_e2b() {
         (
             "MakeDir",
             json!({ "path": "/tmp/x" }),
+            200,
+            json!({ "entry": { "path": "/tmp/x" } }),
+        ),
+        (
+            "Remove",
+            json!({}),
             400,
             json!({ "code": "invalid_argument" }),
         ),
@@ -450,24 +529,32 @@ fn messages(mut stream: &[u8]) -> Vec<(u8, Value)> {
     messages
 }
 
+/// Returns a request whose answer is a stream.
+fn streamed(client: &Client, id: &str, path: &str, request: &Value) -> reqwest::RequestBuilder {
+    let request = request.to_string();
+    let length = u32::try_from(request.len()).unwrap().to_be_bytes();
+    to(client, id, Method::POST, path)
+        .header("Content-Type", "application/connect+json")
+        .body([&[0][..], &length, request.as_bytes()].concat())
+}
+
+fn bash(command: &str) -> Value {
+    json!({ "process": { "cmd": "/bin/bash", "args": ["-c", command] } })
+}
+
 #[test]
 async fn commands_are_streamed() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
     let id = create(client, &json!({})).await;
     let start = async |id: &str, request: &Value| {
-        let request = request.to_string();
-        let length = u32::try_from(request.len()).unwrap().to_be_bytes();
-        let body = [&[0][..], &length, request.as_bytes()].concat();
-        let request = to(client, id, Method::POST, "/process.Process/Start")
-            .header("Content-Type", "application/connect+json")
-            .header("connect-timeout-ms", "5000");
-        let answer = client.send(request.body(body)).await;
+        let request = streamed(client, id, "/process.Process/Start", request);
+        let answer = client
+            .send(request.header("connect-timeout-ms", "5000"))
+            .await;
         assert_eq!(answer.status, 200, "{}", answer.text());
         messages(&answer.body)
     };
-    let bash =
-        |command: &str| json!({ "process": { "cmd": "/bin/bash", "args": ["-l", "-c", command] } });
     let data = |stream: &str, text: &str| (0, json!({ "event": { "data": { stream: text } } }));
     let end = |code: i32, more: Value| {
         let mut end =
@@ -498,7 +585,7 @@ async fn commands_are_streamed() {
     let left = start(&id, &bash("sleep 30 &")).await;
     assert_eq!(
         left[left.len() - 2].1["event"]["end"]["exitCode"],
-        1,
+        0,
         "{left:?}"
     );
     for (id, request, code) in [
@@ -506,7 +593,12 @@ async fn commands_are_streamed() {
         (
             &*id,
             json!({ "process": { "cmd": "bash" }, "pty": { "size": {} } }),
-            "unimplemented",
+            "invalid_argument",
+        ),
+        (
+            &*id,
+            json!({ "process": { "cmd": "ls", "cwd": "none" } }),
+            "invalid_argument",
         ),
         (
             "01900000-0000-7000-8000-000000000000",

@@ -23,6 +23,7 @@ mod drop_in;
 mod e2b;
 mod engine_faults;
 mod engines;
+mod environments;
 mod executor_nodes;
 mod failover;
 mod federation;

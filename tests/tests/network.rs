@@ -354,6 +354,57 @@ async fn packages_are_fetched_once_for_all_nodes() {
 }
 
 #[test]
+async fn session_installs_packages_before_and_after_a_restore() {
+    let _engine = Engine::find().await;
+    let packages = Packages::start(&[]);
+    let url = packages.url();
+    let option = format!("--package-cache=pip={url}/simple,npm={url},cargo={url}/cargo");
+    let cluster = node(Executor::Docker, &[&packages], &[option]).await;
+    let client = cluster.any();
+    let new = json!({ "network": [packages.host()], "env": { "URL": url } });
+    let session = client.post_json("/v1/sessions", &new).await.expect(201);
+    let session = format!("/v1/sessions/{}", session["id"].as_str().unwrap());
+    let install = json!({ "command": include_str!("sessions/programs/install.sh"), "limits": { "wall_ms": 250_000 } });
+    for is_restored in [false, true] {
+        let done = client
+            .post_json(&format!("{session}/runs"), &install)
+            .await
+            .expect(200);
+        assert_eq!(
+            done["stdout"],
+            ["apt", "pip", "npm", "cargo", "git"]
+                .map(|tool| format!("hello from {tool}\n"))
+                .concat(),
+            "{done}"
+        );
+        assert_eq!(done["restored"].is_object(), is_restored, "{done}");
+        eventually("the packages are cached", async || {
+            let files = client.get("/v1/files").await.expect(200);
+            let cached = files["files"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter(|file| file["owner"] == ".packages")
+                .count();
+            (cached == 4).then_some(()).ok_or(cached)
+        })
+        .await;
+        client
+            .post_json(&format!("{session}/rewind"), &json!({ "to": 1 }))
+            .await
+            .expect(200);
+    }
+    let requests = packages.requests();
+    for file in [".deb ", ".whl ", ".tgz ", "/download "] {
+        assert_eq!(
+            requests.iter().filter(|line| line.contains(file)).count(),
+            1,
+            "{requests:?}"
+        );
+    }
+}
+
+#[test]
 async fn file_that_may_change_is_not_cached() {
     let packages = Packages::start(&[]);
     let option = format!("--package-cache={}", packages.url());

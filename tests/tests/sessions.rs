@@ -2,11 +2,16 @@
 
 mod bounds;
 mod diff;
-mod early;
+mod disk;
 mod libraries;
 mod limits;
+mod parking;
+mod paths;
+mod ports;
+mod processes;
 mod requests;
 mod restores;
+mod root;
 mod state;
 mod tools;
 mod upgrade;
@@ -147,26 +152,15 @@ async fn contexts_have_their_own_variables() {
 }
 
 #[test]
-async fn command_cannot_leave_processes() {
+async fn processes_outlive_their_command() {
     let cluster = SharedCluster::join().await;
-    let session = create(cluster.any(), &json!({})).await;
-    let path = format!("{session}/runs");
-    for (command, code, stderr) in [
-        ("(sleep 0.1; echo late) & echo early", 0, ""),
-        (
-            "sleep 100 &",
-            1,
-            "processes in the background end with the run of their command\n",
-        ),
-    ] {
-        let request = json!({ "command": command, "limits": { "wall_ms": 5000 } });
-        let job = &cluster.any().post_json(&path, &request).await.expect(200);
-        assert_eq!(
-            (&job["exit_code"], &job["stderr"]),
-            (&json!(code), &json!(stderr))
-        );
-        assert!(code == 1 || job["stdout"] == "early\nlate\n", "{job}");
-    }
+    let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
+    let leaves = "mkfifo in out; (read line < in; echo unread; echo $line > out) & echo early";
+    assert_eq!(disk::printed(client, &session, leaves).await, "early\n");
+    assert_eq!(
+        disk::printed(client, &session, "echo late > in; cat out").await,
+        "late\n"
+    );
 }
 
 #[test]
@@ -175,8 +169,10 @@ async fn processes_of_a_cell_are_named() {
     let client = cluster.any();
     let session = create(client, &json!({ "idle_s": 0 })).await;
     let code = "import subprocess\nsubprocess.Popen(['sleep', '100']);";
-    let said = "processes in the background are paused between runs: sleep 100\n";
-    assert_eq!(run(client, &session, code).await["stderr"], said);
+    run(client, &session, code).await;
+    // A session with processes is not idle.
+    assert!(run(client, &session, "1").await["restored"].is_null());
+    let session = restores::fork(client, &session).await;
     let restored = &run(client, &session, "1").await["restored"];
     assert_eq!(restored["processes"], json!(["sleep 100"]));
     assert_eq!(restored["state"], "partial");
@@ -541,30 +537,13 @@ async fn death_of_node_loses_only_what_is_named() {
 }
 
 #[test]
-async fn interpreter_cannot_run_between_two_runs() {
+async fn threads_go_on_between_runs() {
     let cluster = SharedCluster::join().await;
-    let session = create(cluster.any(), &json!({})).await;
-    let code = "\
-import os, threading
-lock = threading.Lock()
-child = os.fork()
-while child == 0:
-    pass
-child";
-    let first = run(cluster.any(), &session, code).await;
-    let child = first["results"][0]["text/plain"].as_str().expect("its id");
-    // A timer or the kernel could do this, too.
-    let kill = std::process::Command::new("kill")
-        .args(["-CONT", child])
-        .status();
-    assert!(kill.expect("kill").success());
-    quorun_tests::eventually("the child is ended", async || {
-        let status = std::fs::read_to_string(format!("/proc/{child}/status"));
-        status.map_or(Ok(()), Err)
-    })
-    .await;
-    let next = run(cluster.any(), &session, "'lock' in globals()").await;
-    assert_eq!(next["restored"]["lost"], json!(["lock"]));
+    let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
+    let code = "import os, threading\nos.mkfifo('in'); os.mkfifo('out')\nthreading.Thread(target=lambda: (print(open('in').read()), open('out', 'w').close())).start()";
+    run(client, &session, code).await;
+    disk::printed(client, &session, "printf between > in; cat out").await;
+    assert_eq!(run(client, &session, "1").await["stdout"], "between\n");
 }
 
 #[test]

@@ -7,12 +7,14 @@
 //!
 //! - `plan` draws the faults from the seed.
 //! - `faults` injects them into the `cluster`.
-//! - `workload`, `sessions` and `mix` contain the clients, and `history` records what they see.
+//! - `workload`, `sessions`, `commands` and `mix` contain the clients, and `history` records what
+//!   they see.
 //! - `invariants` checks the record, and `report` prints the result.
 //! - `validate` shows that the harness finds bugs.
 
 mod caller;
 pub mod cluster;
+mod commands;
 pub mod faults;
 pub mod history;
 pub mod invariants;

@@ -201,8 +201,8 @@ impl Report {
             self.executed.overlaps.to_string(),
         );
         line("runs of sessions", self.sessions.runs.to_string());
-        line("  in one entry", self.sessions.in_one_entry.to_string());
         line("  restored", self.sessions.restored.to_string());
+        line("saved commands", self.sessions.commands.to_string());
         let mixed: u64 = self.mix.kinds.values().map(|counts| counts.jobs).sum();
         line("jobs of the mix", mixed.to_string());
         for (name, counts) in self.mix_counts() {
@@ -337,7 +337,7 @@ impl Report {
             },
             "runs": {
                 "all": self.sessions.runs,
-                "in_one_entry": self.sessions.in_one_entry,
+                "commands": self.sessions.commands,
                 "restored": self.sessions.restored,
             },
             "mix": mix,

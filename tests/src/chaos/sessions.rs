@@ -12,11 +12,12 @@ use serde_json::{Value, json};
 
 use super::caller::Caller;
 use super::cluster::ChaosCluster;
+use super::commands;
 use super::history::Invariant;
 use super::workload::{has_given_up, short};
 
-/// Code that ends each run, one for each session. Runs of the first can start early, the second has
-/// a variable that cannot be saved, and the state of the third is often a stored file.
+/// Code that ends each run, one for each session. The second has a variable that cannot be saved,
+/// and the state of the third is often a stored file.
 const ENDINGS: [&str; 3] = [
     "",
     "lock = threading.Lock()",
@@ -28,10 +29,10 @@ const NO_NAME: &str = "-";
 /// Numbers of answered runs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SessionStats {
-    /// All runs.
+    /// Runs of code.
     pub runs: usize,
-    /// Runs that were committed together with their result.
-    pub in_one_entry: usize,
+    /// Commands whose files were saved.
+    pub commands: usize,
     /// Runs that began with a saved state instead of a waiting interpreter.
     pub restored: usize,
 }
@@ -45,16 +46,13 @@ struct Clients<'a>(Caller<'a>);
 pub async fn run(cluster: &ChaosCluster, seed: u64, stop: &AtomicBool) -> SessionStats {
     let clients = Clients(Caller { cluster, stop });
     let mut random = fastrand::Rng::with_seed(seed);
+    let commands = Box::pin(commands::run(clients.0, random.fork()));
     let sessions = ENDINGS.iter().enumerate();
     let sessions = sessions.map(|(n, ending)| clients.session(n, ending, random.fork()));
-    let runs: Vec<Run> = join_all(sessions)
-        .await
-        .into_iter()
-        .flatten()
-        .flatten()
-        .collect();
+    let (sessions, commands) = tokio::join!(join_all(sessions), commands);
+    let runs: Vec<Run> = sessions.into_iter().flatten().flatten().collect();
     if let Some(listed) = clients.0.get("/v1/sessions").await {
-        // The sessions of the mix have another language.
+        // All other sessions have another language.
         let all = listed["sessions"].as_array().into_iter().flatten();
         if all.filter(|shown| shown["language"] == "python").count() != ENDINGS.len() {
             let what = format!("{} sessions were created: {listed}", ENDINGS.len());
@@ -64,7 +62,7 @@ pub async fn run(cluster: &ChaosCluster, seed: u64, stop: &AtomicBool) -> Sessio
     let count = |is: fn(&Value) -> bool| runs.iter().filter(|(_, shown)| is(shown)).count();
     SessionStats {
         runs: runs.len(),
-        in_one_entry: count(|shown| shown["submitted_at"] == shown["finished_at"]),
+        commands: commands.unwrap_or_default(),
         restored: count(|shown| !shown["restored"].is_null()),
     }
 }

@@ -10,7 +10,11 @@ use serde_json::json;
 use super::one_node;
 
 /// Types that unit tests of the server provoke, or that cannot be provoked.
-const ELSEWHERE: [(&str, &str); 7] = [
+const ELSEWHERE: [(&str, &str); 8] = [
+    (
+        "machine-failed",
+        "http/error/mod.rs: a machine must end within a call",
+    ),
     (
         "too-many-languages",
         "http/languages_set.rs: it takes 256 of them",

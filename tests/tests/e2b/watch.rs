@@ -1,10 +1,10 @@
 //! Watching folders.
 
-use quorun_tests::{Answer, Client, SharedCluster};
+use quorun_tests::{Answer, Client, SharedCluster, eventually};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{create, messages, to};
+use super::{create, messages, streamed, to};
 
 async fn call(client: &Client, id: &str, call: &str, request: &Value) -> Answer {
     let path = format!("/filesystem.Filesystem/{call}");
@@ -38,7 +38,7 @@ async fn watcher_reports_each_change_once_through_any_node() {
         "mkdir -p w/sub; echo a | tee w/same w/tool w/gone",
     )
     .await;
-    for (path, status) in [("none", 404), ("w/same", 400), ("/etc", 404)] {
+    for (path, status) in [("none", 404), ("w/same", 400), ("/none", 404)] {
         call(client, &id, "CreateWatcher", &json!({ "path": path }))
             .await
             .expect(status);
@@ -97,10 +97,10 @@ async fn watcher_goes_on_after_lost_events() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
     let id = create(client, &json!({})).await;
-    let first = client.get(&format!("/v1/sessions/{id}")).await.expect(200);
     let watcher = call(client, &id, "CreateWatcher", &json!({ "path": "." }))
         .await
         .expect(200);
+    let first = client.get(&format!("/v1/sessions/{id}")).await.expect(200);
     command(client, &id, "mkdir lost").await;
     let purge = format!("/v1/jobs/{}?purge=true", first["job"].as_str().unwrap());
     assert!(client.delete(&purge).await.status.is_success());
@@ -118,11 +118,8 @@ async fn watcher_goes_on_after_lost_events() {
 
 /// Returns a request for the events of the home folder.
 fn stream(client: &Client, id: &str) -> reqwest::RequestBuilder {
-    let request = json!({ "path": "/home/user", "includeEntry": true }).to_string();
-    let length = u32::try_from(request.len()).unwrap().to_be_bytes();
-    to(client, id, Method::POST, "/filesystem.Filesystem/WatchDir")
-        .header("Content-Type", "application/connect+json")
-        .body([&[0][..], &length, request.as_bytes()].concat())
+    let request = json!({ "path": "/home/user", "includeEntry": true });
+    streamed(client, id, "/filesystem.Filesystem/WatchDir", &request)
 }
 
 #[test]
@@ -164,4 +161,34 @@ async fn stream_of_events_ends_with_its_sandbox() {
     assert_eq!(line(&event["filesystem"]), "CREATE made");
     assert_eq!(event["filesystem"]["entry"]["path"], "/home/user/made");
     assert_eq!(end["error"]["code"], "unavailable");
+}
+
+#[test]
+async fn watcher_sees_the_background_outside_of_home() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let id = create(client, &json!({})).await;
+    let watcher = call(client, &id, "CreateWatcher", &json!({ "path": "/tmp" }))
+        .await
+        .expect(200);
+    let endless = super::bash(r#"mkdir "$TMPDIR/made"; sleep 1000"#);
+    streamed(client, &id, "/process.Process/Start", &endless)
+        .send()
+        .await
+        .unwrap();
+    let events = async || {
+        call(client, &id, "GetWatcherEvents", &watcher)
+            .await
+            .expect(200)["events"]
+            .take()
+    };
+    let first = eventually("an event", async || {
+        events().await.get(0).map(line).ok_or("none")
+    })
+    .await;
+    assert_eq!((first.as_str(), events().await), ("CREATE made", json!([])));
+    assert_eq!(
+        client.delete(&format!("/e2b/sandboxes/{id}")).await.status,
+        204
+    );
 }

@@ -1,61 +1,157 @@
 //! `quorun session`.
 
-use std::process::Stdio;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
 
 use quorun_tests::SharedCluster;
 use serde_json::json;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
+};
+use tokio::net::TcpStream;
+use tokio::process::Child;
 
 use super::cli::{command, err, json_of, out, write};
 
-#[test]
-async fn sessions_are_used_from_the_command_line() {
-    let cluster = SharedCluster::join().await;
-    let home = tempfile::tempdir().expect("a folder");
-    let home = home.path();
-    let token = cluster.any().authorization().expect("a token");
-    let run = async |args: &[&str], stdin: &str| {
-        let args = [&["session"], args].concat();
-        let mut command = command(home, &args);
-        command.env("QUORUN_URL", cluster.any().url());
+/// A user of the command line, with a folder and a token.
+struct User {
+    cluster: SharedCluster,
+    home: tempfile::TempDir,
+}
+
+impl User {
+    fn of(cluster: SharedCluster) -> Self {
+        let home = tempfile::tempdir().expect("a folder");
+        Self { cluster, home }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    fn spawn(&self, args: &[&str]) -> Child {
+        let token = self.cluster.any().authorization().expect("a token");
+        let mut command = command(self.home.path(), &[&["session"], args].concat());
+        command.env("QUORUN_URL", self.cluster.any().url());
         command.env("QUORUN_TOKEN", token.trim_start_matches("Bearer "));
-        command.current_dir(home).stdin(Stdio::piped());
-        let mut child = command.spawn().expect("quorun");
+        command.current_dir(&self.home).stdin(Stdio::piped());
+        command.spawn().expect("quorun")
+    }
+
+    async fn run(&self, args: &[&str], stdin: &str) -> Output {
+        let mut child = self.spawn(args);
         let mut pipe = child.stdin.take().expect("stdin");
         pipe.write_all(stdin.as_bytes()).await.expect("write");
         drop(pipe);
         child.wait_with_output().await.expect("quorun")
-    };
+    }
+
+    /// Returns the output of a command that must succeed without a message.
+    async fn ok(&self, args: &[&str]) -> String {
+        let ran = self.run(args, "").await;
+        assert_eq!(
+            (ran.status.code(), err(&ran).as_str()),
+            (Some(0), ""),
+            "{args:?}"
+        );
+        out(&ran).trim_end().to_owned()
+    }
+
+    async fn fails(&self, args: &[&str], code: i32, message: &str) {
+        let ran = self.run(args, "").await;
+        assert!(
+            ran.status.code() == Some(code) && err(&ran).contains(message),
+            "{ran:?}"
+        );
+    }
+}
+
+async fn first_line(pipe: Option<impl AsyncRead + Unpin>) -> String {
+    let mut lines = BufReader::new(pipe.expect("a pipe")).lines();
+    lines.next_line().await.expect("read").expect("a line")
+}
+
+#[test]
+async fn sessions_are_used_from_the_command_line() {
+    let user = User::of(SharedCluster::join().await);
+    let home = user.home.path();
+    let run = async |args: &[&str], stdin: &str| user.run(args, stdin).await;
     write(&home.join("data.csv"), "a,b\n1,2\n");
     let created = run(&["create", "data.csv"], "").await;
     let id = out(&created).trim().to_owned();
-    let code = write(&home.join("code.py"), "print(open('data.csv').read())\nx = 5\nx + 1");
+    let code = write(
+        &home.join("code.py"),
+        "print(open('data.csv').read())\nx = 5\nx + 1",
+    );
     let ran = run(&["run", &id, &code], "").await;
-    assert_eq!((out(&ran).as_str(), err(&ran).as_str()), ("a,b\n1,2\n\n6\n", ""));
-    let failed = run(&["run", &id], "lock = __import__('threading').Lock()\nx / 0").await;
+    assert_eq!(
+        (out(&ran).as_str(), err(&ran).as_str()),
+        ("a,b\n1,2\n\n6\n", "")
+    );
+    let failed = run(
+        &["run", &id],
+        "lock = __import__('threading').Lock()\nx / 0",
+    )
+    .await;
     assert_eq!((failed.status.code(), out(&failed).as_str()), (Some(1), ""));
-    assert!(err(&failed).ends_with("ZeroDivisionError: division by zero\n"), "{failed:?}");
+    assert!(
+        err(&failed).ends_with("ZeroDivisionError: division by zero\n"),
+        "{failed:?}"
+    );
+    // Only a restore loses the lock.
+    user.ok(&["rewind", &id, "2"]).await;
     let code = "class A:\n    def _repr_png_(self): return b'\\x89PNG'\nA()";
     let shown = run(&["run", &id, "--code", code, "--images", "plots"], "").await;
     assert!(err(&shown).contains("could not be kept: lock"), "{shown:?}");
-    assert_eq!(std::fs::read(home.join("plots/run-3-1.png")).expect("the image"), b"\x89PNG");
+    assert_eq!(
+        std::fs::read(home.join("plots/run-4-1.png")).expect("the image"),
+        b"\x89PNG"
+    );
 
     let copy = run(&["fork", &id, "--run", "1", "--json"], "").await;
     let copy = json_of(&copy)["id"].as_str().expect("an id").to_owned();
     write(&home.join("new file"), "new");
-    assert_eq!(out(&run(&["files", "put", &copy, "new file"], "").await), "new file\n");
+    assert_eq!(
+        out(&run(&["files", "put", &copy, "new file"], "").await),
+        "new file\n"
+    );
     let listed = out(&run(&["files", "ls", &copy], "").await);
     let paths: Vec<_> = listed.lines().map(|line| line.split("  ").next()).collect();
-    assert_eq!(paths, [Some("path"), Some("data.csv"), Some("new file")], "{listed}");
+    assert_eq!(
+        paths,
+        [Some("path"), Some("data.csv"), Some("new file")],
+        "{listed}"
+    );
     let changed = out(&run(&["diff", &copy, "--from", "0"], "").await);
-    assert_eq!(changed, "change  type  mode  size  path\nadded   file  644   3     new file\n");
+    assert_eq!(
+        changed,
+        "change  type  mode  size  path\nadded   file  644   3     new file\n"
+    );
     let all = run(&["files", "get", &copy, "--all", "-o", "all.tar"], "").await;
     assert!(all.status.success(), "{all:?}");
-    assert!(std::fs::read(home.join("all.tar")).expect("the archive").len() >= 3 * 1024);
-    assert!(run(&["files", "rm", &copy, "new file"], "").await.status.success());
+    assert!(
+        std::fs::read(home.join("all.tar"))
+            .expect("the archive")
+            .len()
+            >= 3 * 1024
+    );
+    assert!(
+        run(&["files", "rm", &copy, "new file"], "")
+            .await
+            .status
+            .success()
+    );
     let missing = run(&["files", "get", &copy, "new file"], "").await;
-    assert!(err(&missing).contains("the session has no file"), "{missing:?}");
-    assert_eq!(out(&run(&["files", "get", &copy, "data.csv"], "").await), "a,b\n1,2\n");
+    assert!(
+        err(&missing).contains("the session has no file"),
+        "{missing:?}"
+    );
+    assert_eq!(
+        out(&run(&["files", "get", &copy, "data.csv"], "").await),
+        "a,b\n1,2\n"
+    );
 
     assert!(run(&["rewind", &id, "0"], "").await.status.success());
     let gone = run(&["run", &id, "-c", "'x' in globals()"], "").await;
@@ -64,7 +160,10 @@ async fn sessions_are_used_from_the_command_line() {
     assert_eq!(listed["sessions"][0]["id"], json!(copy), "{listed}");
     assert_eq!(out(&run(&["list"], "").await).lines().count(), 3);
     assert!(run(&["rm", &id, &copy], "").await.status.success());
-    assert_eq!(run(&["run", &id, "-c", "1"], "").await.status.code(), Some(125));
+    assert_eq!(
+        run(&["run", &id, "-c", "1"], "").await.status.code(),
+        Some(125)
+    );
     assert_eq!(run(&["rm", "x"], "").await.status.code(), Some(2));
 }
 
@@ -72,15 +171,205 @@ async fn sessions_are_used_from_the_command_line() {
 async fn run_waits_for_the_run_before_it() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
-    let session = client.post_json("/v1/sessions", &json!({})).await.expect(201);
+    let session = client
+        .post_json("/v1/sessions", &json!({}))
+        .await
+        .expect(201);
     let id = session["id"].as_str().expect("an id");
     let slow = json!({ "code": "import time; time.sleep(3); x = 1" });
     let begun = client.post_json(&format!("/v1/sessions/{id}/runs?wait=0"), &slow);
     begun.await.expect(202);
     let home = tempfile::tempdir().expect("a folder");
-    let mut command = command(home.path(), &["session", "run", id, "-c", "x", "--url", client.url()]);
+    let mut command = command(
+        home.path(),
+        &["session", "run", id, "-c", "x", "--url", client.url()],
+    );
     let token = client.authorization().expect("a token");
     command.env("QUORUN_TOKEN", token.trim_start_matches("Bearer "));
     let ran = command.output().await.expect("quorun");
     assert_eq!(out(&ran), "1\n", "{ran:?}");
+}
+
+#[test]
+async fn exec_passes_on_arguments_streams_and_exit_code() {
+    let user = User::of(SharedCluster::join().await);
+    let id = user
+        .ok(&["create", "--env=A=1", "--cwd=/tmp", "--limit=output_kb=1"])
+        .await;
+    let words = user
+        .ok(&["exec", &id, "printf", "%s|", "a b", "$A'", "", "--json"])
+        .await;
+    assert_eq!(words, "a b|$A'||--json|");
+    assert_eq!(
+        user.ok(&["exec", "--env=B=2", &id, "echo $A$B ${PWD##*/}"])
+            .await,
+        "12 tmp"
+    );
+    user.fails(&["exec", &id, "echo no >&2; exit 7"], 7, "no\n")
+        .await;
+    user.fails(
+        &["exec", "--limit=wall_ms=100", &id, "sleep 600"],
+        124,
+        "time_limit",
+    )
+    .await;
+    let long = user.ok(&["exec", &id, "seq 200000"]).await;
+    assert!(
+        long.lines()
+            .map(str::parse)
+            .eq((1..=200_000).map(Ok::<u32, _>))
+    );
+    assert_eq!(
+        out(&user.run(&["exec", "-i", &id, "tac"], "a\nb\n").await),
+        "b\na\n"
+    );
+    let shell = user
+        .run(&["shell", &id], "x=6\necho $((x * 7))\nexit 3\n")
+        .await;
+    assert_eq!(
+        (out(&shell).as_str(), shell.status.code()),
+        ("42\n", Some(3))
+    );
+
+    let state = async |job: &str| {
+        user.cluster
+            .any()
+            .get(&format!("/v1/jobs/{job}"))
+            .await
+            .expect(200)
+    };
+    assert_eq!(
+        state(&user.ok(&["exec", "-d", &id, "sleep 600"]).await).await["state"],
+        "running"
+    );
+    let mut unread = user.spawn(&["exec", &id, "while echo y; do sleep 0.1; done"]);
+    assert_eq!(first_line(unread.stdout.take()).await, "y");
+    assert_eq!(unread.wait().await.expect("quorun").code(), Some(141));
+    let session = user
+        .cluster
+        .any()
+        .get(&format!("/v1/sessions/{id}"))
+        .await
+        .expect(200);
+    assert_eq!(
+        state(session["job"].as_str().expect("a job")).await["verdict"],
+        "cancelled"
+    );
+    user.ok(&["rm", &id]).await;
+    user.fails(&["exec", &id, "true"], 125, "session").await;
+}
+
+#[test]
+async fn cp_keeps_folders_modes_and_links() {
+    let user = User::of(SharedCluster::join().await);
+    let id = user.ok(&["create"]).await;
+    let content = Vec::from_iter((0..=250).cycle().take(300_000));
+    fs::create_dir_all(user.path("tree/sub/empty")).expect("folders");
+    fs::write(user.path("tree/sub/ä ?#%"), &content).expect("a file");
+    symlink("../a&b", user.path("tree/link")).expect("a link");
+    let modes = [("sub/ä ?#%", 0o751), ("sub/empty", 0o500), ("sub", 0o710)];
+    for (name, mode) in modes {
+        fs::set_permissions(user.path("tree").join(name), Permissions::from_mode(mode))
+            .expect("chmod");
+    }
+    // The second round finds everything in place.
+    for source in ["tree", "tree/."] {
+        user.ok(&["cp", "tree", &format!("{id}:")]).await;
+        user.ok(&["cp", &format!("{id}:/home/user/{source}"), "back"])
+            .await;
+        assert_eq!(
+            fs::read_dir(user.path("back")).expect("the copy").count(),
+            2
+        );
+        assert!(fs::read(user.path("back/sub/ä ?#%")).expect("the file") == content);
+        assert_eq!(
+            fs::read_link(user.path("back/link")).expect("the link"),
+            Path::new("../a&b")
+        );
+        for (name, mode) in modes {
+            assert_eq!(
+                user.path("back").join(name).metadata().expect(name).mode() & 0o7777,
+                mode,
+                "{name}"
+            );
+        }
+    }
+    user.fails(&["cp", "tree", "back"], 2, "SESSION:PATH").await;
+    user.fails(&["cp", "missing", &format!("{id}:")], 2, "missing")
+        .await;
+    user.fails(&["cp", &format!("{id}:missing"), "."], 1, "missing")
+        .await;
+}
+
+#[test]
+async fn cp_writes_only_within_its_destination() {
+    let user = User::of(SharedCluster::join().await);
+    let id = user.ok(&["create"]).await;
+    fs::create_dir(user.path("outside")).expect("a folder");
+    let trees =
+        "mkdir -p links files folders/d; ln -s ../outside links/d; ln -s ../outside/f links/f
+        echo new | tee files/f folders/d/f; chmod 4755 files/f; mkfifo files/pipe";
+    user.ok(&["exec", &id, trees]).await;
+    user.ok(&["cp", &format!("{id}:links"), "copy"]).await;
+    user.fails(
+        &["cp", &format!("{id}:folders/."), "copy"],
+        1,
+        "copy/d: a folder cannot replace",
+    )
+    .await;
+    user.fails(&["cp", &format!("{id}:files/f"), "copy/d"], 1, "is a link")
+        .await;
+    user.fails(
+        &["cp", &format!("{id}:files/."), "copy"],
+        1,
+        "skipped /home/user/files/pipe",
+    )
+    .await;
+    assert_eq!(
+        user.path("copy/f")
+            .symlink_metadata()
+            .expect("the file")
+            .mode(),
+        0o100_755
+    );
+    assert_eq!(
+        fs::read_dir(user.path("outside"))
+            .expect("the folder")
+            .count(),
+        0
+    );
+}
+
+#[test]
+async fn port_forward_carries_both_directions_to_their_ends() {
+    /// Accepts one connection, and answers after the end of its input.
+    const SERVER: &str = "import socket
+with socket.create_server(('127.0.0.1', 7000)) as server:
+    print('ready', flush=True)
+    peer, _ = server.accept()
+peer.sendall(peer.makefile('rb').read()[::-1])";
+    let user = User::of(SharedCluster::with_containers().await);
+    let id = user.ok(&["create"]).await;
+    let mut server = user.spawn(&["exec", &id, "python3", "-c", SERVER]);
+    assert_eq!(first_line(server.stdout.as_mut()).await, "ready");
+    let mut forward = user.spawn(&["port-forward", &id, "0:7000"]);
+    let line = first_line(forward.stdout.as_mut()).await;
+    let address = line.strip_suffix(" -> 7000").expect("an address");
+    let (sent, mut received) = (Vec::from_iter((0..=250).cycle().take(1 << 20)), Vec::new());
+    let mut stream = TcpStream::connect(address).await.expect("connect");
+    stream.write_all(&sent).await.expect("write");
+    stream.shutdown().await.expect("end the input");
+    stream.read_to_end(&mut received).await.expect("read");
+    assert!(received.iter().rev().eq(&sent));
+
+    let refused = async { TcpStream::connect(address).await?.read(&mut [0]).await };
+    assert_eq!(
+        refused.await.expect_err("no server").kind(),
+        std::io::ErrorKind::ConnectionReset
+    );
+    let message = first_line(forward.stderr.as_mut()).await;
+    assert!(message.contains("listens"), "{message}");
+    user.fails(&["port-forward", &id, "80:0"], 2, "from 1 to 65535")
+        .await;
+    user.ok(&["rm", &id]).await;
 }

@@ -16,10 +16,12 @@ use quorun_tests::{Cluster, Figures, program};
 use serde_json::Value;
 
 /// Reference pages with examples, in the order in which these are run.
-const PAGES: [&str; 5] = [
+const PAGES: [&str; 7] = [
     "docs/reference/api.md",
     "docs/reference/sessions.md",
+    "docs/reference/machines.md",
     "docs/reference/judging.md",
+    "docs/reference/environments.md",
     "docs/reference/functions.md",
     "docs/reference/compatibility.md",
 ];

@@ -1,6 +1,6 @@
 //! What a model is shown of a call.
 
-use quorun_tests::{Client, SharedCluster};
+use quorun_tests::{Client, SharedCluster, eventually};
 use serde_json::{Value, json};
 
 async fn call(client: &Client, tool: &str, arguments: Value) -> Value {
@@ -81,4 +81,55 @@ async fn wrong_arguments_are_results_that_name_them() {
             "{result}"
         );
     }
+}
+
+#[test]
+async fn process_runs_beside_other_calls_until_it_is_stopped() {
+    let cluster = SharedCluster::join().await;
+    let created = call(cluster.any(), "create_session", json!({})).await;
+    let at = async |node: usize, tool: &str, mut arguments: Value| {
+        arguments["session_id"] = created["structuredContent"]["session_id"].clone();
+        call(cluster.client(node), tool, arguments).await
+    };
+    let command = r#"cd "$TMPDIR"; trap 'echo bye; exit' TERM; until grep -s . go; do sleep 0.05; done; while :; do sleep 0.1; done"#;
+    let started = at(1, "start_process", json!({ "command": command })).await;
+    let [run, pid] = ["run", "pid"].map(|name| &started["structuredContent"][name]);
+    at(
+        2,
+        "write_file",
+        json!({ "path": "/tmp/go", "content": "hello" }),
+    )
+    .await;
+    let so_far = eventually("it prints the file", async || {
+        let result = at(3, "process_output", json!({ "run": run })).await;
+        if result["structuredContent"]["stdout"] == "hello\n" {
+            Ok(result)
+        } else {
+            Err(result)
+        }
+    })
+    .await;
+    assert_both_have(&so_far, "notes", "still running");
+    assert_eq!(so_far["isError"], false);
+    let listed = at(1, "list_processes", json!({})).await.to_string();
+    assert!(
+        listed.contains(&format!("pid: {pid}, run: {run},")),
+        "{listed}"
+    );
+    assert_eq!(
+        at(2, "stop_process", json!({ "pid": pid })).await["isError"],
+        false
+    );
+    let ended = at(
+        3,
+        "process_output",
+        json!({ "run": run, "wait_ms": 60_000 }),
+    )
+    .await;
+    assert_both_have(&ended, "stdout", "bye");
+    assert_both_have(&ended, "notes", "has ended");
+    assert_eq!(
+        at(1, "stop_process", json!({ "pid": pid })).await["isError"],
+        true
+    );
 }

@@ -43,31 +43,23 @@ async fn each_figure_is_shown_once() {
 }
 
 #[test]
-async fn full_folder_and_memory_keep_the_interpreter() {
+async fn files_can_exceed_the_memory() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
     let limits = json!({ "cpu_ms": 20_000, "wall_ms": 60_000, "memory_kb": 65_536 });
     let session = create(client, &json!({ "limits": limits })).await;
-    let fill =
-        "import os\nn = 1\nwith open('f', 'wb', 0) as f:\n    while True: f.write(bytes(4096))";
-    let filled = run(client, &session, fill).await;
-    assert_eq!(filled["error"]["name"], "OSError", "{filled}");
-    // It fits into the memory once, and its saved copy would not.
-    let large = run(
+    let large = run(client, &session, "import os\nlarge = os.urandom(20 << 20)\nfor n in range(8): open(f'f{n}', 'wb').write(large)").await;
+    assert!(
+        large["verdict"] == "accepted" && large["not_saved"].is_null(),
+        "{large}"
+    );
+    let after = run(
         client,
-        &session,
-        "os.remove('f')\nlarge = os.urandom(33 << 20)",
+        &fork(client, &session).await,
+        "open('f7', 'rb').read(99) == large[:99]",
     )
     .await;
-    for ran in [&filled, &large] {
-        assert!(
-            ran["not_saved"].is_null() && ran["restored"].is_null(),
-            "{ran}"
-        );
-    }
-    let after = run(client, &fork(client, &session).await, "n").await;
-    assert_eq!(shown(&after), "1", "{after}");
-    assert_eq!(after["restored"]["lost"], json!(["large"]));
+    assert_eq!(shown(&after), "True", "{after}");
 }
 
 #[test]

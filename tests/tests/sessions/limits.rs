@@ -51,7 +51,7 @@ async fn run_at_its_time_limit_keeps_what_it_did() {
 }
 
 #[test]
-async fn code_that_ignores_its_time_limit_changes_nothing() {
+async fn code_that_ignores_its_time_limit_keeps_only_files() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
     let session = create(client, &json!({ "limits": limits() })).await;
@@ -61,10 +61,10 @@ async fn code_that_ignores_its_time_limit_changes_nothing() {
     assert_eq!(endless["verdict"], "time_limit");
     assert_eq!(
         endless["not_saved"],
-        "the run was ended before it could save them"
+        "the run was ended before it could save its variables; its files are saved"
     );
     let after = run(client, &session, "import os\nx, os.path.exists('f')").await;
-    assert_eq!(shown(&after), "(1, False)");
+    assert_eq!(shown(&after), "(1, True)");
     assert_eq!(after["restored"]["from_run"], 1);
 }
 

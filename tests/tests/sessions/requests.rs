@@ -70,28 +70,33 @@ async fn repeated_requests_create_and_rewind_once() {
 
 #[test]
 async fn lost_attempts_are_no_fault_of_the_client() {
-    // While the file `fails` exists, Python kills the warden of a session's sandbox.
+    // While the file `fails` exists, Bash kills the warden of a session's sandbox.
     let folder = tempfile::tempdir().expect("a folder");
-    let (fails, python) = (folder.path().join("fails"), folder.path().join("python3"));
+    let (fails, bash) = (folder.path().join("fails"), folder.path().join("bash"));
     let script = format!(
-        "#!/bin/sh\ncase \"$*\" in *kernel.py*) [ -e {} ] && exec kill -9 $PPID; esac\nPATH={PATH} exec python3 \"$@\"\n",
+        "#!/bin/sh\n[ \"$2\" = : -a -e {} ] && exec kill -9 $PPID\nPATH={PATH} exec bash \"$@\"\n",
         fails.display()
     );
-    std::fs::write(&python, script).expect("a script");
-    std::fs::set_permissions(&python, Permissions::from_mode(0o755)).expect("permissions");
+    std::fs::write(&bash, script).expect("a script");
+    std::fs::set_permissions(&bash, Permissions::from_mode(0o755)).expect("permissions");
     let path = format!("{}:{PATH}", folder.path().display());
     let plan = Plan::new(Executor::Process).nodes(1).env("PATH", &path);
     let cluster = Cluster::start(plan).await;
     let client = cluster.any();
+    cluster.last_rules().await;
     let session = create(client, &json!({})).await;
     let create = || {
-        let request = client.request(Method::POST, "/v1/sessions");
+        let request = client
+            .request(Method::POST, "/v1/sessions")
+            .json(&json!({ "cwd": "/" }));
         client.send(request.header("Idempotency-Key", "again"))
     };
     std::fs::write(&fails, "").expect("a file");
     create().await.problem(503, "attempts-lost");
-    let removed = client.delete(&format!("{session}/files/a")).await;
-    removed.problem(503, "attempts-lost");
+    assert_eq!(
+        super::disk::command(client, &session, ":").await["verdict"],
+        "internal_error"
+    );
     std::fs::remove_file(&fails).expect("no file");
     create().await.expect(201);
 }

@@ -260,22 +260,3 @@ async fn unchanged_small_files_are_stored_once() {
         "7".repeat(100_000)
     );
 }
-
-#[test]
-async fn session_uses_numpy_of_its_template() {
-    let _engine = Engine::find().await;
-    let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(1)).await;
-    let client = cluster.any();
-    // Its library is mapped before the import once the template has loaded it.
-    let code = "print('_multiarray_umath' in open('/proc/self/maps').read())\nimport numpy\nint(numpy.arange(3).max())";
-    quorun_tests::eventually("the template has NumPy", async || {
-        let names_it = json!({ "language": "python", "source": "# numpy" });
-        client.run(&names_it).await;
-        let session = create(client, &json!({ "idle_s": 0, "limits": limits() })).await;
-        let ended = run(client, &session, code).await;
-        assert_eq!(ended["stderr"], "", "{ended}");
-        assert_eq!(ended["results"][0]["text/plain"], "2", "{ended}");
-        (ended["stdout"] == "True\n").then_some(()).ok_or(ended)
-    })
-    .await;
-}

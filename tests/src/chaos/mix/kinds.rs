@@ -181,10 +181,7 @@ impl JobClient<'_> {
         let created = caller.post("/v1/sessions", &name, &settings).await?;
         let session = format!("/v1/sessions/{}", id_of(&created));
         let (first, shown) = self.command(&session, self.plan.program, true).await?;
-        let ending = match self.plan.program {
-            Program::LeavesChildren => self.ending(&shown, "runtime_error"),
-            _ => self.check_output(&shown, self.plan.number),
-        }?;
+        let ending = self.check_output(&shown, self.plan.number)?;
         let (second, shown) = self.command(&session, Program::Right, false).await?;
         if self.ending(&shown, "accepted")? == Ending::Verified {
             let stdout = Program::Right.stdout(self.plan.number);
