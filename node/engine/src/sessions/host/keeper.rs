@@ -129,10 +129,11 @@ impl Host {
             return Ok(());
         };
         hosted.activity().idle = Duration::from_secs(session.settings.idle_s.into());
-        memory.draining_since = node
-            .membership
-            .draining()
-            .then(|| memory.draining_since.unwrap_or_else(Instant::now));
+        let id = node.node;
+        let own = ledger::read_few(&node.consensus, move |view| view.node(id)).await?;
+        let is_draining = node.membership.draining() || own.is_some_and(|own| own.draining);
+        memory.draining_since =
+            is_draining.then(|| memory.draining_since.unwrap_or_else(Instant::now));
         let is_awaited = |session: &Session| session.active.values().any(Option::is_some);
         let (now_ms, is_quiet) = (node.consensus.time_ms(), session.active.is_empty());
         if session
