@@ -92,6 +92,24 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
 }
 
 #[test]
+async fn sudo_passes_on_its_caller_and_signals() {
+    let cluster = containers().await;
+    let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
+    let script = r#"umask 077; sudo -i sh -c 'echo $SUDO_USER $(umask) $(pwd)'
+        sudo sh -c 'trap "exit 9" TERM; touch ready; while sleep 0.1; do :; done' &
+        until [ -e ready ]; do sleep 0.1; done; kill $!; wait $!; echo $?"#;
+    assert_eq!(
+        printed(client, &session, script).await,
+        "user 0077 /root\n9\n"
+    );
+    let run = command(client, &session, "sudo curl http://packages.test").await;
+    assert!(
+        run["message"].to_string().contains("has no `network`"),
+        "{run}"
+    );
+}
+
+#[test]
 async fn root_needs_permission() {
     let cluster = Cluster::start(
         Plan::new(Executor::Docker)

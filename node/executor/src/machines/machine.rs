@@ -80,6 +80,8 @@ pub(super) struct State {
     pub(super) ended: Option<String>,
     network: Option<Network>,
     hosts: Vec<String>,
+    /// Number of connections to the proxy while it had no network.
+    pub(super) refused_connections: u64,
     /// Ends the connections to these hosts.
     connections: CancellationToken,
 }
@@ -190,6 +192,7 @@ impl Machine {
                     (state.network.clone(), state.connections.clone())
                 };
                 let Some(network) = network else {
+                    self.state().refused_connections += 1;
                     return Ok(());
                 };
                 let (own, proxy) = tokio::io::duplex(PIECE);

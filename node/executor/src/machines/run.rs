@@ -29,7 +29,8 @@ use crate::output_log::{OutputLog, Stream};
 use crate::task::Task;
 
 /// Variables of all processes, unless the session sets them.
-const VARIABLES: [(&str, &str); 5] = [
+const VARIABLES: [(&str, &str); 6] = [
+    ("DEBIAN_FRONTEND", "noninteractive"),
     ("PIP_BREAK_SYSTEM_PACKAGES", "1"),
     ("PYTHONUNBUFFERED", "1"),
     ("MPLBACKEND", "Agg"),
@@ -202,10 +203,16 @@ impl Run<'_> {
         {
             return Ok(self.refused(&error.to_string()));
         }
-        let outcome = match program {
+        let refused = machine.state().refused_connections;
+        let mut outcome = match program {
             Program::Kernel => self.code().await?,
             program => self.command(program).await?,
         };
+        if outcome.verdict != Verdict::Accepted && machine.state().refused_connections > refused {
+            let hint =
+                "a program has tried to reach another host, but the session has no `network`";
+            outcome.message.get_or_insert_with(|| hint.to_owned());
+        }
         self.report_restore();
         Ok(outcome)
     }
@@ -258,9 +265,8 @@ impl Run<'_> {
     /// Starts the session's own commands. Each writes its output to a file.
     async fn start_session(&self, refusals: &mut Vec<String>) -> io::Result<()> {
         for (n, command) in self.settings.start.iter().enumerate() {
-            let command = format!(
-                "{{ :\n{command}\n}} < /dev/null > \"${{TMPDIR:-/tmp}}/start-{n}.log\" 2>&1"
-            );
+            let command =
+                format!("exec < /dev/null > \"${{TMPDIR:-/tmp}}/start-{n}.log\" 2>&1; {command}");
             let started = self.start(self.launch(Program::Shell(command))).await?;
             let Ok(process) =
                 started.map_err(|reason| refusals.push(format!("start[{n}]: {reason}")))

@@ -16,7 +16,7 @@ use std::process::Command;
 use quorun_warden::protocol::machine::{HOME, KERNEL_MARK, Launch, Program, STATE, USER};
 use quorun_warden::protocol::{MAX_FRAME, handover};
 use rustix::fs::{Access, Gid, MemfdFlags, Uid};
-use rustix::process::{Resource, Rlimit, Signal};
+use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process_group};
 
 use super::accounts::Account;
 use super::file_calls;
@@ -92,7 +92,7 @@ fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
     if launch.terminal.is_some() {
         rustix::process::ioctl_tiocsctty(io::stdin())?;
     }
-    rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(launch.umask));
     let limits = launch.limits;
     for (resource, limit) in [
         (Resource::Nofile, limits.open_files),
@@ -299,17 +299,23 @@ fn as_argument(text: &str) -> io::Result<OsString> {
     Ok(format!("eval \"$(cat <&{})\"", inherited.into_raw_fd()).into())
 }
 
-/// Runs a command for `sudo`, and ends it when that ends.
+/// Runs a command for `sudo`, which sends a byte for each signal that it gets. The command ends with `sudo`.
 fn accompany(mut command: Command, mut socket: File) -> io::Result<u8> {
-    let (mut child, mut watched) = (command.spawn()?, socket.try_clone()?);
+    let (mut child, mut watched) = (command.process_group(0).spawn()?, socket.try_clone()?);
+    let group = Pid::from_child(&child);
     let has_ended = std::sync::Arc::new(std::sync::OnceLock::new());
     let is_over = std::sync::Arc::clone(&has_ended);
     std::thread::Builder::new().spawn(move || {
-        let _ = watched.read(&mut [0]);
+        let mut number = [0];
+        while watched.read_exact(&mut number).is_ok()
+            && let Some(signal) = Signal::from_named_raw(number[0].into())
+        {
+            let _ = kill_process_group(group, signal);
+        }
         is_over
             .get()
             .is_none()
-            .then(|| rustix::process::kill_current_process_group(Signal::KILL))
+            .then(|| kill_process_group(group, Signal::KILL))
     })?;
     let status = child.wait()?;
     let _ = has_ended.set(());

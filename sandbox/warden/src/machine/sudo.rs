@@ -2,27 +2,37 @@
 //! launcher, and hands over its streams and its environment.
 
 use std::ffi::OsString;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixStream};
 
 use quorun_warden::protocol::machine::{Launch, Program};
 use quorun_warden::protocol::{encode, handover};
+use rustix::fs::Mode;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::accounts::Account;
+use super::descriptor::Descriptor;
 
 /// Returns the address at which the warden listens if the session may be root.
 pub(super) fn address() -> io::Result<SocketAddr> {
     SocketAddr::from_abstract_name("quorun-sudo")
 }
 
-pub(super) fn main(arguments: impl Iterator<Item = OsString>) -> io::Result<u8> {
-    let failed = |text: &str| io::Error::other(format!("sudo: {text}"));
+fn failed(text: &str) -> io::Error {
+    io::Error::other(format!("sudo: {text}"))
+}
+
+/// Describes the process that the arguments ask for.
+fn describe(arguments: impl Iterator<Item = OsString>) -> io::Result<Launch> {
     let words: Result<Vec<_>, _> = arguments.map(OsString::into_string).collect();
     let mut words = words
         .map_err(|_| failed("an argument is not UTF-8"))?
         .into_iter()
         .peekable();
-    let (mut user, mut alone) = ("root".to_owned(), None);
+    let (mut user, mut alone, mut is_login) = ("root".to_owned(), None, false);
     while let Some(option) = words.next_if(|word| word.starts_with('-')) {
         let letters = match option.as_str() {
             "--" => break,
@@ -41,7 +51,7 @@ pub(super) fn main(arguments: impl Iterator<Item = OsString>) -> io::Result<u8> 
                         .ok_or_else(|| failed("-u needs a user"))?;
                     break;
                 }
-                'i' | 's' => alone = Some("/bin/bash"),
+                'i' | 's' => (alone, is_login) = (Some("/bin/bash"), letter == 'i'),
                 'v' | 'k' => alone = Some("true"),
                 'E' | 'H' | 'n' | 'S' => {}
                 _ => {
@@ -57,6 +67,15 @@ pub(super) fn main(arguments: impl Iterator<Item = OsString>) -> io::Result<u8> 
     let mut env: Vec<_> = own
         .filter(|(name, _)| !["HOME", "USER", "LOGNAME"].contains(&name.as_str()))
         .collect();
+    let (uid, gid) = (
+        rustix::process::getuid().to_string(),
+        rustix::process::getgid().to_string(),
+    );
+    let name = Account::find(&uid).map_or_else(|| uid.clone(), |caller| caller.name);
+    env.extend(
+        [("SUDO_USER", name), ("SUDO_UID", uid), ("SUDO_GID", gid)]
+            .map(|(name, value)| (name.to_owned(), value)),
+    );
     while let Some(word) = words.next_if(|word| word.contains('=')) {
         env.extend(
             word.split_once('=')
@@ -65,17 +84,38 @@ pub(super) fn main(arguments: impl Iterator<Item = OsString>) -> io::Result<u8> 
     }
     let mut argv: Vec<String> = words.collect();
     argv.extend(alone.filter(|_| argv.is_empty()).map(str::to_owned));
-    let cwd = std::env::current_dir()?.display().to_string();
+    let user = user.trim_start_matches('#');
+    let cwd = match Account::find(user) {
+        Some(account) if is_login && std::path::Path::new(&account.home).is_dir() => account.home,
+        _ => std::env::current_dir()?.display().to_string(),
+    };
+    let usual = Launch::new(Program::Argv(argv), user);
+    let umask = usual.umask | rustix::process::umask(Mode::empty()).as_raw_mode();
+    Ok(Launch {
+        cwd,
+        env,
+        umask,
+        ..usual
+    })
+}
+
+pub(super) fn main(arguments: impl Iterator<Item = OsString>) -> io::Result<u8> {
+    let launch = describe(arguments)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_io()
+        .build()?;
+    runtime.block_on(run(&launch))
+}
+
+/// Has the process started, passes signals on to it, and returns its exit code.
+async fn run(launch: &Launch) -> io::Result<u8> {
+    let (mut interrupt, mut terminate, mut resize) = (
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+        signal(SignalKind::window_change())?,
+    );
     let mut request = Vec::new();
-    encode(
-        &Launch {
-            cwd,
-            env,
-            ..Launch::new(Program::Argv(argv), user.trim_start_matches('#'))
-        },
-        &mut request,
-    )
-    .map_err(io::Error::other)?;
+    encode(launch, &mut request).map_err(io::Error::other)?;
     let mut socket = UnixStream::connect_addr(&address()?).map_err(|_| {
         failed("this session may not be root; its token or the operator can permit it")
     })?;
@@ -87,13 +127,23 @@ pub(super) fn main(arguments: impl Iterator<Item = OsString>) -> io::Result<u8> 
         handover::send(&socket, stream)?;
     }
     socket.write_all(&request)?;
-    let (mut socket, mut refusal, mut code) = (BufReader::new(socket), String::new(), [0]);
-    socket.read_line(&mut refusal)?;
-    if refusal.len() > 1 {
-        return Err(failed(refusal.trim_end()));
+    let (mut socket, mut answer) = (&Descriptor::new(socket)?, Vec::new());
+    loop {
+        let number = tokio::select! {
+            _ = interrupt.recv() => libc::SIGINT,
+            _ = terminate.recv() => libc::SIGTERM,
+            _ = resize.recv() => libc::SIGWINCH,
+            read = socket.read_buf(&mut answer) => match read {
+                Ok(1..) => continue,
+                _ => break,
+            },
+        };
+        // If the launcher has ended, the next read says so.
+        let _ = socket.write_u8(number as u8).await;
     }
-    socket
-        .read_exact(&mut code)
-        .map_err(|_| failed("the command has not started, or was killed"))?;
-    Ok(code[0])
+    match &answer[..] {
+        [b'\n', code] => Ok(*code),
+        [] | [b'\n'] => Err(failed("the command has not started, or was killed")),
+        refusal => Err(failed(String::from_utf8_lossy(refusal).trim_end())),
+    }
 }

@@ -112,6 +112,8 @@ pub struct Launch {
     pub terminal: Option<WindowSize>,
     /// Limits that it has from its start.
     pub limits: ProcessLimits,
+    /// Permissions that its new files lack.
+    pub umask: u32,
 }
 
 impl Launch {
@@ -127,6 +129,7 @@ impl Launch {
             follows_cells: false,
             terminal: None,
             limits: ProcessLimits::default(),
+            umask: 0o022,
         }
     }
 }
