@@ -308,9 +308,9 @@ async fn cp_writes_only_within_its_destination() {
     fs::create_dir(user.path("outside")).expect("a folder");
     let trees =
         "mkdir -p links files folders/d; ln -s ../outside links/d; ln -s ../outside/f links/f
-        echo new | tee files/f folders/d/f; chmod 4755 files/f; mkfifo files/pipe";
+        echo new | tee files/f folders/d/f; chmod 4777 files/f; mkfifo files/pipe; mkdir files/$'z\\xff'";
     user.ok(&["exec", &id, trees]).await;
-    user.ok(&["cp", &format!("{id}:links"), "copy"]).await;
+    user.ok(&["cp", &format!("{id}:~/links"), "copy"]).await;
     user.fails(
         &["cp", &format!("{id}:folders/."), "copy"],
         1,

@@ -181,7 +181,7 @@ async fn put(session: &str, files: &[PathBuf], target: &Target) -> anyhow::Resul
     let SessionRun { job, not_saved, .. } = parse(&body)?;
     if let Some(why) = not_saved {
         let said = job.stderr.unwrap_or_default();
-        bail!("the session is as before: {why}\n{said}");
+        bail!("the files may not have been saved: {why}\n{said}");
     }
     if target.json {
         println!("{body:#}");

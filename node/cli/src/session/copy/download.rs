@@ -27,7 +27,11 @@ impl Transfer<'_> {
         source: &str,
         destination: &str,
     ) -> anyhow::Result<PathBuf> {
-        let entry = self.stat(&Path::new(HOME).join(source)).await?;
+        let mut entry = self.stat(&Path::new(HOME).join(source)).await?;
+        // As in cp, a slash leads through a link.
+        if entry.kind == PathType::Link && (source.ends_with('/') || source.ends_with("/.")) {
+            entry.kind = PathType::Folder;
+        }
         let mut top = PathBuf::from(destination);
         if destination.ends_with('/') {
             fs::create_dir_all(&top).with_context(|| label(&top))?;
@@ -44,6 +48,12 @@ impl Transfer<'_> {
         let (mut files, mut new_folders) = (Vec::new(), Vec::new());
         while let Some((entry, local)) = pending.pop() {
             let remote = Path::new(&entry.path);
+            // Listings have this character in place of bytes that are not UTF-8.
+            if entry.path.contains(char::REPLACEMENT_CHARACTER) && self.stat(remote).await.is_err()
+            {
+                self.skip(remote, "its name is not UTF-8");
+                continue;
+            }
             match entry.kind {
                 PathType::Folder => {
                     if make_folder(&local).with_context(|| label(&local))? {
@@ -104,7 +114,8 @@ impl Transfer<'_> {
 
 fn permissions(entry: &PathEntry) -> anyhow::Result<Permissions> {
     let mode = u32::from_str_radix(&entry.mode, 8).context("the node has sent an invalid mode")?;
-    Ok(Permissions::from_mode(mode & PERMISSIONS))
+    // A session must not let other users of this machine write.
+    Ok(Permissions::from_mode(mode & PERMISSIONS & !0o022))
 }
 
 /// Makes a folder unless it exists. Returns whether it is new.

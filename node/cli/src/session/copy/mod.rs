@@ -92,6 +92,11 @@ fn label(path: &Path) -> String {
 /// Splits `SESSION:PATH` into the session's API path and the path. Returns `None` for a local path.
 fn in_session(argument: &str) -> Option<(String, &str)> {
     let (id, path) = argument.split_once(':')?;
+    let path = if path == "~" {
+        ""
+    } else {
+        path.strip_prefix("~/").unwrap_or(path)
+    };
     Some((super::path(id).ok()?, path))
 }
 

@@ -25,7 +25,7 @@ impl Transfer<'_> {
         let found = fs::symlink_metadata(source).with_context(|| source.to_owned());
         found.map_err(|error| usage(&error))?;
         let mut top = Path::new(HOME).join(destination);
-        if destination.ends_with('/') || self.is_folder(&top).await? {
+        if destination.ends_with('/') || self.is_folder(&top, true).await? {
             top = within(&top, source);
         }
         let mut pending = vec![(PathBuf::from(source), top.clone())];
@@ -36,7 +36,7 @@ impl Transfer<'_> {
             if remote.to_str().is_none() {
                 self.skip(&local, "its name is not UTF-8");
             } else if found.is_dir() {
-                if !self.is_folder(&remote).await? {
+                if !self.is_folder(&remote, remote == top).await? {
                     self.make(&remote, "type=folder").await?;
                     new_folders.extend((mode != FOLDER_MODE).then(|| (remote.clone(), mode)));
                 }
@@ -72,11 +72,13 @@ impl Transfer<'_> {
         Ok(top)
     }
 
-    /// Returns whether a path of the session is a folder, or a link to one.
-    async fn is_folder(&self, path: &Path) -> anyhow::Result<bool> {
+    /// Returns whether a path of the session is a folder.
+    async fn is_folder(&self, path: &Path, follows_link: bool) -> anyhow::Result<bool> {
         let is_missing = |refused: &ErrorResponse| refused.is("unknown-session-file");
         match self.stat(path).await {
-            Ok(entry) if entry.kind == PathType::Link => Ok(self.list(path, 1).await.is_ok()),
+            Ok(entry) if follows_link && entry.kind == PathType::Link => {
+                Ok(self.list(path, 1).await.is_ok())
+            }
             Ok(entry) => Ok(entry.kind == PathType::Folder),
             Err(error) if error.downcast_ref().is_some_and(is_missing) => Ok(false),
             Err(error) => Err(error),
