@@ -292,7 +292,7 @@ pub struct SessionRun {
     pub error: Option<CodeError>,
     #[serde(flatten)]
     pub job: Job,
-    /// Reason why files and variables are still those of an earlier run.
+    /// Reason why the files or the variables after this run were not saved with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub not_saved: Option<String>,

@@ -62,4 +62,7 @@ pub struct Saved {
     /// True if the session is to be parked, unless another run is under way.
     #[serde(skip_serializing_if = "is_false")]
     pub parks: bool,
+    /// Number of the run that has ended before this one, unless that is the previous number. The ledger puts it in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub follows: Option<u32>,
 }

@@ -99,7 +99,7 @@ unchanged_since! { RULES_KEEPING:
     Recorded { id, max_bytes }
     Checkpoint { version, base, run, image, segments, processes, inexact, stopped }
     InMachine { ordered, awaited_ms, from, rewinds, instant }
-    Saved { checkpoint, failure, parks }
+    Saved { checkpoint, failure, parks, follows }
     Segment { id, records_at, content }
     SessionLimits { disk_mb, cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
 }

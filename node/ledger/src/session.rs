@@ -43,6 +43,9 @@ pub struct Session {
     pub last_run: u32,
     /// Job of the last run.
     pub last_job: JobId,
+    /// Number of the run that has ended last.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub last_ended: u32,
     /// Job of the last ordered run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_ordered: Option<JobId>,
@@ -90,6 +93,7 @@ impl Session {
             version: 1,
             last_run: run.number,
             last_job: job,
+            last_ended: run.number,
             last_ordered: None,
             active: BTreeMap::new(),
             live: None,

@@ -1,6 +1,6 @@
 //! Checkpoints of the whole disk.
 
-use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
+use quorun_tests::{Client, Cluster, ExecutionRecorder, Executor, Plan, SharedCluster, eventually};
 use serde_json::{Value, json};
 
 use super::create;
@@ -221,4 +221,42 @@ async fn diff_names_changes_to_the_image() {
         "test -d /usr/share/base-files -a ! -e /opt/new",
     )
     .await;
+}
+
+#[test]
+async fn diff_follows_the_order_in_which_runs_end() {
+    let cluster = SharedCluster::join().await;
+    let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
+    let gate = ExecutionRecorder::new();
+    let slow = format!(
+        "until [ -e {} ]; do sleep 0.1; done; touch slow",
+        gate.gate().display()
+    );
+    client
+        .post_json(
+            &format!("{session}/runs?wait=0"),
+            &json!({ "command": slow }),
+        )
+        .await
+        .expect(202);
+    printed(client, &session, "touch fast").await;
+    gate.open_gate();
+    for (query, expected) in [
+        ("", json!([2, 1, "slow", null])),
+        ("?to=2", json!([0, 2, "fast", null])),
+    ] {
+        let diff = client
+            .get(&format!("{session}/diff{query}"))
+            .await
+            .expect(200);
+        assert_eq!(
+            json!([
+                diff["from"],
+                diff["to"],
+                diff["changes"][0]["path"],
+                diff["changes"][1]
+            ]),
+            expected
+        );
+    }
 }

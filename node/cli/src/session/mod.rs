@@ -79,10 +79,10 @@ pub enum SessionCommand {
     Diff {
         /// Id of the session
         session: String,
-        /// Number of the first run [default: the one before the second]
+        /// Number of the first run [default: the one that has ended before the second]
         #[arg(long, value_name = "N")]
         from: Option<u32>,
-        /// Number of the second run [default: the last one]
+        /// Number of the second run [default: the one that has ended last]
         #[arg(long, value_name = "N")]
         to: Option<u32>,
         /// Cluster to talk to.

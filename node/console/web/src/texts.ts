@@ -296,7 +296,7 @@ export const texts = {
       show: "Show changed files",
       title: (run: number) => `Changes up to run ${run}`,
       from: "Compared with run",
-      instead: (run: number) => `Run ${run} is used, the last one before it that has ended.`,
+      instead: (run: number) => `Run ${run} is used, which has ended just before this one.`,
       empty: "No files differ.",
       paths: "Changed paths",
       path: "Path",

@@ -63,29 +63,48 @@ impl Change {
     }
 }
 
+/// What differs between the files after two runs.
+#[derive(Debug)]
+pub struct Diff {
+    /// The first run. Without one, all files are added.
+    pub from: Option<u32>,
+    /// The second run.
+    pub to: u32,
+    /// The paths, in the order of a walk through the folders.
+    pub changes: Vec<Change>,
+}
+
 impl Sessions {
-    /// Returns what differs between the files after the run `from` and those after the run `to`, in the
-    /// order of a walk through the folders. Without `from`, all files are added. Only paths that `wanted`
-    /// accepts are compared. Waits for a run that is under way.
+    /// Compares two runs. By default, `to` is the run that has ended last, and `from` the one that has ended
+    /// before `to`. Waits for runs that are not in the background.
     ///
     /// # Errors
     /// Returns an error if one of the runs is gone or does not end, or its checkpoint cannot be read.
-    pub fn changes<'a>(
-        &'a self,
-        session: &'a Session,
+    pub fn diff(
+        &self,
+        mut session: Session,
         from: Option<u32>,
-        to: u32,
-        wanted: &'a (dyn Fn(&Entry) -> bool + Sync),
-    ) -> BoxFuture<'a, Result<Vec<Change>, Error>> {
+        to: Option<u32>,
+    ) -> BoxFuture<'_, Result<Diff, Error>> {
         Box::pin(async move {
-            let new = self.state_after(session, "to", to).await?;
+            if to.is_none() {
+                self.settle(&session).await?;
+                let id = session.id;
+                session = self
+                    .read(move |view| view.session(id))
+                    .await?
+                    .unwrap_or(session);
+            }
+            let to = to.unwrap_or(session.last_ended);
+            let new = self.ended_run(&session, "to", to).await?;
+            let follows = new.output.saved.as_ref().and_then(|saved| saved.follows);
+            let from = from.or(follows).or(to.checked_sub(1));
             let old = match from {
-                Some(from) => self.state_after(session, "from", from).await?,
+                Some(from) => self.state_after(&session, "from", from).await?,
                 None => Origin::default(),
             };
-            let mut changes = self.compare(old, new).await?;
-            changes.retain(|change| wanted(&change.entry));
-            Ok(changes)
+            let changes = self.compare(old, self.origin(&new).await?).await?;
+            Ok(Diff { from, to, changes })
         })
     }
 

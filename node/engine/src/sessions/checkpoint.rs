@@ -187,31 +187,30 @@ impl Sessions {
         field: &str,
         run: u32,
     ) -> Result<Origin, Error> {
+        self.origin(&self.ended_run(session, field, run).await?)
+            .await
+    }
+
+    pub(super) async fn ended_run(
+        &self,
+        session: &Session,
+        field: &str,
+        run: u32,
+    ) -> Result<Details, Error> {
         let job = self.run_of(session, field, run).await?.job;
         if session.active.get(&job) == Some(&None) {
             return Err(Error::Busy(job));
         }
-        self.origin(&self.finished(job, deadline()).await?).await
+        self.finished(job, deadline()).await
     }
 
-    /// Returns the last run up to `number` that is not under way in the background.
-    ///
-    /// # Errors
-    /// Returns an error if the ledger cannot be read.
-    pub async fn settled_run(&self, session: &Session, number: u32) -> Result<u32, Error> {
-        let session = session.clone();
-        self.read(move |view| {
-            let mut number = number;
-            while number > 0
-                && view
-                    .run(session.owner.as_deref(), session.run(number))?
-                    .is_some_and(|job| session.active.get(&job) == Some(&None))
-            {
-                number -= 1;
-            }
-            Ok(number)
-        })
-        .await
+    /// Waits for the runs that are not in the background.
+    pub(super) async fn settle(&self, session: &Session) -> Result<(), Error> {
+        let deadline = deadline();
+        for (job, _) in session.active.iter().filter(|(_, until)| until.is_some()) {
+            self.finished(*job, deadline).await?;
+        }
+        Ok(())
     }
 
     /// Returns the state of a session after the runs that clients wait for, with what processes in the
@@ -220,12 +219,7 @@ impl Sessions {
     /// # Errors
     /// Returns an error if a run does not end, or the state cannot be saved.
     pub async fn present_state(&self, session: &Session) -> Result<Origin, Error> {
-        let deadline = deadline();
-        for (job, until) in &session.active {
-            if until.is_some() {
-                self.finished(*job, deadline).await?;
-            }
-        }
+        self.settle(session).await?;
         let committed = self.committed_state(session).await?;
         let is_changing = matches!(&committed, Origin::Machine(checkpoint) if !checkpoint.processes.is_empty())
             || session.active.values().any(Option::is_none);

@@ -64,7 +64,7 @@ use crate::submission::Submissions;
 
 pub use archive::{Archive, Entry, PIECE};
 pub use chains::is_chain;
-pub use changes::{Change, Difference};
+pub use changes::{Change, Diff, Difference};
 pub use checkpoint::{Origin, RunReport};
 pub use error::Error;
 pub use host::{Host, HostParts};

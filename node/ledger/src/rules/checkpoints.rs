@@ -1,6 +1,7 @@
 //! The checkpoint of a session, and how its runs and its machine replace it.
 //!
 //! Runs end in any order, and each brings the whole state of the machine. The session keeps the newest.
+//! A run whose checkpoint is overtaken gets the newer one, so the runs in the order of their ends are a history.
 //! If a checkpoint cannot be kept, the session is parked, so that its next run sees what is committed.
 
 use uuid::Uuid;
@@ -139,18 +140,16 @@ fn take_over<S: Store>(
     let kept = tx.view().checkpoint(session.id)?.unwrap_or_default();
     let (current, new) = (kept.version, &saved.checkpoint);
     let is_same_machine = current.0 == new.version.0;
-    let has_files = is_stored(tx, session.owner.as_deref(), new)?;
+
     // A later checkpoint has these changes too, and shows that the machine was used again.
     if saved.failure.is_none() && is_same_machine && new.version.1 < current.1 {
-        if !has_files {
-            saved.checkpoint = kept;
-        }
+        saved.checkpoint = kept;
         return Ok(());
     }
     // A machine that has crashed can have committed after its successor began.
     if !is_same_machine && current != new.base {
         saved.failure.get_or_insert_with(|| GIVEN_UP.to_owned());
-    } else if !has_files {
+    } else if !is_stored(tx, session.owner.as_deref(), new)? {
         saved.failure.get_or_insert_with(|| NOT_STORED.to_owned());
     }
     if saved.failure.is_none() && (!is_same_machine || current.1 < new.version.1) {
@@ -200,6 +199,10 @@ pub(super) fn finish<S: Store>(
             &(),
         )?;
     }
+    let number = job.run_id().map_or(0, |run| run.number);
+    let before = std::mem::replace(&mut session.last_ended, number);
+    // In the usual order, the record stays smaller.
+    saved.follows = Some(before).filter(|before| *before != number.saturating_sub(1));
     output.saved = Some(saved);
     tx.put(keys::session(session.id), &session)
 }

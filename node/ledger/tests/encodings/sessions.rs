@@ -86,6 +86,7 @@ fn session() -> Session {
     };
     Session {
         version: 2,
+        last_ended: 0,
         ..Session::new(Some("a".to_owned()), settings(), last, id(4))
     }
 }
@@ -116,6 +117,7 @@ fn live_session() -> Session {
         epoch: 2,
         failed_on: [1].into(),
         used_ms: 7,
+        last_ended: 2,
         ..session()
     }
 }
@@ -144,6 +146,7 @@ fn saved() -> Saved {
         checkpoint,
         failure: Some("late".to_owned()),
         parks: true,
+        follows: Some(4),
     }
 }
 

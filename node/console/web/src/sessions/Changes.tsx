@@ -13,13 +13,6 @@ import { Table } from "../ui/Table";
 /** Number of paths that are added at a time. */
 const PATHS = 200;
 
-/** Returns the last run up to this one that has ended. Only such a run has files to compare. */
-async function lastEnded(id: string, run: number, signal: AbortSignal): Promise<number> {
-  const params = { path: { id, run } };
-  const { state } = await data(api.GET("/v1/sessions/{id}/runs/{run}", { params, signal }));
-  return state === "finished" ? run : lastEnded(id, run - 1, signal);
-}
-
 interface ChangesProps {
   session: string;
   run: number;
@@ -28,23 +21,22 @@ interface ChangesProps {
 
 export function Changes({ session: id, run: to, onClose }: ChangesProps) {
   const names = texts.sessions.changes;
-  const [from, setFrom] = useState(to > 0 ? String(to - 1) : "");
+  const [from, setFrom] = useState("");
   const [shown, setShown] = useState(PATHS);
   const { value, error } = usePoll(
-    async (signal) => {
-      const query = { to, ...(from && { from: await lastEnded(id, Number(from), signal) }) };
+    (signal) => {
+      const query = { to, ...(from && { from: Number(from) }) };
       return data(api.GET("/v1/sessions/{id}/diff", { params: { path: { id }, query }, signal }));
     },
     NEVER,
     from,
   );
-  const compared = value?.from ?? Number(from);
   const changes = error ? [] : (value?.changes ?? []);
   return (
     <Dialog title={names.title(to)} onClose={onClose}>
       <Field
         label={names.from}
-        hint={compared === Number(from) ? "" : names.instead(compared)}
+        hint={!from && typeof value?.from === "number" ? names.instead(value.from) : ""}
         error={error?.message}
       >
         {(attributes) => (

@@ -23,7 +23,12 @@ const REFRESH = 3_000;
 /** Number of runs that are added at a time. */
 const RUNS = 10;
 /** Names of files by language, from which the editor takes the syntax. */
-const FILES: Record<string, string> = { python: "a.py", javascript: "a.js", bash: "a.sh" };
+const FILES: Record<string, string> = {
+  python: "a.py",
+  javascript: "a.js",
+  typescript: "a.ts",
+  bash: "a.sh",
+};
 
 export function SessionPage({ id }: { id: string }) {
   const { value, error, refresh } = usePoll(

@@ -14,7 +14,7 @@ import { Table } from "../ui/Table";
 
 const REFRESH = 10_000;
 /** Languages of sessions. */
-const LANGUAGES = ["python", "javascript", "bash"];
+const LANGUAGES = ["python", "javascript", "typescript", "bash"];
 /** Time for each run, in milliseconds. Users can stop a run. */
 const TIME = 20_000;
 

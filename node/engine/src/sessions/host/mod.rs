@@ -433,6 +433,7 @@ impl Host {
             failure: checkpoint.as_ref().err().cloned(),
             checkpoint: checkpoint.unwrap_or_default(),
             parks,
+            follows: None,
         };
         let (stored, owner) = (
             Vec::from_iter(saved.checkpoint.stored_files().copied()),

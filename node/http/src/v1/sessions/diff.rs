@@ -3,7 +3,7 @@
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use quorun_api::session::{ChangedPath, PathChange, PathType, SessionDiff};
-use quorun_engine::sessions::{Change, Difference};
+use quorun_engine::sessions::{Change, Diff, Difference};
 
 use super::SessionClient;
 use crate::error::ApiError;
@@ -17,8 +17,8 @@ use crate::request::query::{Parameters, RawQuery};
     description = "Contents are compared, not times. Waits for a run that is under way.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
-        ("from" = Option<u32>, Query, description = "Number of a run; by default the one before `to`"),
-        ("to" = Option<u32>, Query, description = "Number of a run; by default the last one"),
+        ("from" = Option<u32>, Query, description = "Number of a run; by default the one that has ended before `to`"),
+        ("to" = Option<u32>, Query, description = "Number of a run; by default the one that has ended last"),
     ),
     responses((status = 200, description = "The paths that differ", body = SessionDiff, example = json!({ "changes": [
         { "change": "modified", "mode": "644", "path": "data.csv", "size": 12, "type": "file" }], "from": 0, "to": 1 }))),
@@ -41,12 +41,7 @@ pub async fn diff(
     let _waits = client.requester.waiting_slot()?;
     let sessions = &client.sessions;
     let session = sessions.get(&client.user.principal, &path(id)?).await?;
-    let to = to.unwrap_or(sessions.settled_run(&session, session.last_run).await?);
-    let from = match (from, to) {
-        (None, 1..) => Some(sessions.settled_run(&session, to - 1).await?),
-        _ => from,
-    };
-    let changes = sessions.changes(&session, from, to, &|_| true).await?;
+    let Diff { from, to, changes } = sessions.diff(session, from, to).await?;
     let changes = changes.into_iter().filter_map(render).collect();
     Ok(Json(SessionDiff { changes, from, to }))
 }

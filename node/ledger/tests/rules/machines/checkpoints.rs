@@ -11,11 +11,10 @@ use crate::session_records::settings;
 fn newest_checkpoint_wins_in_any_order() {
     let (mut cluster, session) = Cluster::with_session();
     let slow = cluster.start(session);
-    cluster.run(session, saved((1, 3), &[2]));
-    assert_eq!(
-        cluster.complete(&slow, saved((1, 1), &[1])),
-        saved((1, 1), &[1])
-    );
+    let fast = cluster.run(session, saved((1, 3), &[2]));
+    let slow = cluster.complete(&slow, saved((1, 1), &[1]));
+    assert_eq!(slow.checkpoint, fast.checkpoint);
+    assert_eq!((fast.follows, slow.follows), (Some(0), Some(2)));
     assert_eq!(cluster.save(session, 1, saved((1, 2), &[])), STAYS);
     assert_eq!(cluster.checkpoint(session).version, (1, 3));
 }
@@ -25,7 +24,8 @@ fn overtaken_checkpoint_needs_no_room() {
     let (mut cluster, session) = Cluster::with_session();
     let slow = cluster.start(session);
     let newer = cluster.run(session, saved((1, 2), &[1, 2, 3]));
-    assert_eq!(cluster.complete(&slow, saved((1, 1), &[4])), newer);
+    let slow = cluster.complete(&slow, saved((1, 1), &[4]));
+    assert_eq!((slow.checkpoint, slow.failure), (newer.checkpoint, None));
     assert_eq!(cluster.home(session), Some(1));
 }
 
