@@ -123,6 +123,7 @@ class Session:
             if not request["stdin"] and not context.has_ended():
                 return context
             context.close()
+            del self.contexts[name]
             self.restored[name] = self.run or 0
         warden.begin_upkeep()
         cwd = os.getcwd() if is_initial(request) else HOME
@@ -148,7 +149,11 @@ class Session:
         except OSError as error:
             print(f"cwd: {error}", file=sys.stderr)
             return {"code": 1}
-        runner = context or self.interpreter(request)
+        try:
+            runner = context or self.interpreter(request)
+        except OSError as error:
+            print(f"{request['language']} cannot start: {error}", file=sys.stderr)
+            return {"code": 127}
         warden.end_upkeep()
         if self.is_interrupted:
             return {"code": 128 + signal.SIGINT}
@@ -195,6 +200,9 @@ class Session:
         """Carries out a request, and returns its report."""
         name = request["context"]
         renew_streams()
+        # A command may have replaced the folder.
+        with suppress(OSError):
+            os.chdir(HOME)
         if request["reset"]:
             if isinstance(context := self.contexts.pop(name, None), Interpreter):
                 context.close()

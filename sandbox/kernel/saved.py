@@ -2,7 +2,7 @@
 
 The file `state` has the length of its index, the index in JSON, and the variables of each context. Large buffers are parts: files
 that have the name of their hash, and so are not written again. A checkpoint can be made at any moment, so `state` is replaced at
-once, when its parts are there.
+once, when its parts are there. All users can replace them, because a copy of the session can have another user.
 """
 
 import hashlib
@@ -49,7 +49,7 @@ class Folder:
 
     def write(self, name: str, pieces: list[Any]) -> None:
         with open(f"{self.path}/new", "wb") as file:
-            os.fchmod(file.fileno(), 0o600)
+            os.fchmod(file.fileno(), 0o644)
             file.writelines(pieces)
         os.replace(file.name, f"{self.path}/{name}")
 
@@ -60,7 +60,9 @@ class Folder:
             digest.update(piece)
         name = digest.hexdigest()
         if not os.path.exists(f"{self.path}/parts/{name}"):
-            os.makedirs(f"{self.path}/parts", exist_ok=True)
+            with suppress(FileExistsError):
+                os.mkdir(f"{self.path}/parts")
+                os.chmod(f"{self.path}/parts", 0o777)
             self.write(f"parts/{name}", pieces)
         return name
 

@@ -313,13 +313,20 @@ async fn dockerfile_is_built_in_a_container() {
             $WHO
         ENV PATH=/opt/bin:$PATH TEXT="a ${WHO:-x} ${NONE:-y}"' $b'
         COPY --chmod=755 *.sh /opt/bin/
+        COPY --chown=$WHO rootfs /
         USER $WHO
         WORKDIR /srv/app
         COPY --chown=$WHO src .
         RUN ["sh", "-c", "hi.sh > 'it''s'"]
         CMD ["true"]"#;
-    let files = ["hi.sh", "src/.hidden", "src/a b/c"]
-        .map(|name| json!({ "name": name, "content": "#!/bin/sh\necho \"$TEXT\"" }));
+    let files = [
+        "hi.sh",
+        "src/.hidden",
+        "src/a b/c",
+        "rootfs/bin/tool",
+        "rootfs/srv/note",
+    ]
+    .map(|name| json!({ "name": name, "content": "#!/bin/sh\necho \"$TEXT\"" }));
     let image = client.get("/v1/languages/python").await.expect(200)["image"].clone();
     let build = put(
         client,
@@ -334,8 +341,8 @@ async fn dockerfile_is_built_in_a_container() {
         .problem(422, "build-failed");
     assert_has(&error["detail"], "absent:1");
     assert_eq!(
-        printed(client, "app", "cat its; echo $USER $PWD $WHO; stat -c '%U:%G %a' /opt/bin/hi.sh .hidden 'a b/c' . /srv").await,
-        "a ann y $b\nann /srv/app\nroot:root 755\nann:ann 644\nann:ann 644\nann:ann 755\nroot:root 755\n"
+        printed(client, "app", "cat its; echo $USER $PWD $WHO; stat -c '%U:%G %a' /opt/bin/hi.sh .hidden 'a b/c' . /srv /usr/bin/tool").await,
+        "a ann y $b\nann /srv/app\nroot:root 755\nann:ann 644\nann:ann 644\nann:ann 755\nroot:root 755\nann:ann 644\n"
     );
     let server = json!({ "environment": "app", "start": ["python -m http.server 8000"], "ready": "curl localhost:8000" });
     put(client, "server", &server).await.expect(200);
@@ -384,7 +391,10 @@ async fn death_of_a_node_repeats_the_step_or_fails_the_build() {
     assert_eq!(build["state"], "ready", "{build}");
     assert!(logged(&build, "warning")[0].contains("the step was lost"));
     cluster.node(node).start();
-    cluster.ready().await;
+    eventually("the node is ready again", async || {
+        cluster.node(node).ready().await
+    })
+    .await;
 
     let (path, _) = held(&second).await;
     cluster.node(1).kill();

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use quorun_tests::{Cluster, Executor, Plan};
+use reqwest::Method;
 use serde_json::json;
 
 use super::create;
@@ -200,4 +201,51 @@ async fn image_needs_only_a_shell() {
         );
     }
     shell(format!("docker rmi -f {name}:sh {name}:empty"));
+}
+
+#[test]
+async fn code_goes_on_with_another_user_and_a_new_folder() {
+    let cluster = containers().await;
+    let client = cluster.any();
+    let original = create(client, &json!({ "user": "root" })).await;
+    super::run(
+        client,
+        &original,
+        "x = bytearray(1 << 20)\n!mkdir -m 777 app; rm $(which -a node)",
+    )
+    .await;
+    let request = client
+        .request(Method::PUT, "/v1/environments/taken")
+        .json(&json!({ "session": original.rsplit('/').next() }));
+    client.send(request).await.expect(200);
+    let session = create(
+        client,
+        &json!({ "environment": "taken", "user": "user", "cwd": "app" }),
+    )
+    .await;
+    super::run(client, &session, "x += b'1'; numbers = (n for n in [7])").await;
+    printed(
+        client,
+        &session,
+        "cd ..; mv app old; mkdir app; echo new > app/f",
+    )
+    .await;
+    let run = client
+        .post_json(
+            &format!("{session}/runs"),
+            &json!({ "language": "javascript", "code": "1" }),
+        )
+        .await
+        .expect(200);
+    assert_eq!(run["exit_code"], 127, "{run}");
+    let run = super::run(
+        client,
+        &session,
+        "print(len(x), next(numbers), open('f').read())",
+    )
+    .await;
+    assert!(
+        run["stdout"] == "1048577 7 new\n\n" && run["not_saved"].is_null(),
+        "{run}"
+    );
 }

@@ -32,6 +32,8 @@ use crate::home::absolute;
 const MAX_METADATA: usize = 3 << 10;
 /// Maximum number of files in a form, and of its bytes between two pieces of a file.
 const MAX_PARTS: usize = 10_000;
+/// Maximum length of the path of such a file, in bytes.
+const MAX_PATH: usize = 4096;
 const MAX_UNREAD: usize = 8 << 20;
 
 #[derive(Deserialize)]
@@ -156,6 +158,12 @@ pub async fn write(
                     .or(part.file_name())
                     .unwrap_or_default(),
             );
+            if path.len() > MAX_PATH {
+                return Err(Failure::new(
+                    StatusCode::BAD_REQUEST,
+                    format!("a path can have {MAX_PATH} bytes"),
+                ));
+            }
             let unread = Arc::clone(&unread);
             let part =
                 Body::from_stream(part.inspect_ok(move |_| unread.store(0, Ordering::Relaxed)));

@@ -25,7 +25,7 @@ const MAX_RECORDS: u64 = 256 << 20;
 /// Maximum size of a piece that is sent at once, in bytes.
 pub const PIECE: u64 = 1 << 20;
 /// Bounds the memory for checkpoints that are being read.
-static READERS: Semaphore = Semaphore::const_new(4);
+pub(super) static READERS: Semaphore = Semaphore::const_new(4);
 
 /// A file, folder or link.
 #[derive(Clone, Debug)]

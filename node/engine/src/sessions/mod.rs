@@ -74,7 +74,6 @@ pub use quorun_executor::machines::protocol::{
     FileAction, FileCall, FileInfo, HOME, Process, Status, USER,
 };
 pub use reading::{FileStream, Place};
-pub use released::entries;
 pub use run::Run;
 pub use step::{LANGUAGES, Step, session_limits};
 

@@ -25,7 +25,7 @@ use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 
 use super::Error;
-use super::archive::{Archive, damaged};
+use super::archive::{Archive, READERS, damaged};
 use crate::files::Files;
 
 /// Maximum size of an index, and of all contents that it names, in bytes. A program can write any index.
@@ -50,7 +50,7 @@ struct Index {
 
 /// A file, folder or link in an index.
 #[derive(Debug, Deserialize)]
-pub struct Listed {
+struct Listed {
     #[serde(with = "serde_bytes")]
     path: Vec<u8>,
     mode: u32,
@@ -60,16 +60,6 @@ pub struct Listed {
     part: Option<String>,
     #[serde(default)]
     offset: u64,
-}
-
-/// Returns the entries of an index.
-///
-/// # Errors
-/// Returns an error if the index is malformed.
-pub fn entries(index: &[u8]) -> Result<Vec<Listed>, Error> {
-    Ok(serde_json::from_slice::<Index>(index)
-        .map_err(damaged)?
-        .files)
 }
 
 /// Returns a name as bytes. Python writes those that are no text as surrogates.
@@ -116,6 +106,11 @@ fn split(state: &[u8]) -> Result<(&[u8], &[u8]), Error> {
 
 fn joined(index: &Members, rest: &[&[u8]]) -> Result<Vec<u8>, Error> {
     let index = serde_json::to_vec(index).map_err(damaged)?;
+    if index.len() > MAX_INDEX {
+        return Err(damaged(
+            "they are too many for the older nodes of the cluster",
+        ));
+    }
     Ok([&[&(index.len() as u64).to_be_bytes()[..], &index], rest]
         .concat()
         .concat())
@@ -170,6 +165,7 @@ pub(super) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
     let Some(main) = state.iter().find(|file| file.name == STATE) else {
         return Ok(Checkpoint::default());
     };
+    let _turn = READERS.acquire().await;
     let main = files.read(&main.content).await?;
     let (text, _) = split(&main)?;
     let index: Index = serde_json::from_slice(text).map_err(damaged)?;
@@ -200,8 +196,8 @@ pub(super) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
     let (records_at, own) = (last.len() as u64, |name: &str| {
         format!("{}/{name}", protocol::STATE).into_bytes()
     });
-    last.extend(record(own("state"), (REGULAR | 0o600, 0), &last, (id, 0))?);
-    last.extend(record(own("parts"), (FOLDER | 0o700, 0), &[], (id, 0))?);
+    last.extend(record(own("state"), (REGULAR | 0o644, 0), &last, (id, 0))?);
+    last.extend(record(own("parts"), (FOLDER | 0o777, 0), &[], (id, 0))?);
     let mut segments = Vec::new();
     for (id, holder) in (0..).zip(state) {
         let bytes = files.read(&holder.content).await?;
@@ -225,7 +221,7 @@ pub(super) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
         {
             last.extend(record(
                 own(&format!("parts/{part}")),
-                (REGULAR | 0o600, 0),
+                (REGULAR | 0o644, 0),
                 &bytes,
                 (id, 0),
             )?);
@@ -331,7 +327,7 @@ mod tests {
             name_json(name)
         );
         assert_eq!(
-            name_bytes(&entries(index.as_bytes()).unwrap()[0].path),
+            name_bytes(&serde_json::from_str::<Index>(&index).unwrap().files[0].path),
             name
         );
     }

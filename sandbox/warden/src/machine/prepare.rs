@@ -75,17 +75,17 @@ pub(super) fn container(warden: &Path) -> io::Result<()> {
     }
     let user = Account::find(USER)
         .ok_or_else(|| io::Error::other("/etc/passwd of the image is malformed"))?;
-    for (folder, is_shared) in [
-        (HOME, false),
-        ("/workspace", false),
-        ("/tmp", true),
-        (STATE, true),
+    for (folder, shared_mode) in [
+        (HOME, None),
+        ("/workspace", None),
+        ("/tmp", Some(0o1777)),
+        (STATE, Some(0o777)),
     ] {
         if fs::symlink_metadata(folder).is_err() {
             fs::create_dir_all(folder)?;
-            match is_shared {
-                true => fs::set_permissions(folder, Permissions::from_mode(0o1777))?,
-                false => chown(folder, Some(user.uid), Some(user.gid))?,
+            match shared_mode {
+                Some(mode) => fs::set_permissions(folder, Permissions::from_mode(mode))?,
+                None => chown(folder, Some(user.uid), Some(user.gid))?,
             }
         }
     }

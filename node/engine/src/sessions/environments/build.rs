@@ -37,8 +37,10 @@ const MAX_VARIABLES: usize = 256;
 /// Size of the end of each stream that the log keeps of a step, and that an error quotes, in bytes.
 const LOGGED: usize = 32 << 10;
 const QUOTED: usize = 600;
-/// Time for which the session of an abandoned build stays, in milliseconds.
-const RETENTION_MS: u64 = 600_000;
+/// Time for which the session of an abandoned build stays, in milliseconds. A step ends after this time too.
+const RETENTION_MS: u64 = STEP_MS + 600_000;
+/// Maximum number of sources of a copy.
+const MAX_SOURCES: usize = 256;
 
 fn failed(reason: impl Into<String>) -> Error {
     Invalid::new("steps", reason).into()
@@ -198,8 +200,14 @@ impl Builder {
                 ),
             };
             ended = self.record(state.clone()).await;
-            if ended.is_err() {
-                // The quota may have no room for the rest of the log.
+            // The quota may have no room for the rest of the log, and the cluster no leader.
+            let until = deadline();
+            while ended
+                .as_ref()
+                .is_err_and(|error| !matches!(error, Error::UnknownEnvironment { .. }))
+                && Instant::now() < until
+            {
+                tokio::time::sleep(Duration::from_secs(1)).await;
                 ended = self
                     .environments
                     .advance(&self.place, &|build| build.state = state.clone())
@@ -328,6 +336,11 @@ impl Builder {
     /// Returns the run that copies files. It brings only those that can match, so that a change of the
     /// others leaves it cached.
     fn copying(&self, copy: &CopyFiles) -> Result<Step, Error> {
+        if copy.sources.len() > MAX_SOURCES {
+            return Err(
+                Invalid::too_long("copy", copy.sources.len(), MAX_SOURCES, "sources").into(),
+            );
+        }
         let mut sources = Vec::new();
         for source in &copy.sources {
             let source = self.progress.expand(source)?;
@@ -481,6 +494,9 @@ impl Builder {
             let code = outcome
                 .exit_code
                 .filter(|_| outcome.verdict == Verdict::RuntimeError);
+            // Unlike a client, a node that ends a machine gives the same reason for both.
+            let is_evicted =
+                outcome.verdict == Verdict::Cancelled && outcome.message == saved.failure;
             reason = code
                 .map(|code| format!("exit code {code}"))
                 .or(outcome.message)
@@ -490,7 +506,7 @@ impl Builder {
                 (Verdict::Accepted, Some(why)) => {
                     return Err(failed(format!("its files were not saved: {why}")));
                 }
-                (Verdict::InternalError, _) => self.note(
+                (verdict, _) if verdict == Verdict::InternalError || is_evicted => self.note(
                     LogKind::Warning,
                     format!("the step was lost and is undone: {reason}"),
                 ),

@@ -164,6 +164,14 @@ impl Translation {
                             .to_owned(),
                     );
                 }
+                if keyword == "ADD"
+                    && copy
+                        .sources
+                        .iter()
+                        .any(|source| source.contains(['$', '*', '?']))
+                {
+                    self.warn("ADD copies archives without unpacking them".to_owned());
+                }
                 copy.owner = copy
                     .owner
                     .or_else(|| self.may_be_root.then(|| "root".to_owned()));

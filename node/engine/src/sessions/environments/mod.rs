@@ -108,7 +108,7 @@ impl Environments {
                 settings.start = defaults.start;
                 if let Some(ready) = point.ready {
                     first.command = Some(format!(
-                        "echo 'the ready command has not succeeded in time' >&2\nuntil (\n{ready}\n) > /dev/null 2>&1; do sleep 0.1; done"
+                        "echo 'waiting for the ready command' >&2\nuntil (\n{ready}\n) > /dev/null 2>&1; do sleep 0.1; done"
                     ));
                     first.limits = LimitsRequest {
                         wall_ms: Some(READY_WITHIN_MS),

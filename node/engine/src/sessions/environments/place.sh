@@ -17,6 +17,17 @@ make_folder() {
     [ -z "$owner" ] || chown "$owner" "$1"
 }
 
+# Copies what is in a folder. Folders that exist keep their owners and modes, and links to folders stay.
+merge() {
+    for entry in "$1"/[!.]* "$1"/.[!.]* "$1"/..?*; do
+        if [ -d "$entry" ] && [ ! -L "$entry" ] && [ -d "$2/${entry##*/}" ]; then
+            merge "$entry" "$2/${entry##*/}"
+        elif [ -e "$entry" ] || [ -L "$entry" ]; then
+            cp -af "$entry" "$2/"
+        fi
+    done
+}
+
 case $owner in
     '' | *:*) ;;
     *) owner=$owner:$(id -g "$owner" 2> /dev/null || echo "$owner") ;;
@@ -43,11 +54,7 @@ for source; do
     [ -z "$mode" ] || [ -L "$source" ] || chmod -R "$mode" "$source"
     if [ -d "$source" ]; then
         make_folder "$to"
-        # One by one, so that the destination keeps its owner and its mode.
-        for entry in "$source"/[!.]* "$source"/.[!.]* "$source"/..?*; do
-            [ -e "$entry" ] || [ -L "$entry" ] || continue
-            cp -af "$entry" "$to/"
-        done
+        merge "$source" "$to"
     elif [ $# -gt 1 ] || [ "$to" != "${to%/}" ]; then
         make_folder "$to"
         cp -af "$source" "$to/"

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures::stream;
 use http::header;
+use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::sessions::{Archive, Entry, PIECE};
 use tar::{Builder, EntryType, Header};
 
@@ -40,7 +41,15 @@ pub async fn archive(
         .sessions
         .files(&client.user.principal, &path(id)?)
         .await?;
+    let size = entries
+        .iter()
+        .map(|entry| size_of::<Entry>() + 2 * entry.name.len())
+        .sum::<usize>();
     let tar = Tar {
+        _memory: client.requester.acquire(
+            Resource::BodyBytes,
+            size.min(client.requester.largest_body()) as u64,
+        )?,
         archive,
         entries: entries.into_iter(),
         current: None,
@@ -64,6 +73,7 @@ struct Tar {
     /// Number of zeros behind it.
     padding: usize,
     is_over: bool,
+    _memory: Permit,
 }
 
 impl Tar {
@@ -136,8 +146,6 @@ fn head(entry: &Entry, target: Option<&[u8]>) -> io::Result<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use quorun_engine::sessions::entries;
-
     use super::*;
 
     /// Returns whether an entry gets a head. A reader of tar must find the same entry in it.
@@ -161,34 +169,29 @@ mod tests {
         true
     }
 
-    #[test]
-    fn long_name_with_zero_is_rejected() {
-        let path = format!("..\\u0000{}", "a".repeat(200));
-        let index = format!(r#"{{"files":[{{"path":"{path}","mode":16877,"size":0,"mtime":0}}]}}"#);
-        assert!(head(&entries(index.as_bytes()).unwrap()[0], None).is_err());
+    fn entry(name: &[u8], mode: u32) -> Entry {
+        let mut entry = Entry::home();
+        (entry.name, entry.mode, entry.size) = (name.to_vec(), mode, 9 << 30);
+        entry
     }
 
     #[test]
-    fn session_index_survives_any_input() {
-        let examples = [
-            r#"{"files":[{"path":"a","mode":16877,"size":0,"mtime":1},{"path":"a/\udc80","mode":33188,"size":7,"mtime":2}]}"#.to_owned(),
-            r#"{"parts":{},"files":[{"path":"b","mode":33188,"size":9000000000,"mtime":3,"part":"1","offset":4}]}"#.to_owned(),
-            format!(r#"{{"files":[{{"path":"{}","mode":41471,"size":1,"mtime":0}}]}}"#, "long/name".repeat(12)),
-        ];
+    fn long_name_with_zero_is_rejected() {
+        let name = format!("..\0{}", "a".repeat(200));
+        assert!(head(&entry(name.as_bytes(), 0o040_755), None).is_err());
+    }
+
+    #[test]
+    fn archive_head_survives_any_input() {
         let inputs = quorun_fuzz::Inputs {
-            examples: examples.map(Vec::from).into(),
-            words: &[
-                "../",
-                "./",
-                "/",
-                "\\u0000",
-                "\\udcff",
-                "18446744073709551615",
-                "-",
-                "[",
-            ],
+            examples: vec![b"a".into(), b"a/\x80".into(), b"long/name".repeat(12)],
+            words: &["../", "./", "/", "\0"],
             cases: 5000,
         };
-        inputs.check(|input| entries(input).is_ok_and(|entries| entries.iter().all(accepts)));
+        inputs.check(|name| {
+            [0o040_755, 0o100_644, 0o120_777]
+                .iter()
+                .all(|mode| accepts(&entry(name, *mode)))
+        });
     }
 }
