@@ -177,8 +177,10 @@ async fn run_waits_for_the_run_before_it() {
         .expect(201);
     let id = session["id"].as_str().expect("an id");
     let slow = json!({ "code": "import time; time.sleep(3); x = 1" });
-    let begun = client.post_json(&format!("/v1/sessions/{id}/runs?wait=0"), &slow);
-    begun.await.expect(202);
+    client
+        .post_json(&format!("/v1/sessions/{id}/runs?wait=0"), &slow)
+        .await
+        .expect(202);
     let home = tempfile::tempdir().expect("a folder");
     let mut command = command(
         home.path(),

@@ -119,7 +119,9 @@ mod tests {
     use super::*;
 
     fn attempts(all: &[(u128, u32)]) -> BTreeSet<Attempt> {
-        let attempt = |(job, number): &(u128, u32)| (JobId::new(Uuid::from_u128(*job)), *number);
+        let attempt = |(job, number): &(u128, u32)| {
+            (quorun_ledger::JobId::new(Uuid::from_u128(*job)), *number)
+        };
         all.iter().map(attempt).collect()
     }
 
