@@ -2,12 +2,15 @@
 //! line ends of any system.
 //!
 //! Legacy code pages are rejected, and the error names them. The same bytes mean different letters
-//! in each of them, so a wrong guess would go unnoticed.
+//! in each of them, so a wrong guess would go unnoticed. [`decode_or_guess`] is for callers that report the guess.
 //!
 //! [`compare`] has the comparisons of the built-in checkers, and [`values`] that of returned values.
 
 pub mod compare;
 pub mod document;
+pub mod pattern;
+pub mod report;
+pub mod sheet;
 pub mod values;
 
 use std::borrow::Cow;
@@ -99,6 +102,23 @@ pub fn decode<'a>(bytes: &'a [u8], charset: Option<&str>) -> Result<Cow<'a, str>
             let encoding = detector.guess(None, Utf8Detection::Deny).name();
             NotText::Legacy { place, encoding }
         })
+}
+
+/// Like [`decode`], but also reads the likeliest legacy code page, and then returns its name too.
+///
+/// # Errors
+/// Returns an error if the bytes are not text.
+pub fn decode_or_guess(bytes: &[u8]) -> Result<(Cow<'_, str>, Option<&'static str>), NotText> {
+    match decode(bytes, None) {
+        Err(error @ NotText::Legacy { encoding, .. }) => Ok((
+            Encoding::for_label(encoding.as_bytes())
+                .ok_or(error)?
+                .decode(bytes)
+                .0,
+            Some(encoding),
+        )),
+        decoded => Ok((decoded?, None)),
+    }
 }
 
 /// Detects UTF-16 without a byte-order mark by its zero bytes. Programs, JSON and settings begin
