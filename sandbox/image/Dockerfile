@@ -196,6 +196,13 @@ RUN set -eu; \
     apt-get clean; \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
 
+# Frameworks for unit tests in C++.
+RUN set -eu; \
+    apt-get update; \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends doctest-dev libcatch2-dev; \
+    apt-get clean; \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+
 # What lets interpreters wait that are started ahead of their program: zygotes and templates.
 COPY zygote /usr/local/lib/quorun/zygote
 RUN set -eu; \

@@ -12,7 +12,7 @@
 use bytes::Bytes;
 use quorun_ledger::Content;
 use quorun_ledger::job::{
-    Cause, Checker, Compile, JobResult, Judged, Limits, Outcome, Output, Party, Reason, TestCase,
+    Cause, Compile, JobResult, Judged, Limits, Outcome, Output, Party, Reason, TestCase,
     TestResult, Verdict,
 };
 use quorun_warden::protocol::End;
@@ -372,15 +372,12 @@ impl<'a> JobRun<'a> {
             None => Ok(Bytes::new()),
         };
         let expected = expected.map_err(RunResult::Retry)?;
-        let right = is_right(&self.task.spec.checker, output.stdout.clone(), expected).await;
-        Ok(Some(match right {
-            Some(true) => CheckResult::judged(true),
-            Some(false) => CheckResult::judged(false),
-            None => CheckResult::failed(
-                Cause::CLUSTER,
-                "what was printed could not be compared with what was expected",
-            ),
-        }))
+        let checked =
+            built_in::check(&self.task.spec.checker, output.stdout.clone(), expected).await;
+        let message = "what was printed could not be compared with what was expected";
+        Ok(Some(checked.unwrap_or_else(|| {
+            CheckResult::failed(Cause::CLUSTER, message)
+        })))
     }
 
     /// Ends the current case with the result of its run and check, and begins the next one. Returns the
@@ -497,15 +494,6 @@ fn how_it_failed(case: &TestResult) -> String {
         return format!(": exit code {code}");
     }
     format!(": exit code {code}: {last}")
-}
-
-/// Returns whether a built-in checker accepts the output, or `None` if the comparison failed to
-/// run.
-async fn is_right(checker: &Checker, printed: Bytes, expected: Bytes) -> Option<bool> {
-    let comparison = built_in::comparison(checker)?;
-    let length = printed.len() + expected.len();
-    let accepts = move || comparison.first_mismatch(&printed, &expected).is_none();
-    built_in::compute(length, accepts).await
 }
 
 /// Returns the result of a job with test cases whose program cannot run at all. The interpreter's

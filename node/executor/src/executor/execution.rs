@@ -1,7 +1,7 @@
 //! Runs a job to its end, if necessary in several sandboxes and with several tries.
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::{JobResult, Outcome, Output, Party, Reason};
+use quorun_ledger::job::{JobResult, Outcome, Output, Party, Reason, UnitTests};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -13,6 +13,7 @@ use crate::job_run::{self, Helpers, JobRun, NextStep};
 use crate::judging::calls::harness;
 use crate::judging::cases::Cases;
 use crate::judging::judge::Judge;
+use crate::judging::unit_tests::Grading;
 use crate::output_log::OutputLog;
 use crate::pool::Lease;
 use crate::program::JobProgram;
@@ -66,6 +67,9 @@ impl Executor {
             let mut task = task;
             let added = task.files.add_small_sources(&mut task.spec).await;
             added.map_err(|reason| Unavailable { reason })?;
+            if let Some(tests) = task.spec.checker.unit_tests() {
+                return Box::pin(self.run_unit_tests(&task, tests, io)).await;
+            }
             if let Err(message) = harness::install(&mut task) {
                 let outcome = Outcome::failed(Party::Program.failed(Reason::NotStarted), message);
                 let output = Output::default();
@@ -73,9 +77,30 @@ impl Executor {
             }
             let task = &*java::arranged(&task);
             let _slot = self.slots.take();
+            let _room = task
+                .spec
+                .interactive
+                .then(|| self.sandboxes.pool.extra_room());
             let result = self.run_with_retries(task, &mut io).await?;
             Ok(job_run::with_summary(task, result))
         })
+    }
+
+    async fn run_unit_tests(
+        &self,
+        task: &Task,
+        tests: &UnitTests,
+        mut io: JobIo<'_>,
+    ) -> Result<JobResult, Unavailable> {
+        let (_slot, mut grading) = (self.slots.take(), Grading::new(tests));
+        for hidden in [false, true] {
+            // Nobody may follow these runs.
+            io.output = OutputLog::default();
+            if let Some(task) = grading.task(task, hidden) {
+                grading.add(self.run_with_retries(&task, &mut io).await?, hidden);
+            }
+        }
+        Ok(grading.finish())
     }
 
     async fn run_with_retries(

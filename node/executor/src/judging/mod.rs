@@ -33,6 +33,8 @@
 //! [`Judged::of`](quorun_ledger::Judged::of) adds up scores and points, in integers, so that every
 //! machine computes the same.
 //!
+//! [`unit_tests`] take another way: they run as a plain program, whose report becomes the cases.
+//!
 //! # Whose fault
 //!
 //! Every failure has a [`Cause`](quorun_ledger::Cause): the party that failed, and the reason. The
@@ -60,3 +62,4 @@ pub(crate) mod cases;
 pub(crate) mod interaction;
 pub(crate) mod judge;
 pub(crate) mod passes;
+pub(crate) mod unit_tests;

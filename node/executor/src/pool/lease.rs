@@ -137,3 +137,19 @@ impl Drop for SandboxRequest<'_> {
         state.unregister(self.key, self.order, self.counted, &config, Instant::now());
     }
 }
+
+/// Room for the sandbox of a job that can be without a slot.
+pub(crate) struct ExtraRoom<'a>(&'a Pool);
+
+impl Pool {
+    pub(crate) fn extra_room(&self) -> ExtraRoom<'_> {
+        self.state().beside_slots += 1;
+        ExtraRoom(self)
+    }
+}
+
+impl Drop for ExtraRoom<'_> {
+    fn drop(&mut self) {
+        self.0.state().beside_slots -= 1;
+    }
+}

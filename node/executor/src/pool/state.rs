@@ -75,7 +75,7 @@ pub(crate) enum Decision {
 /// State of the pool. It has the following invariants:
 ///
 /// - The number of sandboxes, including those being created, does not grow beyond the configured
-///   `capacity`.
+///   `capacity` and `beside_slots`.
 /// - A sandbox runs the jobs of only one [`Owner`].
 /// - The idle sandboxes are sorted by their last use, the most recent one last.
 #[derive(Debug, Default)]
@@ -85,6 +85,8 @@ pub(crate) struct PoolState {
     kinds: BTreeMap<SandboxKey, KindState>,
     orders: BTreeMap<u64, Order>,
     next_order: u64,
+    /// Number of jobs that can be without a slot. Each adds one to the capacity.
+    pub(super) beside_slots: usize,
     discarded: BTreeMap<DiscardReason, u64>,
     /// Id of the image from which a sandbox was last created, by the image's name.
     images: BTreeMap<String, String>,
@@ -190,7 +192,7 @@ impl PoolState {
         if ordered || self.creating_in_advance(key) >= waiting {
             return Decision::Wait;
         }
-        if self.total() >= config.capacity
+        if self.total() >= config.capacity + self.beside_slots
             && !self.evict(EvictionRank::Kept, config, now, to_remove)
         {
             return Decision::Wait;
@@ -467,7 +469,9 @@ impl PoolState {
                 EvictionRank::Surplus,
             ),
         };
-        if self.total() >= config.capacity && !self.evict(gives_way, config, now, to_remove) {
+        if self.total() >= config.capacity + self.beside_slots
+            && !self.evict(gives_way, config, now, to_remove)
+        {
             return None;
         }
         self.kind(&key).creating += 1;
@@ -480,7 +484,8 @@ impl PoolState {
         let keys: Vec<SandboxKey> = self.kinds.keys().cloned().collect();
         for key in keys {
             // A replacement that will not be created is no longer pending.
-            let hopeless = self.total() >= config.capacity || self.is_failing(&key);
+            let hopeless =
+                self.total() >= config.capacity + self.beside_slots || self.is_failing(&key);
             let target = if hopeless {
                 0
             } else {

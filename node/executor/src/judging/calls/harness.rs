@@ -19,6 +19,7 @@ macro_rules! harness {
         )
     };
 }
+pub(crate) use harness;
 
 /// A family of languages that has a harness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

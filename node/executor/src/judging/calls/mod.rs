@@ -279,7 +279,7 @@ fn can_share(first: &TestCase, case: &TestCase) -> bool {
         && case.stdin.stored().is_none()
 }
 
-fn file(name: &str, content: impl Into<Bytes>) -> SourceFile {
+pub(super) fn file(name: &str, content: impl Into<Bytes>) -> SourceFile {
     SourceFile {
         name: name.to_owned(),
         content: Content::Inline(content.into()),

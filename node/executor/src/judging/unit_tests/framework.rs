@@ -1,0 +1,286 @@
+//! Test frameworks, and the plain task that prints the report of each.
+
+use std::path::Path;
+
+use quorun_ledger::job::{Checker, UnitTests};
+use quorun_ledger::language::{COMPILE_ARGS_PLACEHOLDER, SOURCE_PLACEHOLDER, SOURCES_PLACEHOLDER};
+use quorun_ledger::{Language, SourceFile};
+
+use crate::java;
+use crate::judging::calls::file;
+use crate::judging::calls::harness::harness;
+use crate::task::Task;
+
+const SCRIPT: (&str, &str) = harness!("unit.sh");
+const CLASSPATH: &str =
+    "/usr/share/java/junit-platform-console-standalone.jar:/usr/share/java/assertj-core.jar:.:*";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Framework {
+    Pytest,
+    Junit,
+    Go,
+    Cargo,
+    Node,
+    Jest,
+    Minitest,
+    Catch2,
+    Doctest,
+    Unity,
+    Command,
+}
+
+/// Names of the frameworks, with the extensions of their sources. The first one for an extension is the default.
+const FRAMEWORKS: [(&str, Framework, &[&str]); 11] = [
+    ("pytest", Framework::Pytest, &["py"]),
+    ("unittest", Framework::Pytest, &["py"]),
+    ("junit", Framework::Junit, &["java"]),
+    ("go", Framework::Go, &["go"]),
+    ("cargo", Framework::Cargo, &["rs"]),
+    ("node", Framework::Node, &["js", "mjs", "cjs", "ts"]),
+    ("jest", Framework::Jest, &["js", "jsx", "ts", "tsx"]),
+    ("minitest", Framework::Minitest, &["rb"]),
+    ("catch2", Framework::Catch2, &["cpp", "cc", "cxx"]),
+    ("doctest", Framework::Doctest, &["cpp", "cc", "cxx"]),
+    ("unity", Framework::Unity, &["c"]),
+];
+
+fn has_extension(name: &str, extensions: &[&str]) -> bool {
+    name.rsplit_once('.')
+        .is_some_and(|(_, own)| extensions.contains(&own))
+}
+
+fn base(name: &str) -> &str {
+    name.rsplit('/').next().unwrap_or(name)
+}
+
+fn mentions(files: &[SourceFile], text: &str) -> bool {
+    files.iter().any(|file| {
+        file.name.contains(text) || String::from_utf8_lossy(file.content.inline()).contains(text)
+    })
+}
+
+fn words(words: &[&str]) -> Vec<String> {
+    words.iter().map(|word| (*word).to_owned()).collect()
+}
+
+impl Framework {
+    /// Returns the framework of unit tests, and the extensions of its sources.
+    fn of(
+        language: &Language,
+        tests: &UnitTests,
+    ) -> Result<(Self, &'static [&'static str]), String> {
+        if !tests.command.is_empty() {
+            return Ok((Self::Command, &[]));
+        }
+        let (name, has_jest) = (
+            &language.name,
+            language.run.first().is_some_and(|word| word == "jest"),
+        );
+        let is_doctest = language.source.ends_with(".cpp") && mentions(&tests.files, "doctest.h");
+        let asked = tests
+            .framework
+            .as_deref()
+            .or(has_jest.then_some("jest"))
+            .or(is_doctest.then_some("doctest"));
+        let mut fitting = FRAMEWORKS
+            .iter()
+            .filter(|(_, _, extensions)| has_extension(&language.source, extensions));
+        match fitting.find(|(own, ..)| asked.is_none_or(|asked| asked == *own)) {
+            Some((_, Self::Jest, _)) if !has_jest => {
+                Err(format!("tests for Jest need the language jest, not {name}"))
+            }
+            Some((_, framework, extensions))
+                if tests
+                    .files
+                    .iter()
+                    .any(|file| has_extension(&file.name, extensions)) =>
+            {
+                Ok((*framework, extensions))
+            }
+            None if asked.is_none() => Err(format!(
+                "no test framework is known for {name}; send unit_tests.command"
+            )),
+            _ => Err(format!("the unit tests are not for {name}")),
+        }
+    }
+
+    /// Returns whether a submitted file would add tests, or change how they run.
+    fn would_use(self, name: &str, tests: &[SourceFile]) -> bool {
+        let (own, stem) = (base(name), base(name).split('.').next().unwrap_or_default());
+        let is_copy = || tests.iter().any(|file| base(&file.name) == own);
+        own == "quorun.test"
+            || match self {
+                Self::Pytest => own == "conftest.py",
+                Self::Junit => is_copy() || has_extension(name, &["class"]),
+                Self::Go => own.ends_with("_test.go"),
+                Self::Cargo => matches!(
+                    name.split('/').next(),
+                    Some("Cargo.toml" | "build.rs" | ".cargo" | "tests" | "target")
+                ),
+                Self::Catch2 | Self::Doctest | Self::Unity => {
+                    is_copy() || stem.starts_with("test_") || stem.ends_with("_test")
+                }
+                Self::Node | Self::Jest | Self::Minitest | Self::Command => false,
+            }
+    }
+}
+
+/// Returns the names of the frameworks.
+#[must_use]
+pub fn framework_names() -> Vec<&'static str> {
+    FRAMEWORKS.iter().map(|(name, ..)| *name).collect()
+}
+
+/// Checks that programs of a language can be tested with these unit tests.
+///
+/// # Errors
+/// Returns the reason if they cannot.
+pub fn check_framework(language: &Language, tests: &UnitTests) -> Result<(), String> {
+    Framework::of(language, tests).map(drop)
+}
+
+/// Returns a task that runs these test files and prints their report, and the submitted files that it lacks.
+pub(super) fn reporting(
+    task: &Task,
+    tests: &UnitTests,
+    files: &[SourceFile],
+) -> Result<(Task, Vec<SourceFile>), String> {
+    let (framework, extensions) = Framework::of(&task.language, tests)?;
+    let sources = |files: &[SourceFile]| {
+        Vec::from_iter(
+            files
+                .iter()
+                .filter(|file| has_extension(&file.name, extensions))
+                .map(|file| format!("./{}", file.name)),
+        )
+    };
+    let mut task = task.clone();
+    let (spec, language) = (&mut task.spec, &mut task.language);
+    (spec.checker, spec.fresh_interpreter) = (Checker::default(), true);
+    language.zygote.clear();
+    language.preload.clear();
+    let left_out = Vec::from_iter(spec.files.extract_if(.., |own| {
+        let collides = |name: &str| {
+            Path::new(name).starts_with(&own.name) || Path::new(&own.name).starts_with(name)
+        };
+        collides("__quorun__")
+            || files.iter().any(|file| collides(&file.name))
+            || framework.would_use(&own.name, files)
+    }));
+    spec.files.extend_from_slice(files);
+    // Scripts without one of these words are helpers, which the tests load themselves.
+    let mut named = sources(files);
+    let is_test = |name: &String| {
+        ["test", "spec"]
+            .iter()
+            .any(|word| name.to_lowercase().contains(word))
+    };
+    if framework != Framework::Junit && named.iter().any(is_test) {
+        named.retain(is_test);
+    }
+    let script = |rest: &[&str]| words(&[&["bash", SCRIPT.0], rest].concat());
+    let interpreter = language.run.first().cloned().unwrap_or_default();
+    let harness = match framework {
+        Framework::Pytest => harness!("unit.py"),
+        Framework::Minitest => harness!("unit.rb"),
+        Framework::Junit => harness!("Unit.java"),
+        Framework::Node | Framework::Jest => harness!("unit.cjs"),
+        _ => SCRIPT,
+    };
+    spec.files.push(file(SCRIPT.0, SCRIPT.1));
+    spec.files
+        .extend((harness != SCRIPT).then(|| file(harness.0, harness.1)));
+    spec.args.extend_from_slice(&named);
+    match framework {
+        Framework::Pytest | Framework::Minitest => language.run = words(&[&interpreter, harness.0]),
+        Framework::Node => {
+            language.compile = None;
+            language.run = script(&[
+                "with_report",
+                "quorun.test",
+                "node",
+                "--test-reporter=junit",
+                "--test-reporter-destination=quorun.test",
+                harness.0,
+            ]);
+        }
+        Framework::Jest => {
+            let reporter = format!("--reporters=./{}", harness.0);
+            language.run.splice(..0, script(&[]));
+            language.run.extend(words(&[
+                "--reporters=default",
+                &reporter,
+                "--testRegex=.",
+                "--runTestsByPath",
+            ]));
+        }
+        Framework::Go => {
+            (language.compile, language.run) = (Some(script(&["build_go"])), script(&["run_go"]));
+            spec.compile_args = named;
+        }
+        Framework::Cargo => {
+            (language.compile, language.run) = (
+                Some(script(&[
+                    "build_cargo",
+                    SOURCE_PLACEHOLDER,
+                    COMPILE_ARGS_PLACEHOLDER,
+                ])),
+                script(&["run_cargo"]),
+            );
+        }
+        Framework::Catch2 | Framework::Doctest | Framework::Unity => {
+            language
+                .compile
+                .iter_mut()
+                .for_each(|compile| compile.retain(|word| word != SOURCES_PLACEHOLDER));
+            let folders = spec.files.iter().map(|file| {
+                format!(
+                    "-iquote./{}",
+                    file.name.rsplit_once('/').unwrap_or_default().0
+                )
+            });
+            let folders = std::collections::BTreeSet::from_iter(folders);
+            // Optimizing the macros of these frameworks takes far longer than running them.
+            let before = sources(&spec.files)
+                .into_iter()
+                .chain(folders)
+                .chain(words(&["-O0"]));
+            spec.compile_args.splice(..0, before);
+            if mentions(files, "<catch2/catch_") {
+                spec.compile_args
+                    .extend(words(&["-lCatch2Main", "-lCatch2"]));
+            }
+            language.run = script(&[match framework {
+                Framework::Catch2 => "run_catch2",
+                Framework::Doctest => "run_doctest",
+                _ => "run_unity",
+            }]);
+        }
+        Framework::Junit => {
+            language
+                .env
+                .entry("CLASSPATH".to_owned())
+                .or_insert_with(|| CLASSPATH.to_owned());
+            language
+                .run
+                .insert(language.run.len().min(1), "-ea".to_owned());
+            harness.0.clone_into(&mut spec.entrypoint);
+            task = java::arranged(&task).into_owned();
+            let all = sources(&task.spec.files);
+            task.spec
+                .compile_args
+                .extend(words(&["-d", "."]).into_iter().chain(all));
+        }
+        Framework::Command => {
+            language.compile = None;
+            language.run = tests
+                .report
+                .as_ref()
+                .map(|report| script(&["with_report", report]))
+                .unwrap_or_default();
+            language.run.extend_from_slice(&tests.command);
+        }
+    }
+    Ok((task, left_out))
+}
