@@ -59,8 +59,9 @@ class _Judging(TypedDict, total=False):
     tolerance: float
     any_order: bool
     share_process: bool
+    unit_tests: Mapping[str, Any]
     stop_on_failure: bool
-    checker: Literal["lines", "exact", "tokens", "floats"] | Mapping[str, Any]
+    checker: Literal["lines", "exact", "tokens", "floats", "contains", "regex"] | Mapping[str, Any]
     interactor: Mapping[str, Any]
     groups: Sequence[Mapping[str, Any]]
     passes: int

@@ -56,8 +56,16 @@ interface Judging {
   tolerance?: number;
   any_order?: boolean;
   share_process?: boolean;
+  unit_tests?: Record<string, unknown>;
   stop_on_failure?: boolean;
-  checker?: "lines" | "exact" | "tokens" | "floats" | Record<string, unknown>;
+  checker?:
+    | "lines"
+    | "exact"
+    | "tokens"
+    | "floats"
+    | "contains"
+    | "regex"
+    | Record<string, unknown>;
   interactor?: Record<string, unknown>;
   groups?: Record<string, unknown>[];
   passes?: number;

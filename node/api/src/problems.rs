@@ -1,18 +1,25 @@
 //! Problems that submissions are judged by. (Errors are described by [`problem`](super::problem).)
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::bounded::{BoundedMap, BoundedVec};
 use super::judging::{GroupRequest, GroupsRequest, InteractorRequest};
+use super::rejudging::Judgement;
 use super::submission::{
     CheckerRequest, FileRequest, FilesRequest, LimitsRequest, RequirementsRequest, TestRequest,
-    TestsRequest, requirements,
+    TestsRequest, UnitTestsRequest, requirements,
 };
+use super::words::Verdict;
 
 /// Maximum number of languages that a problem names.
 pub const MAX_LANGUAGES: usize = 256;
+
+/// Maximum size of a statement, in bytes.
+pub const MAX_STATEMENT: usize = 256 << 10;
 
 /// Key in `included` of the files for languages that have none of their own.
 pub const DEFAULT_INCLUDED: &str = "default";
@@ -26,7 +33,15 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 256)]
     pub title: Option<String>,
-    /// Test cases.
+    /// The task, as text. It is shown as it is, and never as HTML.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub statement: Option<String>,
+    /// Other owners who can submit to the problem, or `*` for all.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<String>, max_items = 2000)]
+    pub shared_with: BoundedVec<String, 2000>,
+    /// Test cases. A problem needs them or `unit_tests`.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<TestRequest>, min_items = 1, max_items = 1000)]
     pub tests: TestsRequest,
     /// Stop after the first test case that is not accepted.
@@ -67,6 +82,9 @@ pub struct ProblemRequest {
     /// Let calls of the function, or assertions, run in the same process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share_process: bool,
+    /// Test files of a framework such as pytest or JUnit, in place of `tests`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_tests: Option<Box<UnitTestsRequest>>,
     /// Limits of submissions; those of the language apply to the others. A submission can change them.
     #[serde(default)]
     pub limits: LimitsRequest,
@@ -107,7 +125,8 @@ pub struct Problem {
     /// Time of the current version.
     #[schema(format = DateTime)]
     pub changed_at: String,
-    /// With `include=content`: a request that stores the same problem.
+    /// With `include=content`: a request that stores the same problem. Those with whom it is shared get only
+    /// statement, limits, languages and visible cases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, value_type = Option<ProblemRequest>)]
     pub content: Option<Value>,
@@ -118,7 +137,10 @@ pub struct Problem {
     /// Owner of the problem; null if it was stored without a token.
     #[schema(required = true)]
     pub owner: Option<String>,
-    /// Number of test cases.
+    /// Other owners who can submit to it. They themselves do not see this list.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shared_with: Vec<String>,
+    /// Number of test cases; 0 with unit tests.
     pub tests: u32,
     #[schema(required = true)]
     pub title: Option<String>,
@@ -133,4 +155,54 @@ pub struct ProblemList {
     #[schema(required = true)]
     pub next_cursor: Option<String>,
     pub problems: Vec<Problem>,
+}
+
+/// The best submission of each owner to each problem.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct Results {
+    pub owners: Vec<OwnerResults>,
+    /// Names of the problems that have submissions.
+    pub problems: Vec<String>,
+}
+
+/// A row of the results.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct OwnerResults {
+    pub owner: String,
+    pub problems: BTreeMap<String, BestSubmission>,
+}
+
+/// The last submission with the highest score, and the number of all.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct BestSubmission {
+    pub best: Judgement,
+    pub submissions: u32,
+}
+
+impl Results {
+    /// Returns a head, and the scores of each owner. A cell without a submission is empty.
+    #[must_use]
+    pub fn rows(&self) -> Vec<Vec<String>> {
+        let cell = |own: &BestSubmission| {
+            own.best
+                .score
+                .filter(|_| {
+                    !matches!(
+                        own.best.verdict,
+                        Some(Verdict::InternalError | Verdict::Cancelled)
+                    )
+                })
+                .map_or_else(|| "not judged".to_owned(), |score| score.to_string())
+        };
+        let rows = self.owners.iter().map(|row| {
+            let scores = self
+                .problems
+                .iter()
+                .map(|name| row.problems.get(name).map(cell).unwrap_or_default());
+            std::iter::once(row.owner.clone()).chain(scores).collect()
+        });
+        std::iter::once([&["owner".to_owned()], &self.problems[..]].concat())
+            .chain(rows)
+            .collect()
+    }
 }

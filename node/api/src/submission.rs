@@ -65,8 +65,9 @@ pub struct JobRequest {
     #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
     pub stdin_sha256: Option<String>,
     /// Name of a stored problem, which has the test cases and all that belongs to them, and limits.
+    /// One that is shared with you is `OWNER/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 1, max_length = 128)]
+    #[schema(min_length = 1, max_length = 193)]
     pub problem: Option<String>,
     /// Name of a stored problem of which only the test cases and their checker are used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -114,6 +115,9 @@ pub struct JobRequest {
     /// Let calls of the function, or assertions, run in the same process.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share_process: bool,
+    /// Test files of a framework such as pytest or JUnit, in place of `tests`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unit_tests: Option<Box<UnitTestsRequest>>,
     /// Names or patterns of files in the job's folder to return with the result.
     #[serde(default)]
     #[schema(value_type = Vec<String>, max_items = 16)]
@@ -358,6 +362,8 @@ pub enum CheckerKind {
     Lines,
     Tokens,
     Floats,
+    Contains,
+    Regex,
     Program,
 }
 
@@ -369,9 +375,38 @@ pub enum CheckerProtocol {
     Kattis,
 }
 
+/// Unit tests. Each becomes an entry of the job's `tests`.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = UnitTests)]
+pub struct UnitTestsRequest {
+    /// Test files and what they need. They replace submitted files with the same names.
+    #[serde(default)]
+    #[schema(value_type = Vec<FileRequest>)]
+    pub files: FilesRequest,
+    /// Further files for a second run, whose tests are hidden.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<FileRequest>)]
+    pub hidden_files: FilesRequest,
+    /// pytest, unittest, junit, go, cargo, node, jest, minitest, catch2, doctest or unity; by default that of the language.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub framework: Option<String>,
+    /// Command that prints JUnit's XML or TAP, in place of a framework.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<String>, max_items = 64)]
+    pub command: BoundedVec<String, 64>,
+    /// Name or pattern of the files to which the command writes its report instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub report: Option<String>,
+    /// Weights by the names of tests, or of their classes or files; 1 by default.
+    #[serde(default)]
+    #[schema(value_type = BTreeMap<String, u32>)]
+    pub weights: BoundedMap<u32, 256>,
+}
+
 impl PartialSchema for CheckerRequest {
     fn schema() -> RefOr<Schema> {
-        let names = ["exact", "lines", "tokens", "floats"];
+        let names = ["exact", "lines", "tokens", "floats", "contains", "regex"];
         let name = ObjectBuilder::new()
             .schema_type(Type::String)
             .enum_values(Some(names));

@@ -90,7 +90,7 @@ impl Principal {
     /// exist.
     #[must_use]
     pub fn sees(&self, job: &Job) -> bool {
-        self.reaches(job.owner.as_deref().unwrap_or_default())
+        self.reaches(job.owner.as_deref().unwrap_or_default()) || self.reaches(job.owner_of_tests())
     }
 
     /// Returns the highest priority that the caller's jobs can have.

@@ -130,7 +130,16 @@ impl ExecutorWithFiles {
     /// Checks that the job's owner still has its files, and brings them to this node. An error comes
     /// with the field that refers to the file.
     async fn find(&self, task: &mut Task) -> Result<(), (String, Error)> {
-        let owner = task.spec.owner_name().unwrap_or_default().to_owned();
+        // A submission to a shared problem has no stored files of its own.
+        let sharer = task
+            .spec
+            .problem
+            .as_ref()
+            .and_then(|problem| problem.sharer());
+        let owner = sharer
+            .or(task.spec.owner_name())
+            .unwrap_or_default()
+            .to_owned();
         let is_run = task.spec.session.is_some();
         let mut found = std::collections::HashSet::new();
         for (field, stored) in task.spec.stored_files_mut() {

@@ -119,7 +119,7 @@ pub enum Command {
         /// Maximum number of jobs.
         limit: u32,
     },
-    /// Frees the slot of an attempt that has run, and whose output files are still being stored.
+    /// Frees the slot of an attempt whose output files are still being stored, or that waits for a person.
     Vacate {
         /// The job.
         job: JobId,
@@ -127,8 +127,8 @@ pub enum Command {
         attempt: u32,
         /// The node that has the result.
         node: NodeId,
-        /// Same as in `Defer`.
-        reason: String,
+        /// Same as in `Defer`, if it waits for the storage.
+        reason: Option<String>,
     },
     /// Cancels a job that has not finished.
     Cancel {

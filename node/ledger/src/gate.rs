@@ -17,7 +17,7 @@ use crate::environment::{Build, BuildState, Environment};
 use crate::job::{
     Calls, Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged,
     Outcome, Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup,
-    TestResult, Words,
+    TestResult, UnitTests, Words,
 };
 use crate::language::{Language, Pinned};
 use crate::owner::Owner;
@@ -86,9 +86,7 @@ unchanged_since! { ALWAYS:
 
 unchanged_since! { RULES_FILES:
     Commands { compile, run }
-    JobProblem { name, manifest, tests_only, own_limits }
     NewJob { id, of, manifest, limits }
-    ProblemContent { title, tests, manifest, files }
     Selection { owner, jobs, problems, languages, labels, verdicts, from_ms, until_ms }
     TestGroup { name, points, aggregation, require_pass, stop_on_failure, checker_args }
     Words { tolerance, ignore_case, same_space }
@@ -96,6 +94,7 @@ unchanged_since! { RULES_FILES:
 
 unchanged_since! { RULES_KEEPING:
     Calls { function, setup, tolerance, any_order, share_process }
+    UnitTests { files, hidden, framework, command, report, weights }
     Recorded { id, max_bytes }
     Checkpoint { version, base, run, image, segments, processes, inexact, stopped }
     InMachine { ordered, awaited_ms, from, rewinds, instant }
@@ -250,6 +249,31 @@ impl JobSpec {
     }
 }
 
+impl Gated for JobProblem {
+    fn rules(&self) -> u32 {
+        let Self {
+            name,
+            manifest: _,
+            tests_only: _,
+            own_limits: _,
+        } = self;
+        if_used(name.contains('/'), RULES_KEEPING).max(RULES_FILES)
+    }
+}
+
+impl Gated for ProblemContent {
+    fn rules(&self) -> u32 {
+        let Self {
+            title: _,
+            tests: _,
+            manifest: _,
+            files: _,
+            shared_with,
+        } = self;
+        if_used(!shared_with.is_empty(), RULES_KEEPING).max(RULES_FILES)
+    }
+}
+
 impl Gated for Content {
     fn rules(&self) -> u32 {
         match self {
@@ -307,6 +331,8 @@ impl Gated for Checker {
             Self::Words(words) => words.rules(),
             Self::Interactor(program) => program.rules().max(RULES_FILES),
             Self::Calls(calls) => calls.rules(),
+            Self::Contains | Self::Regex => RULES_KEEPING,
+            Self::UnitTests(tests) => tests.rules(),
         }
     }
 }

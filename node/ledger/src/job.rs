@@ -21,7 +21,7 @@ pub use self::cause::{Cause, Party, Reason};
 pub use self::groups::{Aggregation, Earned, GroupResult, GroupTree, Points, TestGroup};
 pub use self::judging::{
     Calls, Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase, TestResult,
-    Tolerance, Words,
+    Tolerance, UnitTests, Words,
 };
 pub use self::references::{
     IdempotencyKey, JobProblem, Judgement, Rejudge, RejudgingId, Replacement,

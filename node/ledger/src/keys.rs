@@ -44,6 +44,7 @@
 //! | `y` | 0 | [`FileTotals`] of all owners, with each file counted once |
 //! | `G` | file hash | time; files that are gone, whose content an object storage may still have |
 //! | `I` | – | random identity of the cluster |
+//! | `P` | other owner, 0, key of a problem | empty; problems that are shared with that owner |
 //! | `R` | rejudging | [`Rejudging`] |
 //! | `S` | rejudging, job | [`RejudgedJob`] |
 //! | `T` | session | [`Session`] |
@@ -649,6 +650,21 @@ pub fn session(id: Uuid) -> Vec<u8> {
 #[must_use]
 pub fn checkpoint(session: Uuid) -> Vec<u8> {
     key(b'W', &[session.as_bytes()])
+}
+
+/// Key of a problem that is shared with another owner.
+#[must_use]
+pub fn shared_problem(other: &str, owner: &str, name: &str) -> Vec<u8> {
+    [shared_problems(other).0, problem(owner, name)].concat()
+}
+
+/// Range of the problems that are shared with an owner. Each key is its start and the key of the problem.
+#[must_use]
+pub fn shared_problems(other: &str) -> Range {
+    (
+        key(b'P', &[other.as_bytes(), &[0]]),
+        key(b'P', &[other.as_bytes(), &[1]]),
+    )
 }
 
 /// Key of an environment.

@@ -98,7 +98,8 @@ pub use hash::StateHash;
 pub use job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree,
     Job, JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Party, Points,
-    Protocol, Reason, Score, Terminal, TestCase, TestGroup, TestResult, Tolerance, Verdict, Words,
+    Protocol, Reason, Score, Terminal, TestCase, TestGroup, TestResult, Tolerance, UnitTests,
+    Verdict, Words,
 };
 pub use language::{Definition, Language, LanguageEntry, Pinned};
 pub use node::{Admission, Node, NodeId};

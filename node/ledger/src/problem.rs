@@ -1,7 +1,7 @@
 //! Problems that submissions are judged by. The ledger has a record of each; what judging needs is
 //! in stored files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,9 @@ pub use crate::job::JobProblem;
 use crate::job::JobSpec;
 use crate::program::SourceFile;
 use crate::versions::RULES_KEEPING;
+
+/// Stands for all owners in [`ProblemContent::shared_with`].
+pub const EVERYBODY: &str = "*";
 
 /// A problem of one owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,9 +43,18 @@ pub struct ProblemContent {
     /// Files that the manifest refers to, sorted. They do not expire while the problem exists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<FileHash>,
+    /// Other owners who can submit to it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub shared_with: BTreeSet<String>,
 }
 
 impl ProblemContent {
+    /// Returns whether another owner can submit to the problem.
+    #[must_use]
+    pub fn is_shared_with(&self, owner: &str) -> bool {
+        self.shared_with.contains(owner) || self.shared_with.contains(EVERYBODY)
+    }
+
     /// Returns the manifest and the files that it refers to.
     pub fn all_files(&self) -> impl Iterator<Item = FileHash> {
         std::iter::once(self.manifest.hash).chain(self.files.iter().copied())
@@ -70,6 +82,9 @@ pub struct Manifest {
     /// True if an included `main` is started in place of the entrypoint.
     #[serde(default, skip_serializing_if = "is_false")]
     pub drivers: bool,
+    /// The task, as text for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub statement: Option<String>,
 }
 
 impl Manifest {

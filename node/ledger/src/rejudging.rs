@@ -48,13 +48,14 @@ impl Selection {
     /// rejudgings are not.
     #[must_use]
     pub fn has(&self, job: &Job) -> bool {
-        let problem = job.problem.as_ref();
         let counts = Judgement::that_counts(job);
         job.rejudge.is_none()
             && job.run.is_none()
-            && (self.owner.is_none() || self.owner == job.owner)
-            && (self.problems.is_empty()
-                || problem.is_some_and(|name| self.problems.contains(name)))
+            && self
+                .owner
+                .as_ref()
+                .is_none_or(|owner| owner == job.owner_of_tests())
+            && job.is_for(&self.problems)
             && counts.is_some_and(|counts| {
                 self.verdicts.is_empty() || self.verdicts.contains(&counts.verdict)
             })

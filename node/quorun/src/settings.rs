@@ -135,6 +135,11 @@ pub struct Settings {
     /// Applies to languages that define `preload`, with --executor docker.
     #[arg(long)]
     pub fresh_interpreters: bool,
+    /// Interactive jobs on this node that can wait for input without a slot
+    ///
+    /// Each keeps its sandbox, and counts once for every 512 MiB of its memory limit. With 0, no program runs beside the slots.
+    #[arg(long, value_name = "N", default_value_t = 32)]
+    pub max_prompts: u16,
     /// Number of live sessions on this node from which idle ones are parked [default: no limit]
     ///
     /// A parked session starts from its saved files and variables. 0 parks every session after its run.

@@ -272,7 +272,8 @@ impl Jobs {
         let ids = ids.to_vec();
         let only = only.map(ToOwned::to_owned);
         let records = ledger::read(&self.inner.consensus, move |view| {
-            let seen = |job: &Job| only.is_none() || job.owner == only;
+            let seen =
+                |job: &Job| only.is_none() || job.owner == only || job.sharer() == only.as_deref();
             ids.iter()
                 .map(|id| Ok((*id, view.job(*id)?.filter(seen))))
                 .collect()

@@ -69,10 +69,13 @@ impl Exporter {
             let counters = view.counters()?;
             let now = now.max(counters.time_ms);
             let overdue_ms = view.next_due()?.map_or(0, |at| now.saturating_sub(at));
-            let storing: usize = view.nodes()?.iter().map(|node| node.storing.len()).sum();
+            let mut storing = 0;
+            for job in view.nodes()?.into_iter().flat_map(|node| node.storing) {
+                storing += u64::from(view.job(job)?.is_some_and(|job| job.storage_wait.is_some()));
+            }
             Ok(LedgerFigures {
                 node: view.node(id)?,
-                waiting_for_storage: counters.deferred + storing as u64,
+                waiting_for_storage: counters.deferred + storing,
                 rules: counters.rules,
                 files: view.all_files()?,
                 callbacks_pending: view.due(None, u64::MAX, MAX_COUNTED)?.len() as u64,

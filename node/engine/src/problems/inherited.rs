@@ -32,6 +32,9 @@ impl Problems {
 
     /// Returns a problem for a job of the caller.
     pub(crate) async fn usable_by(&self, caller: &Principal, name: &str) -> Result<Problem, Error> {
+        if let Some((owner, name)) = name.split_once('/').filter(|(owner, _)| !owner.is_empty()) {
+            return self.of_owner(caller, owner, name).await;
+        }
         let owner = caller.owner_name();
         match self.get(owner, name).await {
             Err(Error::NoProblem(_)) if caller.inherits() => self.inherit(owner, name).await,

@@ -2,7 +2,10 @@
 //! test data are stored files.
 
 mod inherited;
+pub mod results;
+mod shared;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::BytesMut;
@@ -48,6 +51,7 @@ impl Problems {
         owner: &'a str,
         name: &'a str,
         title: Option<String>,
+        shared_with: BTreeSet<String>,
         manifest: &'a Manifest,
     ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
         Box::pin(async move {
@@ -61,6 +65,7 @@ impl Problems {
             files.sort_unstable();
             files.dedup();
             let content = ProblemContent {
+                shared_with,
                 title,
                 tests: u32::try_from(manifest.judging.tests.len()).unwrap_or(u32::MAX),
                 manifest: StoredContent { hash, size },
@@ -239,9 +244,10 @@ impl Problems {
             let manifest = self.manifest(content.manifest).await?;
             self.files.share_with(owner, content.files).await?;
             match self.get(owner, name).await {
-                Err(Error::NoProblem(_)) => {
-                    Ok(self.store(owner, name, content.title, &manifest).await?.0)
-                }
+                Err(Error::NoProblem(_)) => Ok(self
+                    .store(owner, name, content.title, BTreeSet::new(), &manifest)
+                    .await?
+                    .0),
                 // The owner has stored one while the files were copied.
                 own => own,
             }

@@ -132,10 +132,10 @@ fn submission(
     let Some(spec) = view.spec(job.id)?.filter(|spec| !spec.interactive) else {
         return Ok(None);
     };
-    let Some(own) = &spec.problem else {
+    let Some(name) = job.problem_name() else {
         return Ok(Some((spec, None)));
     };
     // The job's own version of a removed problem would undo all later corrections.
-    let problem = view.problem(job.owner.as_deref().unwrap_or_default(), &own.name)?;
+    let problem = view.problem(job.owner_of_tests(), name)?;
     Ok(problem.map(|problem| (spec, Some(problem))))
 }

@@ -271,6 +271,7 @@ pub(super) async fn process(
         images.runnable(),
     );
     let worker = Worker::new(worker::Parts {
+        max_prompts: 0,
         node: id,
         incarnation,
         consensus: consensus.clone(),

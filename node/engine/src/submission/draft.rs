@@ -3,7 +3,7 @@
 //! Errors name the parts of a draft by the fields of `POST /v1/jobs` and `PUT /v1/problems/{name}`.
 //! Other APIs translate these names into their own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorun_api::attach::Terminal;
@@ -168,6 +168,20 @@ pub struct DraftJudging {
     pub stop_on_failure: bool,
     /// Options of test cases that call a function or are assertions.
     pub calls: DraftCalls,
+    /// Test files, in place of all of the above.
+    pub unit_tests: Option<Box<DraftUnitTests>>,
+}
+
+/// Unit tests. See [`UnitTests`](quorun_ledger::UnitTests).
+#[derive(Clone, Debug, Default)]
+#[expect(missing_docs, reason = "the fields are those of `UnitTests`")]
+pub struct DraftUnitTests {
+    pub files: Vec<DraftFile>,
+    pub hidden_files: Vec<DraftFile>,
+    pub framework: Option<String>,
+    pub command: Vec<String>,
+    pub report: Option<String>,
+    pub weights: BTreeMap<String, u32>,
 }
 
 /// Options of test cases that call a function or are assertions.
@@ -259,6 +273,10 @@ pub struct DraftJudge {
 pub struct ProblemDraft {
     /// Title for people.
     pub title: Option<String>,
+    /// The task, as text.
+    pub statement: Option<String>,
+    /// Other owners who can submit to it.
+    pub shared_with: BTreeSet<String>,
     /// Test cases, and how they are judged.
     pub judging: DraftJudging,
     /// Limits of submissions.

@@ -46,7 +46,21 @@ impl Rules<'_> {
         }
         let retention_ms = self.retention_ms(draft.retention_s, draft.callback.is_some())?;
         let runs = draft.judging.tests.as_ref().map_or(1, Vec::len);
-        let mut limits = self.limits(&draft.limits, &language.limits, runs)?;
+        let has_unit_tests = draft.judging.unit_tests.is_some()
+            || named
+                .iter()
+                .any(|(_, manifest)| manifest.judging.checker.unit_tests().is_some());
+        if has_unit_tests && (commands.is_some() || draft.interactive) {
+            return Err(Invalid::new(
+                "unit_tests",
+                "unit_tests cannot be combined with commands or interactive",
+            ));
+        }
+        let mut limits = self.limits(
+            &draft.limits,
+            &self.default_limits(language, has_unit_tests),
+            runs,
+        )?;
         let Judging {
             tests,
             checker,
@@ -72,6 +86,11 @@ impl Rules<'_> {
         self.check_wall(cases, judged_by, &limits, repeats)?;
         if let Some(calls) = judged_by.calls() {
             check_calls(calls, language, commands.is_some())?;
+        }
+        if let Some(tests) = judged_by.unit_tests() {
+            quorun_executor::check_framework(language, tests).map_err(|detail| {
+                Invalid::new("language", detail).with_value(language.name.as_str())
+            })?;
         }
         let requires = self.requirements(&draft.requires, language, judged_by)?;
         let network = self.network(&draft.network, language, is_problem)?;

@@ -35,6 +35,12 @@ impl Rules<'_> {
         outputs: &[String],
         limits: &Limits,
     ) -> Result<Judging, Invalid> {
+        if asked.unit_tests.is_some() && (asked.tests.is_some() || !outputs.is_empty()) {
+            return Err(Invalid::new(
+                "unit_tests",
+                "unit_tests cannot be combined with tests or outputs",
+            ));
+        }
         let Some(mut tests) = asked.tests else {
             let fields = [
                 ("checker", asked.checker.is_some()),
@@ -54,7 +60,17 @@ impl Rules<'_> {
                 ));
             }
             check_outputs(outputs)?;
-            return Ok(Judging::default());
+            let unit_tests = asked
+                .unit_tests
+                .map(|own| self.unit_tests(*own))
+                .transpose()?;
+            let checker = unit_tests
+                .map(|own| Checker::UnitTests(Box::new(own)))
+                .unwrap_or_default();
+            return Ok(Judging {
+                checker,
+                ..Judging::default()
+            });
         };
         if !outputs.is_empty() {
             return Err(Invalid::new(
@@ -136,6 +152,15 @@ impl Rules<'_> {
             if let (Some(cpu_ms), None) = (case.cpu_ms, case.wall_ms) {
                 let wall_ms = self.wall_for(cpu_ms, limits, runs);
                 case.wall_ms = Some(wall_ms).filter(|wall_ms| *wall_ms > limits.wall_ms);
+            }
+            if let (Checker::Regex, Some(expected)) = (checker, &case.expected)
+                && let Err(reason) = quorun_text::pattern::matches(b"", expected.inline())
+            {
+                let field = format!("tests[{n}].expected");
+                return Err(Invalid::new(
+                    &field,
+                    format!("{field} is not a valid regular expression: {reason}"),
+                ));
             }
             held += inline_size(&case);
             if held > self.ceilings.tests_bytes {

@@ -75,10 +75,11 @@ pub mod sample;
 mod service;
 mod source_files;
 mod spill;
+mod unit_tests;
 
 pub use draft::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
-    ProblemDraft,
+    DraftUnitTests, ProblemDraft,
 };
 pub use error::{Error, Invalid, InvalidKind};
 pub use interactive::{MAX_TERMINAL_SIZE, terminal_size};

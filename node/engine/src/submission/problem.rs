@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quorun_api::problems::DEFAULT_INCLUDED;
+use quorun_api::problems::{DEFAULT_INCLUDED, MAX_STATEMENT};
 use quorun_api::submission::LimitsRequest;
 use quorun_ledger::{JobProblem, JobSpec, Limits, Manifest, ProblemLimits};
 
@@ -22,6 +22,8 @@ const ANSWERS: &str = "text";
 const MAX_FACTOR: f64 = 100.0;
 /// Maximum length of a title, in bytes.
 const MAX_TITLE: usize = 256;
+/// Maximum length of the name of an owner, in bytes.
+const MAX_OWNER: usize = 64;
 
 impl Rules<'_> {
     /// Validates a problem. The sizes of stored files are not known yet.
@@ -35,6 +37,30 @@ impl Rules<'_> {
             let detail =
                 format!("title should have 1 to {MAX_TITLE} bytes and no control characters");
             return Err(not_printable("title", detail, title, MAX_TITLE));
+        }
+        if draft
+            .statement
+            .as_ref()
+            .is_some_and(|text| text.len() > MAX_STATEMENT)
+        {
+            return Err(Invalid::too_large("statement", MAX_STATEMENT as u64));
+        }
+        let is_name = |name: &str| {
+            (1..=MAX_OWNER).contains(&name.len())
+                && name
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+        };
+        if let Some(wrong) = draft
+            .shared_with
+            .iter()
+            .find(|name| *name != "*" && !is_name(name))
+        {
+            return Err(Invalid::no_such(
+                "shared_with",
+                wrong,
+                "the owner of a token, or *",
+            ));
         }
         let ceilings = &self.ceilings.limits;
         let runs = draft.judging.tests.as_ref().map_or(0, Vec::len);
@@ -107,6 +133,7 @@ impl Rules<'_> {
                 .map(|language| name(language))
                 .collect(),
             answers: draft.answers,
+            statement: draft.statement.map(quorun_text::unix),
         })
     }
 
@@ -132,6 +159,7 @@ impl Rules<'_> {
         let of_calls = draft.judging.calls.any_field();
         for (other, there) in [
             ("tests", draft.judging.tests.is_some()),
+            ("unit_tests", draft.judging.unit_tests.is_some()),
             ("checker", draft.judging.checker.is_some()),
             ("interactor", draft.judging.interactor.is_some()),
             ("groups", draft.judging.groups.is_some()),
@@ -154,6 +182,34 @@ impl Rules<'_> {
             return Err(Invalid::of_kind(kind, field, detail));
         };
         let own_limits = draft.limits != LimitsRequest::default();
+        for (other, there) in [
+            ("test_set", field == "test_set"),
+            ("limits", own_limits),
+            ("args", !draft.args.is_empty()),
+            ("compile_args", !draft.compile_args.is_empty()),
+            ("env", !draft.env.is_empty()),
+        ] {
+            if there && name.contains('/') {
+                return Err(Invalid::new(
+                    other,
+                    format!(
+                        "{other}: all submissions to a shared problem run as its owner has set it"
+                    ),
+                ));
+            }
+        }
+        // Their owner could remove them before a rejudging.
+        if name.contains('/')
+            && draft
+                .files
+                .iter()
+                .any(|file| matches!(file.data, Data::Stored(_)))
+        {
+            return Err(Invalid::new(
+                "files",
+                "files: a submission to a shared problem cannot have stored files, and so must fit --max-source-kb",
+            ));
+        }
         if field == "problem" {
             self.apply(draft, manifest)?;
         }
@@ -172,7 +228,9 @@ impl Rules<'_> {
         let language = self.language(language).ok()?;
         let mut limits = LimitsRequest::default();
         self.add_limits(&mut limits, &manifest.limits, &language.name);
-        let mut own = self.limits(&limits, &language.limits, 1).ok()?;
+        let defaults =
+            self.default_limits(language, manifest.judging.checker.unit_tests().is_some());
+        let mut own = self.limits(&limits, &defaults, 1).ok()?;
         if limits.wall_ms.is_none() {
             let judging = &manifest.judging;
             self.fit_wall(&judging.tests, &judging.checker, &mut own, judging.passes);

@@ -302,14 +302,24 @@ impl Submissions {
         mut draft: ProblemDraft,
     ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
         Box::pin(async move {
-            let title = draft.title.clone();
+            let (title, shared_with) = (draft.title.clone(), draft.shared_with.clone());
+            if !shared_with.is_empty() && caller.owner().is_none() {
+                return Err(Invalid::new("shared_with", "shared_with needs a cluster with tokens; without them, all clients have all problems").into());
+            }
             // Clients send an empty title for none.
             draft.title.take_if(|title| title.is_empty());
             let mut manifest = self.rules().problem(draft)?;
             // An older node could not read the manifest.
             let is_known = ledger::has_rules(
                 &self.inner.consensus,
-                manifest.judging.needed_rules().max(RULES_FILES),
+                manifest
+                    .judging
+                    .needed_rules()
+                    .max(if shared_with.is_empty() {
+                        RULES_FILES
+                    } else {
+                        RULES_KEEPING
+                    }),
             );
             if !is_known.await.map_err(jobs::Error::from)? {
                 return Err(jobs::Error::OlderNodes.into());
@@ -319,7 +329,7 @@ impl Submissions {
             self.find_files(caller, manifest.stored_files_mut()).await?;
             let problems = &self.inner.problems;
             Ok(problems
-                .store(caller.owner_name(), name, title, &manifest)
+                .store(caller.owner_name(), name, title, shared_with, &manifest)
                 .await?)
         })
     }

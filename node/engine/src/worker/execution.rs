@@ -156,6 +156,7 @@ impl Inner {
         } else {
             self.metrics.start.since(assigned);
         }
+        let (printed, memory_kb) = (output.clone(), task.spec.limits.memory_kb);
         let streams = JobStreams {
             output,
             interaction,
@@ -170,6 +171,7 @@ impl Inner {
         let result = tokio::select! {
             result = self.executor.execute(task, streams, cancel) => result,
             never = abandoned => match never {},
+            never = self.vacate_at_prompt((job, attempt), &printed, memory_kb), if is_interactive => match never {},
         };
         drop(input);
         match result {

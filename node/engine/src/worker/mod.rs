@@ -10,6 +10,7 @@
 
 mod audit;
 mod execution;
+mod prompts;
 mod storing;
 
 use std::collections::HashMap;
@@ -116,6 +117,8 @@ struct Inner {
     /// Running attempts: the attempt's number and the token that cancels it, by job.
     running: Mutex<HashMap<JobId, (u32, CancellationToken)>>,
     waiting_results: WaitingResults,
+    /// Places for interactive jobs without a slot.
+    prompts: tokio::sync::Semaphore,
     tasks: TaskTracker,
     /// Set while the node shuts down. Cancelled attempts are then released instead of reported.
     handing_back: AtomicBool,
@@ -172,6 +175,8 @@ impl Drop for Entry<'_> {
 
 /// Parts of the node that a [`Worker`] uses.
 pub struct Parts {
+    /// Number of interactive jobs that can wait for input without a slot.
+    pub max_prompts: u16,
     /// Id of this node.
     pub node: NodeId,
     /// Incarnation of this process.
@@ -212,6 +217,7 @@ impl Worker {
                 metrics: parts.metrics,
                 running: Mutex::default(),
                 waiting_results: WaitingResults::default(),
+                prompts: tokio::sync::Semaphore::new(parts.max_prompts.into()),
                 tasks: TaskTracker::new(),
                 handing_back: AtomicBool::new(false),
             }),

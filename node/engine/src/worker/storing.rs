@@ -125,7 +125,7 @@ impl Inner {
             job,
             attempt,
             node: self.node,
-            reason: "it has not confirmed the output files of the job yet".to_owned(),
+            reason: Some("it has not confirmed the output files of the job yet".to_owned()),
         };
         self.report(vacate).await;
         std::future::pending().await

@@ -125,7 +125,7 @@ impl Table {
     /// # Errors
     /// Returns an error if the file is invalid. The error never contains the text of a secret.
     pub fn parse(text: &str, former: &Self) -> anyhow::Result<Self> {
-        let file: File = toml::from_str(text).map_err(|error| without_source(&error))?;
+        let file: File = toml::from_str(text).map_err(|error| without_source(&error, text))?;
         ensure!(
             !file.token.is_empty(),
             "there is no [[token]] in it; `quorun token new` makes one"
@@ -180,9 +180,16 @@ impl Table {
 
 /// Describes a parse error without the line it occurred in. That line may contain a misplaced
 /// token.
-fn without_source(error: &toml::de::Error) -> anyhow::Error {
+fn without_source(error: &toml::de::Error, text: &str) -> anyhow::Error {
     let place = error.span().map_or(String::new(), |span| {
-        format!(" (at byte {} of the file)", span.start)
+        format!(
+            " (line {})",
+            text.bytes()
+                .take(span.start)
+                .filter(|byte| *byte == b'\n')
+                .count()
+                + 1
+        )
     });
     let message = error.message().split('`').next().unwrap_or_default();
     let named = match error.message().strip_prefix("unknown field `") {
@@ -191,6 +198,9 @@ fn without_source(error: &toml::de::Error) -> anyhow::Error {
             rest.split('`').next().unwrap_or_default()
         ),
         None if error.message().starts_with("missing field `") => error.message().to_owned(),
+        None if message.starts_with("unknown variant") => {
+            "role should be read, submit or admin, and max_priority high, normal or low".to_owned()
+        }
         None => message.trim_end().to_owned(),
     };
     anyhow::anyhow!("{named}{place}")
@@ -419,7 +429,7 @@ mod tests {
             (entry("a", &hash, "queue_percent = 101"), "1 to 100"),
             (
                 entry("a", &hash, "max_priority = \"oops\""),
-                "unknown variant",
+                "role should be read, submit or admin, and max_priority",
             ),
             (
                 entry("a", &hash, "tokn = \"quorun_oops\""),
@@ -430,7 +440,7 @@ mod tests {
             ("quorun_oops".to_owned(), "at byte"),
             (
                 "[[token]]\nrole = \"quorun_oops\"\n".to_owned(),
-                "unknown variant",
+                "role should be read, submit or admin, and max_priority",
             ),
         ] {
             let error = format!("{:#}", parse(&text).unwrap_err());

@@ -80,7 +80,7 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         Some(route) if route.starts_with("/v1/environments") && reads => Role::Read,
         Some("/v1/environments/{name}") => Role::Submit,
         // The handlers look only for problems that the caller reaches.
-        Some("/v1/problems" | "/v1/problems/{name}") if reads => Role::Read,
+        Some("/v1/problems" | "/v1/problems/{name}" | "/v1/results") if reads => Role::Read,
         Some("/v1/problems/{name}") => Role::Submit,
         // The handlers look only for rejudgings and jobs of the caller's owner.
         Some("/v1/rejudgings" | "/v1/rejudgings/{id}" | "/v1/rejudgings/{id}/jobs") if reads => {

@@ -183,11 +183,7 @@ fn timings(job: &ledger::Job, output: &Output) -> Timings {
     let compile_us = output.compile.as_ref().map(|compile| compile.wall_us);
     let run_us = job.outcome.as_ref().map(|outcome| {
         let cases = output.tests.iter().map(|test| test.outcome.wall_us);
-        if output.tests.is_empty() {
-            outcome.wall_us
-        } else {
-            cases.sum()
-        }
+        cases.sum::<u64>().max(outcome.wall_us)
     });
     let attempt = output.attempt_us.map(us_to_ms);
     let overhead_us = output.attempt_us.map(|attempt| {

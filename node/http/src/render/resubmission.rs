@@ -5,7 +5,7 @@ use quorun_api::bounded::{BoundedMap, BoundedVec};
 use quorun_api::judging::{GroupRequest, InteractorRequest};
 use quorun_api::submission::{
     CheckerObject, CheckerRequest, CommandsRequest, FileRequest, FilesRequest, JobRequest,
-    LimitsRequest, TestLimitsRequest, TestRequest,
+    LimitsRequest, TestLimitsRequest, TestRequest, UnitTestsRequest,
 };
 use quorun_ledger::{
     Aggregation, Checker, CheckerProgram, Content, JobSpec, Limits, Points, Protocol, SourceFile,
@@ -52,6 +52,19 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             &mut request.problem
         };
         *field = Some(problem.name.clone());
+        if problem.sharer().is_some() {
+            request.limits = LimitsRequest::default();
+        }
+    } else if let Some(tests) = spec.checker.unit_tests() {
+        let (visible, hidden) = tests.by_visibility();
+        request.unit_tests = Some(Box::new(UnitTestsRequest {
+            files: files(visible),
+            hidden_files: files(hidden),
+            framework: tests.framework.clone(),
+            command: BoundedVec(tests.command.clone()),
+            report: tests.report.clone(),
+            weights: BoundedMap(tests.weights.clone()),
+        }));
     } else if spec.tests.is_empty() {
         (request.stdin, request.stdin_base64, request.stdin_sha256) = text(&spec.stdin);
     } else {
@@ -169,7 +182,9 @@ fn interactor(program: &CheckerProgram) -> InteractorRequest {
 
 fn checker(checker: &Checker) -> Option<CheckerRequest> {
     let object = match checker {
-        Checker::Calls(_) => return None,
+        Checker::Calls(_) | Checker::UnitTests(_) => return None,
+        Checker::Contains => return Some(CheckerRequest::Name("contains".to_owned())),
+        Checker::Regex => return Some(CheckerRequest::Name("regex".to_owned())),
         Checker::Lines => return Some(CheckerRequest::Name("lines".to_owned())),
         Checker::Exact => return Some(CheckerRequest::Name("exact".to_owned())),
         Checker::Tokens => return Some(CheckerRequest::Name("tokens".to_owned())),

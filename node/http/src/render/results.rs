@@ -18,6 +18,8 @@ pub struct ViewOptions {
     pub encoding: Encoding,
     /// Submitted test cases, if the client requested them.
     pub cases: Option<Vec<TestCase>>,
+    /// True if the client requested them, and may see the hidden ones.
+    pub reveals: bool,
     /// Files of the program, name of the file that is run, and the language's name for a single
     /// source file, if the client requested the program.
     pub program: Option<(Vec<SourceFile>, String, Option<String>)>,
@@ -79,7 +81,7 @@ pub fn tests(
     show: &ViewOptions,
 ) -> Vec<TestResult> {
     let group = |index: Option<u32>| Some(groups.get(index? as usize)?.name.clone());
-    let Some(cases) = &show.cases else {
+    let Some(cases) = show.cases.as_ref().filter(|cases| !cases.is_empty()) else {
         let not_run = not_run.iter().map(|(name, hidden)| TestResult {
             hidden: *hidden,
             name: name.clone(),
@@ -100,6 +102,12 @@ pub fn tests(
                 ..TestResult::default()
             },
         };
+        if case.hidden && !show.reveals {
+            return TestResult {
+                group: group(case.group),
+                ..ran
+            };
+        }
         let (stdin, stdin_base64, stdin_sha256) = text_fields(&case.stdin, show.encoding);
         let (expected, expected_base64, expected_sha256) = match &case.expected {
             Some(expected) => {
@@ -175,7 +183,7 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
             ..TestResult::default()
         };
     }
-    let secret = result.hidden && show.cases.is_none();
+    let secret = result.hidden && !show.reveals;
     let outcome = &result.outcome;
     let mut shown = TestResult {
         cause: cause(outcome),

@@ -1,5 +1,7 @@
 //! Test cases, checkers, and the results of judging.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -189,6 +191,52 @@ pub enum Checker {
     Interactor(Box<CheckerProgram>),
     /// Calls a function of the program or runs assertions, and ignores the output.
     Calls(Box<Calls>),
+    /// Looks for the expected text in the output.
+    Contains,
+    /// Looks for a match of the expected text, which is a regular expression.
+    Regex,
+    /// Runs test files, whose report takes the place of test cases.
+    UnitTests(Box<UnitTests>),
+}
+
+/// Test files, and how they run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UnitTests {
+    /// The files. The hidden ones come last.
+    pub files: Vec<SourceFile>,
+    /// Number of the hidden files.
+    pub hidden: usize,
+    /// Name of the framework, unless it is that of the language.
+    pub framework: Option<String>,
+    /// Command that takes the place of a framework.
+    pub command: Vec<String>,
+    /// Pattern of the files to which that command writes its report, unless it prints it.
+    pub report: Option<String>,
+    /// Weights of tests, by parts of their names.
+    pub weights: BTreeMap<String, u32>,
+}
+
+impl UnitTests {
+    /// Returns the visible files and the hidden ones.
+    #[must_use]
+    pub fn by_visibility(&self) -> (&[SourceFile], &[SourceFile]) {
+        self.files
+            .split_at(self.files.len().saturating_sub(self.hidden))
+    }
+
+    fn payload_size(&self) -> usize {
+        let words = self
+            .command
+            .iter()
+            .chain(self.weights.keys())
+            .map(String::len);
+        self.files
+            .iter()
+            .map(|file| file.name.len() + file.content.inline().len())
+            .chain(words)
+            .sum()
+    }
 }
 
 /// Options of test cases that call a function or are assertions. The `stdin` of such a case has the
@@ -232,15 +280,20 @@ pub(crate) fn is_lines(checker: &Checker) -> bool {
 }
 
 impl Checker {
-    /// Returns the files of the checker, if it is a program.
+    /// Returns the files of a program or of unit tests.
     #[must_use]
     pub fn files(&self) -> &[SourceFile] {
-        self.program().map_or(&[], |program| &program.files)
+        match self {
+            Self::Program(program) | Self::Interactor(program) => &program.files,
+            Self::UnitTests(tests) => &tests.files,
+            _ => &[],
+        }
     }
 
     pub(crate) fn files_mut(&mut self) -> &mut [SourceFile] {
         match self {
             Self::Program(program) | Self::Interactor(program) => &mut program.files,
+            Self::UnitTests(tests) => &mut tests.files,
             _ => &mut [],
         }
     }
@@ -250,6 +303,15 @@ impl Checker {
     pub fn program(&self) -> Option<&CheckerProgram> {
         match self {
             Self::Program(program) | Self::Interactor(program) => Some(program),
+            _ => None,
+        }
+    }
+
+    /// Returns the unit tests, if there are any.
+    #[must_use]
+    pub fn unit_tests(&self) -> Option<&UnitTests> {
+        match self {
+            Self::UnitTests(tests) => Some(tests),
             _ => None,
         }
     }
@@ -275,6 +337,7 @@ impl Checker {
                 files + program.args.iter().map(String::len).sum::<usize>()
             })
             .chain(self.calls().map(|calls| calls.setup.len()))
+            .chain(self.unit_tests().map(UnitTests::payload_size))
             .sum()
     }
 }

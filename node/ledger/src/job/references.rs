@@ -1,5 +1,7 @@
 //! References of a job to its request, its problem and its rejudging.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -19,7 +21,7 @@ pub struct IdempotencyKey {
 /// Reference of a job to the problem that it is judged by.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobProblem {
-    /// Name of the problem.
+    /// Name of the problem, or `OWNER/NAME` for a shared one.
     pub name: String,
     /// Manifest of the version that the job is judged by.
     pub manifest: StoredContent,
@@ -29,6 +31,46 @@ pub struct JobProblem {
     /// True if the submission has set limits of its own, in place of the problem's.
     #[serde(default, skip_serializing_if = "is_false")]
     pub own_limits: bool,
+}
+
+impl JobProblem {
+    /// Returns the owner of a shared problem.
+    #[must_use]
+    pub fn sharer(&self) -> Option<&str> {
+        Some(self.name.split_once('/')?.0)
+    }
+}
+
+impl Job {
+    /// Returns the owner of the shared problem that the job is judged by. That owner sees the job too.
+    #[must_use]
+    pub fn sharer(&self) -> Option<&str> {
+        Some(self.problem.as_ref()?.split_once('/')?.0)
+    }
+
+    /// Returns the owner of the job's test cases, who alone can see the hidden ones and rejudge it.
+    #[must_use]
+    pub fn owner_of_tests(&self) -> &str {
+        self.sharer().or(self.owner.as_deref()).unwrap_or_default()
+    }
+
+    /// Returns the name of the job's problem without its owner.
+    #[must_use]
+    pub fn problem_name(&self) -> Option<&str> {
+        self.problem.as_ref()?.rsplit('/').next()
+    }
+
+    /// Returns whether a filter by these problems has the job. An empty one has all jobs.
+    #[must_use]
+    pub fn is_for(&self, problems: &BTreeSet<String>) -> bool {
+        problems.is_empty()
+            || self
+                .problem
+                .as_deref()
+                .into_iter()
+                .chain(self.problem_name())
+                .any(|name| problems.contains(name))
+    }
 }
 
 /// Permanent ID of a rejudging: a UUID that the node generates that is asked for it.

@@ -200,8 +200,12 @@ impl JobSpec {
         for (n, file) in self.files.iter_mut().enumerate() {
             contents.push((format!("files[{n}].sha256"), &mut file.content));
         }
+        let field = self
+            .checker
+            .unit_tests()
+            .map_or("checker", |_| "unit_tests");
         for (n, file) in self.checker.files_mut().iter_mut().enumerate() {
-            contents.push((format!("checker.files[{n}].sha256"), &mut file.content));
+            contents.push((format!("{field}.files[{n}].sha256"), &mut file.content));
         }
         let stored = |(field, content): (String, _)| Some((field, Content::stored_mut(content)?));
         contents.into_iter().filter_map(stored).collect()

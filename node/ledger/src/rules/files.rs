@@ -32,7 +32,7 @@ pub(super) fn hold_for_job<S: Store>(
     for stored in spec.stored_files() {
         tx.put(keys::file_user(stored.hash, owner, job.id), &())?;
     }
-    Ok(())
+    shared_manifest(job, spec).map_or(Ok(()), |key| tx.put(key, &()))
 }
 
 /// Releases the files of a job that has finished. A run holds them and its own output files until it
@@ -64,6 +64,9 @@ pub(super) fn release_for_job<S: Store>(
         .collect();
     for hash in files {
         tx.remove(keys::file_user(hash, owner, job.id))?;
+    }
+    if let Some(key) = spec.as_ref().and_then(|spec| shared_manifest(job, spec)) {
+        tx.remove(key)?;
     }
     if let Some(spec) = spec.filter(|_| is_indexed(tx, job)) {
         for hash in own_files(&spec) {
@@ -418,4 +421,13 @@ fn count<S: Store>(
         return tx.remove(key);
     }
     tx.put(key, &totals)
+}
+
+/// Returns the key by which a job holds the manifest of a shared problem, and so its files.
+fn shared_manifest(job: &Job, spec: &JobSpec) -> Option<Vec<u8>> {
+    Some(keys::file_user(
+        spec.problem.as_ref()?.manifest.hash,
+        job.sharer()?,
+        job.id,
+    ))
 }

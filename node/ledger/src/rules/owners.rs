@@ -99,12 +99,10 @@ pub(super) fn finished<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(
     })
 }
 
-/// Removes a job from the index of its owner.
+/// Removes a job from the indexes of its owner and of its problem's.
 pub(super) fn expired<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
-    match &job.owner {
-        Some(owner) => tx.remove(keys::owned(owner, job.id)),
-        None => Ok(()),
-    }
+    let mut owners = job.owner.as_deref().into_iter().chain(job.sharer());
+    owners.try_for_each(|owner| tx.remove(keys::owned(owner, job.id)))
 }
 
 /// Changes the load of an owner. Has no effect without an owner.

@@ -47,6 +47,10 @@ pub(super) fn store<S: Store>(
     }
     if let Some(old) = &old {
         files::release_for_problem(tx, owner, name, &old.content, &new)?;
+        unshare(tx, owner, name, &old.content)?;
+    }
+    for other in &content.shared_with {
+        tx.put(keys::shared_problem(other, owner, name), &())?;
     }
     let now = tx.counters.time_ms;
     let version = old.as_ref().map_or(0, |old| old.version) + 1;
@@ -70,10 +74,22 @@ pub(super) fn remove<S: Store>(
         return Ok(Reply::Rejected(Rejection::UnknownProblem));
     };
     files::release_for_problem(tx, owner, name, &old.content, &BTreeSet::new())?;
+    unshare(tx, owner, name, &old.content)?;
     tx.remove(keys::problem(owner, name))?;
     match tx.view().problems_of(owner)? {
         0 | 1 => tx.remove(keys::problem_count(owner))?,
         count => tx.put(keys::problem_count(owner), &(count - 1))?,
     }
     Ok(Reply::ProblemRemoved)
+}
+
+fn unshare<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    name: &str,
+    old: &ProblemContent,
+) -> Result<(), StoreError> {
+    old.shared_with
+        .iter()
+        .try_for_each(|other| tx.remove(keys::shared_problem(other, owner, name)))
 }

@@ -6,6 +6,7 @@ use crate::event::Event;
 use crate::job::{Job, JobId, JobState, Verdict};
 use crate::keys;
 use crate::language::Pinned;
+use crate::owner::Owner;
 use crate::priority::Priority;
 use crate::rejudging::{
     Judgement, NewJob, Phase, Rejudge, RejudgedJob, Rejudging, RejudgingId, Replacement, Selection,
@@ -138,6 +139,14 @@ fn add_job<S: Store>(
     spec.labels = Vec::new();
     spec.callback = None;
     spec.trace = None;
+    // Otherwise the submitter could cancel it, and keep the old result.
+    if let Some(name) = old.as_ref().and_then(Job::sharer) {
+        spec.owner = Some(Owner {
+            name: name.to_owned(),
+            max_jobs: None,
+            queue_percent: None,
+        });
+    }
     let job = new.of;
     spec.rejudge = Some(Rejudge { rejudging, job });
     if tx.counters.rules >= RULES_KEEPING {

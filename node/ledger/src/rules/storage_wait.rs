@@ -54,7 +54,7 @@ pub(super) fn vacate<S: Store>(
     id: JobId,
     attempt: u32,
     node: NodeId,
-    reason: String,
+    reason: Option<String>,
 ) -> Result<Reply, StoreError> {
     // The command can arrive after the result, which is not a fenced report.
     if tx.view().attempt(node, id)? != Some(attempt) {
@@ -69,7 +69,7 @@ pub(super) fn vacate<S: Store>(
     if let Some(mut job) = tx.view().job(id)?
         && job.state == JobState::Running
     {
-        job.storage_wait = Some(reason);
+        job.storage_wait = reason;
         tx.put(keys::job(id), &job)?;
     }
     Ok(Reply::Completed(Completion::Committed))

@@ -255,6 +255,9 @@ fn accept<S: Store>(
     if let Some(session) = spec.session.as_ref() {
         runs::accepted(tx, &mut job, session)?;
     }
+    if let Some(sharer) = job.sharer() {
+        tx.put(keys::owned(sharer, id), &())?;
+    }
     files::hold_for_job(tx, &job, spec)?;
     jobs::enqueue_back(tx, job)
 }

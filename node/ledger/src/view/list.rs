@@ -15,8 +15,8 @@ use crate::store::{Store, StoreError};
 /// Filter for a list of jobs. Fields without a value match all jobs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobFilter {
-    /// Only jobs of this owner. An index finds them, so the cost does not depend on the jobs of
-    /// other owners.
+    /// Only jobs of this owner, and submissions to the problems that it shares. An index finds them, so the
+    /// cost does not depend on other jobs.
     #[serde(default)]
     pub owner: Option<String>,
     /// Only jobs in one of these states.
@@ -46,6 +46,12 @@ pub struct JobFilter {
     /// Lists the oldest jobs first instead of the newest.
     #[serde(default)]
     pub oldest_first: bool,
+    /// Only jobs that one of these owners has submitted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub submitters: BTreeSet<String>,
+    /// Only submissions to one of these problems.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub problems: BTreeSet<String>,
 }
 
 impl JobFilter {
@@ -55,6 +61,8 @@ impl JobFilter {
         }
         let verdict = job.outcome.as_ref().map(|outcome| outcome.verdict);
         one_of(&self.states, Some(&job.state))
+            && one_of(&self.submitters, job.owner.as_ref())
+            && job.is_for(&self.problems)
             && one_of(&self.languages, Some(&job.language))
             && self.labels.iter().all(|label| job.labels.contains(label))
             && one_of(&self.verdicts, verdict.as_ref())

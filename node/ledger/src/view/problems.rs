@@ -1,8 +1,10 @@
 //! Queries on problems.
 
-use super::{View, decode, malformed};
+use std::collections::BTreeSet;
+
+use super::{View, malformed};
 use crate::keys;
-use crate::problem::Problem;
+use crate::problem::{EVERYBODY, Problem};
 use crate::store::{Store, StoreError};
 
 /// A problem of a list.
@@ -43,8 +45,8 @@ impl<S: Store> View<S> {
         Ok(self.read(&keys::problem_count(owner))?.unwrap_or_default())
     }
 
-    /// Lists the problems of an owner, or of all owners. Starts behind the position `behind` of an
-    /// earlier page.
+    /// Lists the problems of an owner with those that are shared with it, or those of all owners. Starts
+    /// behind the position `behind` of an earlier page.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read.
@@ -57,22 +59,35 @@ impl<S: Store> View<S> {
         let (first, to) = keys::problems(owner);
         // The position comes from a client. It must not lead out of the list.
         let from = behind.map(|position| keys::behind_problem(&position));
-        let range = (from.map_or(first.clone(), |from| from.max(first)), to);
-        let mut page = ProblemPage::default();
-        for pair in self.pairs(range) {
-            let (key, value) = pair?;
-            let (owner, name) = keys::parts_of_problem(&key).ok_or_else(|| malformed(&key))?;
-            if name.is_empty() {
-                // The number of the owner's problems.
-                continue;
+        let from = from.unwrap_or_default();
+        let shared = owner
+            .into_iter()
+            .flat_map(|owner| [owner, EVERYBODY])
+            .map(keys::shared_problems);
+        let shared = shared.map(|(start, end)| (start.len(), ([&start[..], &from].concat(), end)));
+        let mut found = BTreeSet::new();
+        for (prefix, range) in shared.chain([(0, (from.clone().max(first), to))]) {
+            // Each problem can come after the number of its owner's problems.
+            for pair in self
+                .pairs(range)
+                .take(limit.saturating_add(1).saturating_mul(2))
+            {
+                found.insert(pair?.0[prefix..].to_vec());
             }
+        }
+        let mut page = ProblemPage::default();
+        for key in found {
+            let (owner, name) = keys::parts_of_problem(&key).ok_or_else(|| malformed(&key))?;
+            let Some(problem) = self.problem(owner, name)? else {
+                continue;
+            };
             if page.problems.len() == limit {
                 return Ok(page);
             }
             page.problems.push(ListedProblem {
                 owner: owner.to_owned(),
                 name: name.to_owned(),
-                problem: decode(&key, &value)?,
+                problem,
             });
             page.next = Some(key[1..].to_vec());
         }

@@ -10,6 +10,7 @@ use crate::common::file;
 
 fn content() -> ProblemContent {
     ProblemContent {
+        shared_with: [].into(),
         title: Some("Sum".to_owned()),
         tests: 2,
         manifest: StoredContent {

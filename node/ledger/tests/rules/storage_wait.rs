@@ -27,7 +27,7 @@ fn vacate(n: u8) -> Command {
         job: id(n),
         attempt: 1,
         node: 1,
-        reason: "slow".to_owned(),
+        reason: Some("slow".to_owned()),
     }
 }
 

@@ -78,6 +78,7 @@ impl Services {
         let executor = job_executor(config, base, &files, &problems, &membership, tasks);
         let host = executor.host.clone();
         let worker = Worker::new(worker::Parts {
+            max_prompts: config.settings.max_prompts,
             node: config.id,
             incarnation: base.incarnation,
             consensus: consensus.clone(),

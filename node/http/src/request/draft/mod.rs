@@ -13,11 +13,11 @@ use quorun_api::judging::InteractorRequest;
 use quorun_api::problems::ProblemRequest;
 use quorun_api::submission::{
     CallbackRequest, CheckerObject, CheckerRequest, FilesRequest, JobRequest, TestRequest,
-    TestsRequest,
+    TestsRequest, UnitTestsRequest,
 };
 use quorun_engine::submission::{
-    Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest, Invalid,
-    ProblemDraft,
+    Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
+    DraftUnitTests, Invalid, ProblemDraft,
 };
 use quorun_ledger::{Callback, CallbackFormat, Commands, Secret};
 
@@ -43,6 +43,7 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
             tests: request.tests.map(tests).transpose()?,
             groups: request.groups.map(|groups| groups.0),
             passes: request.passes,
+            unit_tests: request.unit_tests.map(|own| unit_tests(*own)).transpose()?,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
             calls: DraftCalls {
@@ -85,12 +86,16 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
     });
     Ok(ProblemDraft {
         title: request.title,
+        statement: request.statement,
+        shared_with: request.shared_with.0.into_iter().collect(),
         judging: DraftJudging {
             checker: request.checker.map(checker).transpose()?,
             interactor: request.interactor.map(|own| interactor(*own)).transpose()?,
-            tests: Some(tests(request.tests)?),
+            tests: Some(tests(request.tests)?)
+                .filter(|tests| !tests.is_empty() || request.unit_tests.is_none()),
             groups: request.groups.map(|groups| groups.0),
             passes: request.passes,
+            unit_tests: request.unit_tests.map(|own| unit_tests(*own)).transpose()?,
             parallel: request.parallel,
             stop_on_failure: request.stop_on_failure,
             calls: DraftCalls {
@@ -205,6 +210,17 @@ fn interactor(request: InteractorRequest) -> Result<Box<DraftJudge>, Invalid> {
         entrypoint: request.entrypoint,
         limits: request.limits,
         args: request.args.0,
+    }))
+}
+
+fn unit_tests(request: UnitTestsRequest) -> Result<Box<DraftUnitTests>, Invalid> {
+    Ok(Box::new(DraftUnitTests {
+        files: files_in("unit_tests.files", request.files)?,
+        hidden_files: files_in("unit_tests.hidden_files", request.hidden_files)?,
+        framework: request.framework,
+        command: request.command.0,
+        report: request.report,
+        weights: request.weights.0,
     }))
 }
 

@@ -78,6 +78,7 @@ impl JobRenderer {
     /// Returns a single job with the requested parts.
     pub async fn one(
         &self,
+        requester: &Requester,
         details: &Details,
         encoding: Encoding,
         include: Include,
@@ -100,6 +101,7 @@ impl JobRenderer {
             if include.tests {
                 self.problems.complete(&mut spec).await?;
                 options.cases = Some(spec.tests);
+                options.reveals = requester.caller.reaches(details.job.owner_of_tests());
             }
         }
         Ok(Job {
@@ -132,7 +134,10 @@ impl JobRenderer {
         let mut rendered = Vec::with_capacity(jobs.len());
         for job in &jobs[..whole] {
             let one = match self.jobs.local(job.id).await? {
-                Some(details) => self.one(&details, Encoding::Text, include).await.ok(),
+                Some(details) => self
+                    .one(requester, &details, Encoding::Text, include)
+                    .await
+                    .ok(),
                 None => None,
             };
             rendered.push(one.unwrap_or_else(|| left_out(job)));

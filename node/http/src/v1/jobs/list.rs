@@ -33,6 +33,8 @@ pub const VERDICTS: &str = "one of accepted, wrong_answer, compile_error, runtim
     params(
         ("state" = Option<Vec<words::JobState>>, Query, style = Form, explode = false, description = "Jobs in one of these states"),
         ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs in one of these languages"),
+        ("owner" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs of one of these owners"),
+        ("problem" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Submissions to one of these problems"),
         ("label" = Option<Vec<String>>, Query, max_items = 16, description = "Jobs that have all of these labels"),
         ("verdict" = Option<Vec<words::Verdict>>, Query, style = Form, explode = false, description = "Jobs that ended in one of these ways"),
         ("node" = Option<Vec<u64>>, Query, style = Form, explode = false, description = "Jobs of one of these nodes"),
@@ -83,7 +85,16 @@ pub async fn list(
 
 /// Parses the filter of a query.
 pub fn filter(rules: &Rules<'_>, parameters: &Parameters) -> Result<JobFilter, ApiError> {
+    let names = |name| {
+        parameters
+            .all(name)
+            .flat_map(|names| names.split(','))
+            .map(str::to_owned)
+            .collect()
+    };
     let mut filter = JobFilter {
+        submitters: names("owner"),
+        problems: names("problem"),
         states: parameters.set("state", "queued, running or finished", state)?,
         verdicts: parameters.set("verdict", VERDICTS, Verdict::named)?,
         nodes: parameters.set("node", "the number of a node", |text| text.parse().ok())?,

@@ -108,12 +108,16 @@ pub async fn submit(
     if let Some(timeout) = timeout {
         let finished = waiter.jobs.finish(&mut accepted, Instant::now() + timeout);
         if let Some(details) = waiter.unless_closing(finished).await? {
-            let job = renderer.one(&details, encoding, include).await?;
+            let job = renderer
+                .one(&requester, &details, encoding, include)
+                .await?;
             return Ok(answer(StatusCode::OK, accepted.job, job));
         }
     }
     let details = waiter.jobs.accepted(&mut accepted).await?;
-    let job = renderer.one(&details, encoding, include).await?;
+    let job = renderer
+        .one(&requester, &details, encoding, include)
+        .await?;
     Ok(answer(StatusCode::ACCEPTED, accepted.job, job))
 }
 
@@ -155,7 +159,9 @@ pub async fn get(
             None => waiter.jobs.get(id, stale).await?,
         };
     }
-    let job = renderer.one(&details, encoding, include).await?;
+    let job = renderer
+        .one(&requester, &details, encoding, include)
+        .await?;
     Ok(Json(job).into_response())
 }
 

@@ -23,6 +23,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         any_order,
         setup,
         share_process,
+        unit_tests,
         requires,
         stop_on_failure,
         ..
@@ -60,6 +61,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         any_order,
         setup,
         share_process,
+        unit_tests,
         limits: LimitsRequest {
             disk_mb: None,
             cpu_ms: *cpu_ms,
@@ -77,6 +79,8 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         requires,
         included: BoundedMap(included.collect::<BTreeMap<_, _>>()),
         answers: manifest.answers,
+        statement: manifest.statement.clone(),
+        shared_with: BoundedVec::default(),
     }
 }
 

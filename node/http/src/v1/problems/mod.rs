@@ -1,6 +1,7 @@
 //! `/v1/problems`: problems that submissions are judged by.
 
 pub(crate) mod content;
+pub(crate) mod results;
 
 use axum::Extension;
 use axum::body::Body;
@@ -9,6 +10,7 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use quorun_api::problems::{self as api, ProblemList, ProblemRequest};
+use quorun_engine::caller::Principal;
 use quorun_engine::files::Error;
 use quorun_engine::problems::Problems;
 use quorun_engine::submission::Submissions;
@@ -68,7 +70,7 @@ pub async fn put(
     } else {
         StatusCode::OK
     };
-    Ok((status, Json(render(owner, name, problem))).into_response())
+    Ok((status, Json(render(&caller, owner, name, problem))).into_response())
 }
 
 /// Get a problem
@@ -77,7 +79,7 @@ pub async fn put(
     params(
         ("name" = String, Path, description = "Name of the problem"),
         ("include" = Option<Part>, Query, description = "`content` adds what was stored, with the test cases"),
-        ("owner" = Option<String>, Query, description = "For admins: owner of the problem, if it is not that of the token; empty for none"),
+        ("owner" = Option<String>, Query, description = "Owner of a problem that is shared with you. Admins can name any; empty for none"),
     ),
     responses((status = 200, description = "The problem", body = api::Problem, example = json!(example()))),
     extensions(("x-problems" = json!(["unknown-problem", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
@@ -98,11 +100,27 @@ pub async fn get(
     if !parts.is_empty() {
         let manifest = problems.manifest(problem.content.manifest).await?;
         let title = problem.content.title.clone();
-        content = Some(json!(content::request(title, &manifest)));
+        content = Some(if caller.reaches(&owner) {
+            let mut request = content::request(title, &manifest);
+            request
+                .shared_with
+                .0
+                .extend(problem.content.shared_with.iter().cloned());
+            json!(request)
+        } else {
+            let mut request = content::request(title, &problems.public_part(&manifest).await?);
+            request.checker = None;
+            request.function = manifest
+                .judging
+                .checker
+                .calls()
+                .and_then(|calls| calls.function.clone());
+            json!(request)
+        });
     }
     Ok(Json(api::Problem {
         content,
-        ..render(owner, name, problem)
+        ..render(&caller.principal(), owner, name, problem)
     }))
 }
 
@@ -115,11 +133,10 @@ async fn find(
     parameters: &Parameters,
 ) -> Result<(String, ledger::Problem), ApiError> {
     match parameters.one("owner")? {
-        // The byte 0 separates the parts of the ledger's keys.
-        Some(owner) if caller.reaches(owner) && !owner.contains('\0') => {
-            Ok((owner.to_owned(), problems.get(owner, name).await?))
-        }
-        Some(_) => Err(Error::NoProblem(name.to_owned()).into()),
+        Some(owner) => Ok((
+            owner.to_owned(),
+            problems.of_owner(&caller.principal(), owner, name).await?,
+        )),
         None => match problems.visible_to(&caller.principal(), name).await {
             Err(error @ Error::NoProblem(_)) if caller.inherits() && caller.only().is_none() => {
                 let detail = format!("{error}; for that of another owner, add ?owner=NAME");
@@ -157,6 +174,9 @@ pub async fn remove(
 ) -> Result<StatusCode, ApiError> {
     let name = path(name)?;
     let (owner, _) = find(&problems, &caller, &name, &Parameters::new(query)?).await?;
+    if !caller.reaches(&owner) {
+        return Err(Error::NoProblem(name).into());
+    }
     problems.remove(&owner, &name).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -164,7 +184,7 @@ pub async fn remove(
 /// List problems
 #[utoipa::path(
     get, path = "/v1/problems", operation_id = "list_problems", tag = "problems",
-    description = "Sorted by owner and name.",
+    description = "Your own and those that are shared with you, sorted by owner and name.",
     params(
         ("limit" = Option<usize>, Query, minimum = 1, maximum = 500, description = "Problems on a page; 50 by default"),
         ("cursor" = Option<String>, Query, description = "`next_cursor` of the page before"),
@@ -194,7 +214,7 @@ pub async fn list(
             name,
             problem,
         } = listed;
-        render(owner, name, problem)
+        render(&caller.principal(), owner, name, problem)
     });
     Ok(Json(ProblemList {
         problems: problems.collect(),
@@ -220,12 +240,23 @@ pub fn valid_name(field: &str, name: String) -> Result<String, ApiError> {
     Err(ApiError::invalid(field, detail).with("value", name))
 }
 
-fn render(owner: String, name: String, problem: ledger::Problem) -> api::Problem {
+fn render(
+    caller: &Principal,
+    owner: String,
+    name: String,
+    problem: ledger::Problem,
+) -> api::Problem {
     api::Problem {
         changed_at: values::time(problem.changed_ms),
         content: None,
         created_at: values::time(problem.created_ms),
         name,
+        shared_with: problem
+            .content
+            .shared_with
+            .into_iter()
+            .filter(|_| caller.reaches(&owner))
+            .collect(),
         owner: Some(owner).filter(|owner| !owner.is_empty()),
         tests: problem.content.tests,
         title: problem.content.title,
@@ -240,6 +271,7 @@ fn example() -> api::Problem {
         created_at: values::time(1_767_225_600_000),
         name: "sum".to_owned(),
         owner: Some("judge".to_owned()),
+        shared_with: Vec::new(),
         tests: 12,
         title: Some("Sum".to_owned()),
         version: 2,

@@ -60,7 +60,7 @@ fn runs_neither_take_nor_free_slots() {
         job: first.id,
         attempt: 1,
         node: 1,
-        reason: "slow".to_owned(),
+        reason: Some("slow".to_owned()),
     });
     cluster.complete(&first, saved((1, 1), &[]));
     assert_eq!(

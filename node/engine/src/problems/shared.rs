@@ -1,0 +1,73 @@
+//! Problems that their owners share. Others name such a problem `OWNER/NAME`.
+
+use futures::future::BoxFuture;
+use quorun_ledger::{Content, JobSpec, Manifest, Problem, TestCase};
+
+use super::Problems;
+use crate::caller::Principal;
+use crate::files::Error;
+
+/// Size up to which the stored inputs and answers of visible cases are shown, all together, in bytes.
+const SHOWN: u64 = 1 << 20;
+
+impl Problems {
+    /// Returns an owner's problem, if the caller reaches that owner or the problem is shared with it.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such problem, or the cluster cannot be reached.
+    pub fn of_owner<'a>(
+        &'a self,
+        caller: &'a Principal,
+        owner: &'a str,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<Problem, Error>> {
+        Box::pin(async move {
+            // The byte 0 separates the parts of the ledger's keys.
+            if !owner.contains('\0') {
+                let problem = self.get(owner, name).await?;
+                if caller.reaches(owner) || problem.content.is_shared_with(caller.owner_name()) {
+                    return Ok(problem);
+                }
+            }
+            Err(Error::NoProblem(name.to_owned()))
+        })
+    }
+
+    /// Returns what those may know of a problem with whom it is shared. They cannot read its stored files, so
+    /// those of the visible cases become text.
+    ///
+    /// # Errors
+    /// Returns an error if such a file cannot be read.
+    pub fn public_part<'a>(
+        &'a self,
+        manifest: &'a Manifest,
+    ) -> BoxFuture<'a, Result<Manifest, Error>> {
+        Box::pin(async move {
+            let (mut tests, mut room) = (Vec::new(), SHOWN);
+            for case in manifest.judging.tests.iter().filter(|case| !case.hidden) {
+                let mut case = TestCase {
+                    group: None,
+                    checker_args: None,
+                    ..case.clone()
+                };
+                for content in std::iter::once(&mut case.stdin).chain(&mut case.expected) {
+                    if let Some(left) = room.checked_sub(content.size()) {
+                        (*content, room) = (Content::Inline(self.files.read(content).await?), left);
+                    }
+                }
+                tests.push(case);
+            }
+            Ok(Manifest {
+                judging: JobSpec {
+                    tests,
+                    ..JobSpec::default()
+                },
+                limits: manifest.limits.clone(),
+                languages: manifest.languages.clone(),
+                statement: manifest.statement.clone(),
+                answers: manifest.answers,
+                ..Manifest::default()
+            })
+        })
+    }
+}

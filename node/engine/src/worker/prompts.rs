@@ -1,0 +1,50 @@
+//! Interactive jobs that wait for a person. They vacate their slots, and go on within their limits.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use quorun_executor::OutputLog;
+use quorun_ledger::Command;
+use tokio::time::timeout;
+
+use super::{Attempt, Inner};
+
+/// Silence after which a program counts as waiting: at its start, when it may still be compiled, and after output.
+const SILENCE: [Duration; 2] = [Duration::from_secs(2), Duration::from_millis(200)];
+/// Memory limit for which a job takes one place among those that wait, in KiB.
+const PLACE_KB: u64 = 512 << 10;
+
+impl Inner {
+    /// Vacates the slot of an attempt when it is silent and the node has room for it.
+    pub(super) async fn vacate_at_prompt(
+        &self,
+        (job, attempt): Attempt,
+        output: &OutputLog,
+        memory_kb: u64,
+    ) -> Infallible {
+        let (mut reader, mut silence) = (output.read([0; 2], 0), SILENCE[0]);
+        while let Ok(Some(_)) = timeout(silence, reader.next()).await {
+            silence = SILENCE[1];
+        }
+        drop(reader);
+        let vacate = Command::Vacate {
+            job,
+            attempt,
+            node: self.node,
+            reason: None,
+        };
+        // Not in a queue, where a job that never fits would hold up the others.
+        while let Ok(true) = crate::ledger::has_rules(&self.consensus, vacate.needed_rules()).await
+        {
+            if let Ok(_places) = self
+                .prompts
+                .try_acquire_many(memory_kb.div_ceil(PLACE_KB) as u32)
+            {
+                self.report(vacate).await;
+                return std::future::pending().await;
+            }
+            tokio::time::sleep(SILENCE[0]).await;
+        }
+        std::future::pending().await
+    }
+}
