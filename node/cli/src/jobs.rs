@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::languages_set::{self, LanguagesCommand};
+use super::pages::escaped;
 use super::stream::{Event, Events};
 use super::table::{cell, score, table};
 use super::{outcome, run};
@@ -160,16 +161,6 @@ fn encoded(query: &[(&str, Option<&String>)]) -> String {
         text.push_str(&escaped(value));
     }
     text
-}
-
-/// Encodes a text as one part of a URL.
-pub fn escaped(text: &str) -> String {
-    let bytes = text.bytes().map(|byte| match byte {
-        b'-' | b'_' | b'.' | b'~' => char::from(byte).to_string(),
-        byte if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
-        byte => format!("%{byte:02X}"),
-    });
-    bytes.collect()
 }
 
 /// Returns the API path of a job. Rejects anything that is not an id.

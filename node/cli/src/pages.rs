@@ -21,3 +21,13 @@ pub async fn all_pages<Page: DeserializeOwned, Item>(
         path = format!("{list}?limit=500&cursor={cursor}");
     }
 }
+
+/// Encodes a text as one part of a URL.
+pub fn escaped(text: &str) -> String {
+    let bytes = text.bytes().map(|byte| match byte {
+        b'-' | b'_' | b'.' | b'~' => char::from(byte).to_string(),
+        byte if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
+        byte => format!("%{byte:02X}"),
+    });
+    bytes.collect()
+}

@@ -30,7 +30,8 @@ const AT_ONCE: usize = 4;
 pub const LARGE: usize = 512 << 10;
 /// Parts of a submission, each with the maximum size in bytes of all contents that are sent with it.
 /// These are the default limits of a node.
-const PARTS: [(&str, usize); 4] = [
+const PARTS: [(&str, usize); 5] = [
+    ("unit_tests", 4 << 20),
     ("files", 512 << 10),
     ("tests", 4 << 20),
     ("checker", 512 << 10),
@@ -131,8 +132,10 @@ fn find(value: &Value, pointer: &str, found: &mut Vec<Content>) {
             });
         }
     }
-    if !pointer.is_empty() && value["files"].is_array() {
-        find(&value["files"], &format!("{pointer}/files"), found);
+    for list in ["files", "hidden_files"] {
+        if !pointer.is_empty() && value[list].is_array() {
+            find(&value[list], &format!("{pointer}/{list}"), found);
+        }
     }
 }
 

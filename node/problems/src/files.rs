@@ -16,7 +16,8 @@ use zip::ZipArchive;
 use crate::ReadOptions;
 use crate::budget::Budget;
 use crate::layout::{
-    INPUT_VALIDATORS, Layout, MEMORY_LIMIT, OUTPUT_VALIDATORS, TIME_LIMIT, is_part, root, top,
+    INPUT_VALIDATORS, Layout, MEMORY_LIMIT, OUTPUT_VALIDATORS, TIME_LIMIT, is_part, is_statement,
+    root, top,
 };
 use crate::lines::UnixLines;
 
@@ -49,6 +50,8 @@ pub struct Files {
     pub(crate) budget: Budget,
     /// Name of the folder or archive, without its extension.
     pub name: String,
+    /// Folders within it that all files are in, with a slash behind each.
+    pub root: String,
     /// Names that were skipped although they look like parts of the package.
     pub(crate) warnings: Vec<String>,
     /// Names at the top of the package that the reader does not use.
@@ -117,6 +120,7 @@ impl Files {
             archive,
             entries: BTreeMap::new(),
             budget: Budget::default(),
+            root: root.clone(),
             name: top.or(own).unwrap_or_default(),
             warnings: Vec::new(),
             unused: BTreeSet::new(),
@@ -168,7 +172,8 @@ impl Files {
             }
         }
         self.resolve(&needed, &links)?;
-        self.entries.retain(|path, _| uses(path));
+        self.entries
+            .retain(|path, _| uses(path) || is_statement(path));
         let mut total = 0_u64;
         for (path, entry) in &self.entries {
             total = total.saturating_add(entry.size);
@@ -371,7 +376,7 @@ pub fn is_valid(path: &str) -> bool {
 }
 
 /// Returns whether a file was left by an editor, an interpreter or an operating system.
-fn is_litter(name: &str) -> bool {
+pub(crate) fn is_litter(name: &str) -> bool {
     const NAMES: [&str; 4] = ["__macosx", "__pycache__", "desktop.ini", "thumbs.db"];
     const ENDS: [&str; 7] = ["~", "#", ".bak", ".orig", ".pyc", ".swp", ".tmp"];
     let name = name.to_lowercase();
@@ -464,7 +469,7 @@ fn members(path: &Path) -> anyhow::Result<(ZipArchive<File>, BTreeMap<String, Fo
 }
 
 /// Returns the path that a relative path means in a folder, or nothing if it leaves the top folder.
-fn join(folder: &str, path: &str) -> Option<String> {
+pub(crate) fn join(folder: &str, path: &str) -> Option<String> {
     if path.starts_with('/') {
         return None;
     }

@@ -124,3 +124,16 @@ impl Layout {
         bail!("{mark} marks a package of {judge}, whose settings cannot be read; {PLAIN}")
     }
 }
+
+/// Extensions of statements, the most readable first.
+pub const STATEMENTS: [&str; 4] = [".md", ".txt", ".tex", ".html"];
+
+/// Returns whether a file is a statement in a text format.
+pub fn is_statement(path: &str) -> bool {
+    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+    matches!(
+        folder.split('/').next(),
+        Some("" | "statement" | "statements" | "problem_statement")
+    ) && (name.starts_with("problem.") || name.starts_with("statement."))
+        && STATEMENTS.iter().any(|extension| name.ends_with(extension))
+}

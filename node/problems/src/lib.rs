@@ -17,6 +17,7 @@ mod glob;
 mod grader;
 mod grading;
 mod group;
+pub mod handins;
 mod layout;
 mod lines;
 mod plain;
@@ -27,6 +28,7 @@ mod properties;
 mod rule;
 mod settings;
 mod solutions;
+mod statement;
 mod timing;
 mod xml;
 mod yaml;
@@ -45,6 +47,7 @@ pub use rule::{Outcome, Rule, TestOutcome};
 pub use settings::{Limits, ProblemSettings};
 pub use solutions::Solution;
 pub use timing::Timing;
+pub use yaml::as_json as yaml_as_json;
 
 /// Choices that a package leaves to its reader.
 #[derive(Clone, Debug, Default)]
@@ -124,6 +127,11 @@ impl Package {
         }
         own.bound_partial_solutions();
         Ok(own)
+    }
+
+    /// Returns the path and the text of the statement, if it is not only a PDF.
+    pub fn statement(&self, warnings: &mut Vec<String>) -> Option<(String, String)> {
+        statement::read(&self.files, warnings)
     }
 
     fn new(mut files: Files, settings: ProblemSettings) -> Self {

@@ -176,6 +176,26 @@ fn parse(text: &str) -> anyhow::Result<Node> {
     Ok(Node { line, value })
 }
 
+/// Parses a text as JSON whose scalars are all strings.
+///
+/// # Errors
+/// Returns an error that names the line if the text is not YAML, or JSON cannot express it.
+pub fn as_json(text: &str) -> anyhow::Result<serde_json::Value> {
+    fn convert(node: Node) -> anyhow::Result<serde_json::Value> {
+        match node.value {
+            Value::Null => Ok(serde_json::Value::Null),
+            Value::Scalar(text) => Ok(text.into()),
+            Value::List(items) => items.into_iter().map(convert).collect(),
+            Value::Map(_) => Keys::of("YAML", String::new(), node)?
+                .members
+                .into_values()
+                .map(|member| Ok((member.name, convert(member.node)?)))
+                .collect(),
+        }
+    }
+    convert(parse(text)?)
+}
+
 /// A mapping of a file.
 #[derive(Debug)]
 pub struct Keys {

@@ -11,6 +11,7 @@ mod identity;
 mod join;
 mod node;
 mod restore;
+mod roster;
 mod serve;
 mod settings;
 mod stderr;

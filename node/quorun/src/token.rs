@@ -1,5 +1,6 @@
 //! The command `quorun token`.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
@@ -13,12 +14,25 @@ use quorun_client::error::usage;
 use quorun_http::access::tokens::{self, Role, Table, Token};
 use quorun_text::document::text_of;
 
+use crate::roster::Roster;
+
 /// Create, list and revoke API tokens.
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
     /// Create a token. It is printed once and stored nowhere; the nodes' file of tokens (quorun
     /// serve --tokens) has its hash
     New(NewToken),
+    /// Create a token with the role submit for each person of a list. Prints the list as CSV, with their
+    /// owners and tokens
+    Import {
+        /// CSV or text file with a row for each person: a name, an e-mail address, or several columns
+        list: PathBuf,
+        /// File of tokens to which the entries are added
+        #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
+        file: PathBuf,
+        #[command(flatten)]
+        options: TokenOptions,
+    },
     /// List the tokens of a file, with their ids, owners and roles
     List {
         /// File of tokens
@@ -46,6 +60,16 @@ pub struct NewToken {
     /// Role: read the owner's jobs; submit and cancel jobs too; or everything
     #[arg(long, value_enum, value_name = "ROLE")]
     role: Role,
+    #[command(flatten)]
+    options: TokenOptions,
+    /// File of tokens to which the entry is added; then only the token is printed
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+}
+
+/// Limits and permissions of new tokens.
+#[derive(Args, Clone, Debug)]
+pub struct TokenOptions {
     /// Requests per second at each node [default: unlimited]
     #[arg(long, value_name = "N")]
     requests_per_s: Option<u32>,
@@ -68,15 +92,17 @@ pub struct NewToken {
     /// Let the programs in the owner's sessions be root, as those of admins can
     #[arg(long)]
     root: bool,
-    /// File of tokens to which the entry is added; then only the token is printed
-    #[arg(long, value_name = "FILE")]
-    file: Option<PathBuf>,
 }
 
 /// Runs `quorun token`.
 pub fn token(command: TokenCommand) -> anyhow::Result<ExitCode> {
     match command {
         TokenCommand::New(command) => create(command)?,
+        TokenCommand::Import {
+            list,
+            file,
+            options,
+        } => import(&list, &file, &options).map_err(|error| usage(&error))?,
         TokenCommand::List { file } => show(&read(&file).map_err(|error| usage(&error))?.1.all()),
         TokenCommand::Revoke { which, file } => {
             revoke(&which, &file).map_err(|error| usage(&error))?;
@@ -175,10 +201,9 @@ fn open_to_append(path: &Path) -> std::io::Result<File> {
     Ok(file)
 }
 
-fn create(command: NewToken) -> anyhow::Result<()> {
-    let NewToken {
-        name,
-        role,
+/// Returns a new token, and its entry for the file.
+fn generate(name: &str, role: Role, options: TokenOptions) -> anyhow::Result<(String, String)> {
+    let TokenOptions {
         requests_per_s,
         burst,
         max_jobs,
@@ -186,8 +211,7 @@ fn create(command: NewToken) -> anyhow::Result<()> {
         max_priority,
         inherits,
         root,
-        file,
-    } = command;
+    } = options;
     let new = tokens::generate()?;
     let mut entry = format!(
         "[[token]]\nname = \"{name}\"\nrole = \"{}\"\nsha256 = \"{}\"\n",
@@ -216,20 +240,55 @@ fn create(command: NewToken) -> anyhow::Result<()> {
     }
     // Reject what a node would reject. Check the name separately, because it could contain more
     // TOML than a name.
-    tokens::check_name(&name)
+    tokens::check_name(name)
         .and_then(|()| Table::parse(&entry, &Table::default()))
         .map_err(|error| usage(&error))?;
-    match file {
+    Ok((new.token, entry))
+}
+
+/// Adds entries at once, so that a node does not read half of one.
+fn append(path: &Path, entries: &[String]) -> anyhow::Result<()> {
+    let mut file = open_to_append(path).with_context(|| format!("open {}", path.display()))?;
+    file.write_all(format!("\n{}", entries.join("\n")).as_bytes())
+        .with_context(|| format!("write {}", path.display()))
+}
+
+fn import(list: &Path, file: &Path, options: &TokenOptions) -> anyhow::Result<()> {
+    let roster = Roster::parse(&quorun_cli::run::test_files::text_of(list)?)
+        .with_context(|| list.display().to_string())?;
+    let mut taken = BTreeSet::new();
+    if file.metadata().is_ok_and(|about| about.len() > 0) {
+        taken.extend(read(file)?.1.all().iter().map(|token| token.name.clone()));
+    }
+    let (mut rows, mut entries) = (
+        vec![[&roster.head[..], &["owner", "token"].map(str::to_owned)].concat()],
+        Vec::new(),
+    );
+    for row in &roster.rows {
+        let (owner, is_numbered) = roster.owner(row, &taken);
+        if is_numbered {
+            eprintln!("quorun: {owner} has a number, because another owner has its name");
+        }
+        let (token, entry) = generate(&owner, Role::Submit, options.clone())?;
+        taken.insert(owner.clone());
+        rows.push([&row[..], &[owner, token]].concat());
+        entries.push(entry);
+    }
+    append(file, &entries)?;
+    print!("{}", quorun_text::sheet::csv(&rows));
+    eprintln!("{} tokens added to {}", entries.len(), file.display());
+    Ok(())
+}
+
+fn create(command: NewToken) -> anyhow::Result<()> {
+    let (token, entry) = generate(&command.name, command.role, command.options)?;
+    match command.file {
         Some(path) => {
-            let mut file =
-                open_to_append(&path).with_context(|| format!("open {}", path.display()))?;
-            // Write the entry at once, so that a node does not read half of it.
-            file.write_all(format!("\n{entry}").as_bytes())
-                .with_context(|| format!("write {}", path.display()))?;
-            println!("{}", new.token);
+            append(&path, &[entry])?;
+            println!("{token}");
         }
         None => {
-            println!("{}\n", new.token);
+            println!("{token}\n");
             println!(
                 "It is not shown again. For the file that the nodes are given with --tokens:\n"
             );

@@ -1,5 +1,6 @@
 //! The `quorun problem` commands.
 
+mod class;
 mod contents;
 mod default_validator;
 mod inputs;
@@ -60,6 +61,10 @@ pub enum ProblemCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// Store test cases or unit tests as a problem. One with the same name is replaced
+    Put(Box<class::PutArgs>),
+    /// Show the best score of each owner in each of your problems
+    Results(class::ResultsArgs),
     /// List the problems
     List {
         /// Cluster to talk to.
@@ -136,6 +141,8 @@ impl PackageArgs {
 pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         match command {
+            ProblemCommand::Put(args) => class::put(&args).await,
+            ProblemCommand::Results(args) => class::results(&args).await,
             ProblemCommand::Push {
                 package,
                 options,

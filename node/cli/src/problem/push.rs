@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 use http::Method;
 use quorun_api::problems::Problem;
-use quorun_client::error::usage;
+use quorun_client::error::{ErrorResponse, usage};
 use quorun_client::target::Target;
 use quorun_problems::Package;
 use serde_json::{Value, json};
@@ -37,6 +37,9 @@ pub struct PushOptions {
     /// repeatable
     #[arg(long, value_name = "LABEL")]
     require: Vec<String>,
+    /// Other owners who can submit to it (comma-separated), or '*' for all
+    #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
+    share: Vec<String>,
 }
 
 /// Imports a package as the problem `name`.
@@ -47,10 +50,26 @@ pub async fn push(
     target: &Target,
 ) -> anyhow::Result<ExitCode> {
     let client = target.client()?;
-    if !package.unused.is_empty() {
-        let unused = Vec::from_iter(package.unused.iter().map(String::as_str));
-        eprintln!("warning: not imported: {}", unused.join(", "));
-    }
+    let mut warnings = Vec::new();
+    let (kept, statement) = package.statement(&mut warnings).unzip();
+    let unused = package
+        .unused
+        .iter()
+        .filter(|name| Some(*name) != kept.as_ref())
+        .map(|name| match &kept {
+            Some(kept) if kept.starts_with(&format!("{name}/")) => {
+                format!("{name} (but for the text of {kept})")
+            }
+            _ => name.clone(),
+        });
+    warnings.extend(
+        unused
+            .reduce(|all, name| format!("{all}, {name}"))
+            .map(|all| format!("not imported: {all}")),
+    );
+    warnings
+        .iter()
+        .for_each(|warning| eprintln!("warning: {warning}"));
     let limit = options
         .limits
         .time_limit
@@ -97,7 +116,19 @@ pub async fn push(
         // The solutions above ran one case after the other, for exact times.
         problem["parallel"] = parallel.into();
     }
-    let stored = store(name, &mut problem).await?;
+    if !options.share.is_empty() {
+        problem["shared_with"] = json!(options.share);
+    }
+    let mut whole = problem.clone();
+    whole["statement"] = json!(statement);
+    let is_unknown = |refused: &ErrorResponse| refused.field() == Some("statement");
+    let stored = match store(name, &mut whole).await {
+        Err(error) if error.downcast_ref().is_some_and(is_unknown) => {
+            eprintln!("warning: an older node keeps no statements");
+            store(name, &mut problem).await?
+        }
+        stored => stored?,
+    };
     if content(&client, name).await?["limits"]["stack_kb"].is_null() {
         eprintln!(
             "warning: an older node ignores drivers, and limits of stack, processes and files; push again after the upgrade"

@@ -1,15 +1,11 @@
-//! Test cases of `quorun run --tests`, and the report about their verdicts.
+//! The report about the verdicts of test cases.
 
 use std::fmt::Display;
-use std::path::Path;
 
-use anyhow::{Context, bail};
 use quorun_api::event::TestEvent;
 use quorun_api::job::{Job, TestResult};
 use quorun_api::words::Verdict;
-use quorun_client::error::usage;
-use quorun_text::document;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::super::table::{cell, score, table};
 use super::difference::Difference;
@@ -21,53 +17,6 @@ const MAX_CASES: u32 = 5;
 const MAX_LINES: usize = 10;
 /// Number of characters shown of each line.
 const MAX_CHARACTERS: usize = 200;
-
-/// Members of a submission that a file of test cases can have.
-const JUDGING: [&str; 7] = [
-    "tests",
-    "checker",
-    "interactor",
-    "groups",
-    "passes",
-    "parallel",
-    "stop_on_failure",
-];
-
-/// Reads a file of test cases, in TOML if its name ends with `.toml`, otherwise in JSON. The file
-/// holds a list of test cases, or an object with `tests` and optionally the others of [`JUDGING`].
-/// Returns an object with these members of a submission.
-pub fn read(path: &Path) -> anyhow::Result<Value> {
-    let value = if document::is(path, "toml") {
-        document::read_toml(path)
-    } else {
-        document::read_json(path)
-    };
-    let members =
-        value.and_then(|value| members(value).with_context(|| path.display().to_string()));
-    members.map_err(|error| usage(&error))
-}
-
-fn members(value: Value) -> anyhow::Result<Value> {
-    let mut members = match value {
-        Value::Array(_) => Map::from_iter([("tests".to_owned(), value)]),
-        Value::Object(members) => members,
-        _ => bail!("neither a list of test cases nor an object with tests"),
-    };
-    for name in members.keys() {
-        if !JUDGING.contains(&name.as_str()) {
-            bail!("{name} is not one of {}", JUDGING.join(", "));
-        }
-    }
-    match members.get_mut("tests").and_then(Value::as_array_mut) {
-        Some(tests) if !tests.is_empty() => {
-            for test in tests {
-                *test = document::lower(test.take());
-            }
-            Ok(members.into())
-        }
-        _ => bail!("there are no test cases"),
-    }
-}
 
 /// Returns whether a case was run and not accepted. Cases that were skipped, after a compile error
 /// or the failure that ended the job, have no verdict.
@@ -160,6 +109,13 @@ fn difference(
     case: &Value,
     checker: &Value,
 ) -> Option<Result<Difference, usize>> {
+    // These checkers look anywhere, so there is no first difference.
+    if [checker, &checker["type"]]
+        .iter()
+        .any(|name| *name == "contains" || *name == "regex")
+    {
+        return None;
+    }
     let (printed, expected) = (test.stdout.as_deref()?, case["expected"].as_str()?);
     if test.truncated.is_some_and(|truncated| truncated.stdout) {
         let kept = printed.matches('\n').count();
@@ -184,13 +140,19 @@ pub fn first_failure(job: &Job, judging: &Value) -> String {
         let error = printed
             .flat_map(|text| text.lines())
             .find(|line| names_error(line));
+        let error = error.or_else(|| {
+            job.stderr
+                .as_ref()?
+                .lines()
+                .rfind(|line| line.contains("Error"))
+        });
         let reason = error.or(job.message.as_deref()).unwrap_or_default();
         return reason.trim().to_owned();
     };
     let stderr = test.stderr.as_deref().unwrap_or_default().trim_end();
     let error = stderr.lines().rfind(|line| names_error(line));
     let error = error.or_else(|| stderr.lines().next_back());
-    let message = test.message.clone().flatten().unwrap_or_default();
+    let message = in_one_line(&test.message.clone().flatten().unwrap_or_default());
     let reason = match (test.verdict, error) {
         (Some(Verdict::WrongAnswer), _) => {
             match difference(test, &judging["tests"][n], &judging["checker"]) {
@@ -211,6 +173,10 @@ pub fn first_failure(job: &Job, judging: &Value) -> String {
     } else {
         format!("{title}: {reason}")
     }
+}
+
+fn in_one_line(text: &str) -> String {
+    Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty())).join(" ")
 }
 
 /// Returns whether a line of a compiler message or a traceback names the error.
@@ -246,7 +212,12 @@ pub fn report(job: &Job) -> String {
             cell(test.cpu_ms),
             cell(test.wall_ms),
             cell(test.memory_kb),
-            cell(test.message.as_ref().and_then(Option::as_ref)),
+            cell(
+                test.message
+                    .as_ref()
+                    .and_then(Option::as_ref)
+                    .map(|text| in_one_line(text)),
+            ),
         ];
         if named {
             row.insert(1, cell(test.name.as_ref()));
@@ -279,34 +250,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn test_cases_are_read_from_json_and_toml() {
-        let folder = tempfile::tempdir().unwrap();
-        let read = |name: &str, text: &str| {
-            let path = folder.path().join(name);
-            std::fs::write(&path, text).unwrap();
-            super::read(&path)
-        };
-        let cases = json!([{ "stdin": "1", "expected": "2" }]);
-        let list = read("a.json", "[{\"stdin\": \"1\", \"expected\": \"2\"}]").unwrap();
-        assert_eq!(list["tests"], cases);
-        let toml = "stop_on_failure = true\n[[tests]]\nstdin = \"1\"\nexpected = \"2\"\n";
-        let object = read("a.toml", toml).unwrap();
-        assert_eq!(object["tests"], cases);
-        assert_eq!(object["stop_on_failure"], true);
-        for (name, wrong) in [
-            ("b.json", ""),
-            ("b.json", "[]"),
-            ("b.json", "{}"),
-            ("b.json", "7"),
-            ("b.json", "{\"tests\": 7}"),
-            ("b.json", "{\"tests\": [{}], \"language\": \"c\"}"),
-            ("b.toml", "tests = ["),
-        ] {
-            assert!(read(name, wrong).is_err(), "{wrong}");
-        }
-    }
 
     #[test]
     fn report_lists_cases_verdict_and_score() {

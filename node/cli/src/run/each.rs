@@ -1,7 +1,6 @@
-//! `quorun run --each`: judges every file as a separate program, by the same test cases.
+//! `quorun run --each`: judges the programs of a class by the same tests.
 
 use std::io::IsTerminal as _;
-use std::path::Path;
 
 use anyhow::Context;
 use futures::{StreamExt, stream};
@@ -9,6 +8,7 @@ use http::Method;
 use quorun_api::job::Job;
 use quorun_client::error::{self as errors, ErrorResponse};
 use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse};
+use quorun_problems::handins::{self, HandIn, Tree};
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -17,7 +17,7 @@ use super::super::table::{cell, score, table};
 use super::super::{NOT_RUN, out, printable};
 use super::job::{LANGUAGES, Languages};
 use super::unfinished_jobs::UnfinishedJobs;
-use super::{RunArgs, RunExit, cases, job};
+use super::{RunArgs, RunExit, cases, handin, job};
 use crate::retry::{ask, finished};
 use crate::uploads::Uploads;
 
@@ -30,7 +30,7 @@ const CLEAR: &str = "\r\u{1b}[K";
 
 /// Judges each file. Prints a table. With `--json`, prints a line for each file as soon as that
 /// file and all files before it are judged.
-pub async fn judge(client: &Client, args: &RunArgs, tests: &Path) -> anyhow::Result<RunExit> {
+pub async fn judge(client: &Client, args: &RunArgs) -> anyhow::Result<RunExit> {
     let languages = match client.ask::<Value>(Method::GET, LANGUAGES, None).await {
         // The cluster answered, and may only be overloaded at the moment.
         Err(error) if error.is::<ErrorResponse>() => {
@@ -38,7 +38,7 @@ pub async fn judge(client: &Client, args: &RunArgs, tests: &Path) -> anyhow::Res
         }
         other => other,
     };
-    let judging = &cases::read(tests)?;
+    let judging = &args.judging()?;
     let uploads = Uploads::new(client);
     let mut sent = judging.clone();
     uploads.replace_large(&mut sent).await?;
@@ -53,6 +53,7 @@ pub async fn judge(client: &Client, args: &RunArgs, tests: &Path) -> anyhow::Res
     };
     // Report an invalid option once, not for every file.
     job::options(args)?;
+    job::beside(&args.with)?;
     let judged = batch.judge();
     match until_interrupted(client, &batch.unfinished, !args.target.json, judged).await? {
         Ok(ended) => ended,
@@ -98,6 +99,8 @@ struct JudgedFile {
     result: Result<Job, String>,
     /// Job or problem as a node has sent it, with the name of the file.
     json: Value,
+    /// What was left out, replaced or guessed.
+    notes: Vec<String>,
 }
 
 impl JudgedFile {
@@ -120,9 +123,11 @@ struct Batch<'a> {
 
 impl Batch<'_> {
     async fn judge(&self) -> anyhow::Result<RunExit> {
-        let files = &self.args.files;
+        let files = handins::read(&self.args.files);
+        let count = files.len();
         let json = self.args.target.json;
-        let mut judged = stream::iter(files.iter().map(|file| self.one(file))).buffered(AT_ONCE);
+        let mut judged =
+            stream::iter(files.into_iter().map(|file| self.one(file))).buffered(AT_ONCE);
         let counts = !json && std::io::stderr().is_terminal();
         let mut done = Vec::new();
         while let Some(job) = judged.next().await {
@@ -134,12 +139,18 @@ impl Batch<'_> {
                 out::write(format!("{}\n", job.json).as_bytes())?;
             }
             done.push(job);
-            if counts && done.len() < files.len() {
-                eprint!("{} of {} files judged", done.len(), files.len());
+            if counts && done.len() < count {
+                eprint!("{} of {count} judged", done.len());
             }
         }
         if !json {
-            out::write(report(&done, self.judging).as_bytes())?;
+            let format = if self.args.csv { sheet } else { report };
+            out::write(format(&done, self.judging).as_bytes())?;
+            for file in &done {
+                file.notes.iter().for_each(|note| {
+                    eprintln!("{}", printable::line(&format!("{}: {note}", file.name)));
+                });
+            }
             let accepted = done.iter().filter(|job| job.code() == 0).count();
             eprintln!("{accepted} of {} files accepted", done.len());
         }
@@ -148,28 +159,57 @@ impl Batch<'_> {
         Ok(code.unwrap_or(0).into())
     }
 
-    async fn one(&self, file: &Path) -> anyhow::Result<JudgedFile> {
-        let name = file.to_string_lossy().into_owned();
-        let (mut json, result) = match self.job(file).await {
+    async fn one(
+        &self,
+        HandIn {
+            name,
+            number,
+            files,
+        }: HandIn,
+    ) -> anyhow::Result<JudgedFile> {
+        let mut notes = Vec::new();
+        let (mut json, result) = match self.job(files, &mut notes).await {
             Ok((body, job)) => (body, Ok(job)),
             Err(error) if self.is_of_file(&error) => {
                 let refused = errors::to_json(&error);
-                (json!({ "problem": refused }), Err(problem(&refused)))
+                (
+                    json!({ "problem": refused }),
+                    Err(if refused["type"] == "urn:quorun:error:empty-source" {
+                        "the file is empty".to_owned()
+                    } else {
+                        problem(&refused)
+                    }),
+                )
             }
             Err(error) => return Err(error.context(name)),
         };
         json["file"] = name.as_str().into();
-        Ok(JudgedFile { name, result, json })
+        (json["number"], json["notes"]) = (json!(number), json!(notes));
+        Ok(JudgedFile {
+            name,
+            result,
+            json,
+            notes,
+        })
     }
 
     /// Submits a file and returns its job once that has finished, also as it was received.
-    async fn job(&self, file: &Path) -> anyhow::Result<(Value, Job)> {
-        let args = RunArgs {
-            files: vec![file.to_owned()],
-            ..self.args.clone()
-        };
-        let uploads = &self.uploads;
-        let request = job::request(self.client, uploads, &args, &self.sent, &self.languages);
+    async fn job(&self, files: Tree, notes: &mut Vec<String>) -> anyhow::Result<(Value, Job)> {
+        let (uploads, languages) = (
+            &self.uploads,
+            self.languages.get().map_or(&[][..], |list| &list.languages),
+        );
+        let files = handin::program(files, self.args, languages, notes)
+            .map_err(|error| errors::usage(&error))?;
+        let request = job::request(
+            self.client,
+            uploads,
+            self.args,
+            files,
+            &self.sent,
+            &self.languages,
+            notes,
+        );
         let mut request = request.await?;
         uploads.replace_large(&mut request).await?;
         submit_and_wait(self.client, &request, &self.unfinished).await
@@ -182,7 +222,7 @@ impl Batch<'_> {
         };
         let field = refused.field().unwrap_or_default();
         // A language from the command line applies to all files.
-        let own = ["source", "files", "body"]
+        let own = ["source", "files", "body", "entrypoint"]
             .iter()
             .any(|own| field.starts_with(own));
         own || field == "language" && self.args.lang.is_none()
@@ -205,6 +245,50 @@ pub async fn submit_and_wait(
     Ok((body, job))
 }
 
+/// Formats the results as CSV. It has no `1/2`, which a spreadsheet would turn into a date.
+fn sheet(judged: &[JudgedFile], judging: &Value) -> String {
+    let head = [
+        "file",
+        "number",
+        "verdict",
+        "score",
+        "passed",
+        "total",
+        "first failure",
+        "notes",
+    ];
+    let mut rows = vec![head.map(str::to_owned).to_vec()];
+    for JudgedFile {
+        name,
+        result,
+        json,
+        notes,
+    } in judged
+    {
+        let (verdict, failure) = match result {
+            Ok(job) => (cell(job.verdict), cases::first_failure(job, judging)),
+            Err(problem) => ("not judged".to_owned(), problem.clone()),
+        };
+        let [score, passed, total] = ["score", "tests_passed", "tests_total"].map(|member| {
+            json[member]
+                .as_f64()
+                .map(|number| number.to_string())
+                .unwrap_or_default()
+        });
+        rows.push(vec![
+            name.clone(),
+            json["number"].as_str().unwrap_or_default().to_owned(),
+            verdict,
+            score,
+            passed,
+            total,
+            failure,
+            notes.join(". "),
+        ]);
+    }
+    quorun_text::sheet::csv(&rows)
+}
+
 fn report(judged: &[JudgedFile], judging: &Value) -> String {
     let head = ["file", "verdict", "score", "passed", "first failure"];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
@@ -214,7 +298,7 @@ fn report(judged: &[JudgedFile], judging: &Value) -> String {
                 cell(job.verdict),
                 score(job.score),
                 format!("{}/{}", cell(job.tests_passed), cell(job.tests_total)),
-                cases::first_failure(job, judging),
+                printable::beginning(&cases::first_failure(job, judging), FAILURE),
             ),
             Err(problem) => (
                 "not judged".to_owned(),
@@ -223,7 +307,6 @@ fn report(judged: &[JudgedFile], judging: &Value) -> String {
                 problem.clone(),
             ),
         };
-        let failure = printable::beginning(&failure, FAILURE);
         rows.push(vec![name.clone(), verdict, points, passed, failure]);
     }
     table(&rows)
@@ -251,6 +334,7 @@ mod tests {
             name: name.to_owned(),
             result,
             json: Value::Null,
+            notes: Vec::new(),
         };
         let job = |name: &str, verdict, passed, tests: &[TestResult]| {
             let job = Job {

@@ -147,7 +147,7 @@ pub async fn read_all() -> anyhow::Result<Vec<u8>> {
 /// pipe, a file or a socket. It is not read for this purpose with `--interactive`, `--tests`,
 /// `--watch` or a program on stdin.
 pub async fn program_stdin(args: &RunArgs) -> anyhow::Result<Input> {
-    let taken = args.interactive || args.tests.is_some() || args.files.iter().any(|f| is_stdin(f));
+    let taken = args.interactive || args.is_judged() || args.files.iter().any(|f| is_stdin(f));
     match &args.stdin {
         Some(path) if is_stdin(path) => return Ok(Input::Whole(read_all().await?)),
         None if !taken && !args.watch && may_have_input()? => {}

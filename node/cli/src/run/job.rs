@@ -10,6 +10,7 @@ use http::Method;
 use quorun_api::language::{Language, LanguageList};
 use quorun_client::Client;
 use quorun_client::error::usage;
+use quorun_problems::handins;
 use quorun_text::{self as text, NotText};
 use serde_json::{Map, Value, json};
 use tokio::sync::OnceCell;
@@ -28,10 +29,39 @@ pub const LANGUAGES: &str = "/v1/languages";
 pub type Languages = OnceCell<LanguageList>;
 
 /// Content of a file that the command line names.
-enum FileContent {
+pub enum FileContent {
     Read(Vec<u8>),
     /// SHA-256 of a stored file.
     Stored(String),
+}
+
+/// Files of a program, the one that is run first.
+pub type ProgramFiles = Vec<(PathBuf, FileContent)>;
+
+/// Returns whether the node reads a file as a part of the program `first`, and not as data.
+fn is_program(path: &Path, first: &Path) -> bool {
+    path == first
+        || path
+            .extension()
+            .is_some_and(|own| Some(own) == first.extension())
+}
+
+/// Reads the files that the command line names.
+pub async fn named_files(uploads: &Uploads<'_>, args: &RunArgs) -> anyhow::Result<ProgramFiles> {
+    let mut files = Vec::new();
+    for path in &args.files {
+        let content = if input::is_stdin(path) {
+            FileContent::Read(input::read_all().await?)
+        } else if !is_program(path, &args.files[0])
+            && let Some(sha256) = uploads.large_file(path).await?
+        {
+            FileContent::Stored(sha256)
+        } else {
+            FileContent::Read(read(path)?)
+        };
+        files.push((path.clone(), content));
+    }
+    Ok(files)
 }
 
 /// Builds the submission. `judging` holds the test cases and the checker, or null.
@@ -39,29 +69,27 @@ pub async fn request(
     client: &Client,
     uploads: &Uploads<'_>,
     args: &RunArgs,
+    mut files: ProgramFiles,
     judging: &Value,
     languages: &Languages,
+    notes: &mut Vec<String>,
 ) -> anyhow::Result<Value> {
-    let first = &args.files[0];
-    let from_stdin = input::is_stdin(first);
-    // The node reads these as programs, and others as data.
-    let is_program = |path: &PathBuf| {
-        let extension = path.extension();
-        path == first || extension.is_some_and(|own| Some(own) == first.extension())
-    };
-    let mut files: Vec<(&PathBuf, FileContent)> = Vec::new();
-    for path in &args.files {
-        let content = if input::is_stdin(path) {
-            FileContent::Read(input::read_all().await?)
-        } else if !is_program(path)
-            && let Some(sha256) = uploads.large_file(path).await?
+    for (name, content) in beside(&args.with)? {
+        let content = FileContent::Read(content);
+        match files
+            .iter_mut()
+            .find(|(path, _)| name_of(path).is_ok_and(|own| own == name))
         {
-            FileContent::Stored(sha256)
-        } else {
-            FileContent::Read(read(path)?)
-        };
-        files.push((path, content));
+            Some(own) => {
+                own.1 = content;
+                notes.push(format!("{name} is replaced by that of --with"));
+            }
+            None => files.push((name.into(), content)),
+        }
     }
+    files.sort_by_key(|(path, _)| !args.starts_with(path));
+    let first = &files[0].0;
+    let from_stdin = input::is_stdin(first);
     let alone = files.len() == 1 && !from_stdin;
     let language = match &args.lang {
         Some(_) if !alone => None,
@@ -75,8 +103,12 @@ pub async fn request(
     let name = language.map(|language| language.name.as_str());
     request["language"] = args.lang.as_deref().or(name).into();
     if let [(path, FileContent::Read(content))] = &files[..] {
-        let text = program(path, content)?;
+        let text = program(path, content, notes)?;
         let own_name = language.and_then(|own| file_name::of(path, text.as_deref()?, own));
+        // Unit tests find the program by its name.
+        let is_imported = !from_stdin && args.is_library;
+        let own_name = own_name
+            .or_else(|| Some(path.file_name()?.to_str()?.to_owned()).filter(|_| is_imported));
         match (own_name, text) {
             (None, Some(text)) => match language {
                 // The source of a program that is too large for a submission can be stored as a file.
@@ -103,8 +135,8 @@ pub async fn request(
                     return Ok(json!({ "name": name_of(path)?, "sha256": sha256 }));
                 }
             };
-            let text = if is_program(path) {
-                program(path, content)?
+            let text = if is_program(path, first) {
+                program(path, content, notes)?
             } else {
                 std::str::from_utf8(content).ok().map(Cow::Borrowed)
             };
@@ -130,15 +162,32 @@ pub async fn request(
     Ok(request)
 }
 
-/// Decodes the text of a program from any Unicode encoding. Returns `None` for a file that must be
+/// Decodes the text of a program from any encoding. Returns `None` for a file that must be
 /// sent unchanged: binary data, or a source that declares its own encoding.
-pub fn program<'a>(path: &Path, content: &'a [u8]) -> anyhow::Result<Option<Cow<'a, str>>> {
+pub fn program<'a>(
+    path: &Path,
+    content: &'a [u8],
+    notes: &mut Vec<String>,
+) -> anyhow::Result<Option<Cow<'a, str>>> {
     let mut beginning = content.split(|byte| *byte == b'\n').take(2);
     let mut says_encoding = || beginning.any(|line| line.windows(6).any(|part| part == b"coding"));
-    match text::decode(content, None) {
-        Ok(text) => Ok(Some(text)),
+    let mut has_declaration = || {
+        ["py", "rb"]
+            .iter()
+            .any(|extension| text::document::is(path, extension))
+            && says_encoding()
+    };
+    match text::decode_or_guess(content) {
+        Ok((text, None)) => Ok(Some(text)),
+        _ if has_declaration() => Ok(None),
+        Ok((text, Some(encoding))) => {
+            notes.push(format!(
+                "{} is not UTF-8, and is read as {encoding}",
+                path.display()
+            ));
+            Ok(Some(text))
+        }
         Err(NotText::Binary { .. }) => Ok(None),
-        Err(_) if says_encoding() => Ok(None),
         Err(error) if input::is_stdin(path) => Err(usage(&anyhow!("{UNNAMED} {error}"))),
         Err(error) => Err(usage(&anyhow!("{} {error}", path.display()))),
     }
@@ -183,11 +232,38 @@ pub fn variables(options: &[String]) -> anyhow::Result<Map<String, Value>> {
 }
 
 /// Returns a file of a submission.
-fn file(name: &str, content: &[u8], text: Option<&str>) -> Value {
+pub fn file(name: &str, content: &[u8], text: Option<&str>) -> Value {
     match text {
         Some(text) => json!({ "name": name, "content": text }),
         None => json!({ "name": name, "content_base64": BASE64.encode(content) }),
     }
+}
+
+/// Returns files that go beside a program: a file under its name, and of a folder what is in it.
+pub fn beside(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
+    let mut files = Vec::new();
+    for path in paths {
+        if !path.is_dir() {
+            files.push((
+                path.file_name()
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned(),
+                read(path)?,
+            ));
+            continue;
+        }
+        for (name, content) in handins::tree(path)?
+            .into_iter()
+            .flatten()
+            .filter(|(name, _)| !name.ends_with('/'))
+        {
+            let content =
+                content.map_err(|reason| anyhow!("{}: {reason}", path.join(&name).display()))?;
+            files.push((name, content));
+        }
+    }
+    Ok(files)
 }
 
 /// Reads a file that the command line names.
@@ -232,7 +308,7 @@ pub fn name_of(path: &Path) -> anyhow::Result<String> {
 
 /// Finds the language with the name or alias `asked`. Without `asked`, finds the language of the
 /// file's extension.
-fn find<'a>(
+pub fn find<'a>(
     languages: &'a [Language],
     asked: Option<&str>,
     file: &Path,

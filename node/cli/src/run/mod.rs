@@ -7,9 +7,11 @@ mod each;
 mod end_of_input;
 mod file_name;
 mod file_watcher;
+mod handin;
 pub(crate) mod input;
 pub(crate) mod job;
 pub(crate) mod outputs;
+pub mod test_files;
 mod unfinished_jobs;
 
 use std::io::IsTerminal as _;
@@ -33,6 +35,7 @@ use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::outcome::{self, SIGNALLED, narrow};
+use super::pages::escaped;
 use super::stream::{Event, Events};
 use super::uploads::Uploads;
 use super::{NOT_RUN, out, printable};
@@ -40,12 +43,16 @@ use attach::AttachOptions;
 use file_watcher::FileWatcher;
 use input::{Input, StdinReader};
 use job::Languages;
+use test_files::TestArgs;
 
 pub use each::{submit_and_wait, until_interrupted};
 pub use unfinished_jobs::UnfinishedJobs;
 
 /// Run a program on a cluster.
 #[derive(Args, Clone, Debug)]
+#[command(group(clap::ArgGroup::new("judged").multiple(true)
+    .args(["tests", "unit_tests", "hidden_tests", "problem"])
+    .conflicts_with_all(["stdin", "interactive", "output"])))]
 pub struct RunArgs {
     /// Program file, or - for stdin. If there are several files, the first is the program and the
     /// others are placed beside it (but see --each)
@@ -74,17 +81,31 @@ pub struct RunArgs {
     #[arg(long, value_name = "HOST")]
     network: Vec<String>,
     /// Connect this terminal to the program, to type its input while it runs
-    #[arg(long, short, conflicts_with_all = ["tests", "watch", "json"])]
+    #[arg(long, short, conflicts_with_all = ["watch", "json"])]
     interactive: bool,
-    /// Judge the program by the test cases in a JSON or TOML file; exit with 1 if not all are
-    /// accepted
-    #[arg(long, value_name = "FILE", conflicts_with = "stdin")]
-    tests: Option<PathBuf>,
-    /// Judge each file as a separate program, and print a line for each; exit with 1 if one fails
-    #[arg(long, requires = "tests", conflicts_with = "watch")]
+    #[command(flatten)]
+    tests: TestArgs,
+    /// Judge the program by a stored problem; OWNER/NAME for one that is shared with you
+    #[arg(long, value_name = "NAME", conflicts_with = "test_files")]
+    problem: Option<String>,
+    /// Judge each file, folder or ZIP archive as a separate program, or each student of an export of
+    /// Moodle or Canvas; exit with 1 if one fails
+    #[arg(long, requires = "judged", conflicts_with = "watch")]
     each: bool,
+    /// With --each: print CSV for a spreadsheet
+    #[arg(long, requires = "each", conflicts_with = "json")]
+    csv: bool,
+    /// File, or folder whose content, goes beside the program and replaces its files; repeatable
+    #[arg(long, value_name = "PATH")]
+    with: Vec<PathBuf>,
+    /// With --each: name of the file that is run, where there is one [default: found by its content]
+    #[arg(long, value_name = "NAME", requires = "each")]
+    entrypoint: Option<PathBuf>,
+    /// True if unit tests load the program.
+    #[arg(skip)]
+    is_library: bool,
     /// Write the files that the program creates into this folder
-    #[arg(long, value_name = "DIR", conflicts_with = "tests")]
+    #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
     /// Only write files with this name or matching this pattern, such as '*.png'; repeatable
     /// [default: all]
@@ -98,6 +119,46 @@ pub struct RunArgs {
     /// Arguments of the program
     #[arg(last = true)]
     args: Vec<String>,
+}
+
+impl RunArgs {
+    /// Returns whether `--entrypoint` names this file of the job.
+    fn starts_with(&self, file: &std::path::Path) -> bool {
+        self.entrypoint
+            .as_ref()
+            .is_some_and(|name| name.ends_with(file))
+    }
+
+    async fn has_unit_tests(&self, client: &Client) -> bool {
+        let Some(problem) = &self.problem else {
+            return self.tests.has_unit_tests();
+        };
+        let (owner, name) = problem
+            .split_once('/')
+            .map_or((String::new(), problem.as_str()), |(owner, name)| {
+                (format!("?owner={}", escaped(owner)), name)
+            });
+        // The submission reports a problem that does not exist.
+        let found = client
+            .ask::<Value>(
+                Method::GET,
+                &format!("/v1/problems/{}{owner}", escaped(name)),
+                None,
+            )
+            .await;
+        found.is_ok_and(|problem| problem["tests"] == 0)
+    }
+
+    fn is_judged(&self) -> bool {
+        self.problem.is_some() || self.tests.paths().next().is_some()
+    }
+
+    /// Returns the members of a submission that say how it is judged, or null.
+    fn judging(&self) -> anyhow::Result<Value> {
+        self.problem
+            .as_ref()
+            .map_or_else(|| self.tests.read(), |name| Ok(json!({ "problem": name })))
+    }
 }
 
 /// Result of a run.
@@ -118,18 +179,21 @@ impl From<u8> for RunExit {
 }
 
 /// Runs the program, streams its output, and exits with its exit code.
-pub fn run(args: RunArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
+pub fn run(mut args: RunArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         let client = args.target.client()?;
         input::check(&args)?;
+        args.is_library = args.has_unit_tests(&client).await;
         if let Some(folder) = &args.output {
             // Before the program runs, not after it.
             outputs::prepare(folder)?;
         }
-        let ended = match &args.tests {
-            Some(tests) if args.each => each::judge(&client, &args, tests).await?,
-            _ if args.watch => run_on_change(&client, &args).await?,
-            _ => run_once(&client, &args, &UnfinishedJobs::default(), None).await?,
+        let ended = if args.each {
+            each::judge(&client, &args).await?
+        } else if args.watch {
+            run_on_change(&client, &args).await?
+        } else {
+            run_once(&client, &args, &UnfinishedJobs::default(), None).await?
         };
         Ok(ExitCode::from(ended.code))
     })
@@ -159,13 +223,17 @@ async fn run_job(
     unfinished: &UnfinishedJobs,
     read: Option<&[u8]>,
 ) -> anyhow::Result<RunExit> {
-    let judging = match &args.tests {
-        Some(tests) => cases::read(tests)?,
-        None => Value::Null,
-    };
+    let mut judging = args.judging()?;
     let languages = Languages::new();
     let uploads = Uploads::new(client);
-    let mut request = job::request(client, &uploads, args, &judging, &languages).await?;
+    let (files, mut notes) = (job::named_files(&uploads, args).await?, Vec::new());
+    let mut request = job::request(
+        client, &uploads, args, files, &judging, &languages, &mut notes,
+    )
+    .await?;
+    notes
+        .iter()
+        .for_each(|note| eprintln!("quorun: {}", printable::line(note)));
     let input = match read {
         Some(bytes) => Input::Whole(bytes.to_owned()),
         None => input::program_stdin(args).await?,
@@ -215,6 +283,12 @@ async fn run_job(
     } else if streamed || args.interactive {
         eprint!("{}", outcome::words(&job));
     } else {
+        if args.problem.is_some() {
+            // Only the cluster has the expected outputs.
+            judging = client
+                .ask(Method::GET, &format!("/v1/jobs/{id}?include=tests"), None)
+                .await?;
+        }
         finish(args, &request, &judging, &job)?;
     }
     let whole = match &args.output {
@@ -236,7 +310,7 @@ async fn run_job(
 
 /// Prints how a job ended, and a hint if one applies.
 fn finish(args: &RunArgs, request: &Value, judging: &Value, job: &Job) -> anyhow::Result<()> {
-    if let ([judged, _, ..], Some(_)) = (&args.files[..], &args.tests) {
+    if let ([judged, _, ..], true) = (&args.files[..], request["tests"].is_array()) {
         let judged = printable::line(&judged.display().to_string());
         eprintln!(
             "quorun: {judged} was judged, with the other files beside it; --each judges every file"
@@ -287,7 +361,12 @@ async fn run_on_change(client: &Client, args: &RunArgs) -> anyhow::Result<RunExi
         _ => None,
     };
     let stdin = args.stdin.iter().filter(|path| !input::is_stdin(path));
-    let files = args.files.iter().chain(stdin).chain(&args.tests);
+    let files = args
+        .files
+        .iter()
+        .chain(stdin)
+        .chain(args.tests.paths())
+        .chain(&args.with);
     let mut watcher = FileWatcher::of(files.map(PathBuf::as_path))?;
     let mut interrupt = signal(SignalKind::interrupt()).context("listen for signals")?;
     loop {

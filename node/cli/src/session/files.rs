@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::path;
 use crate::files::{receive, remove, save};
-use crate::jobs::escaped;
+use crate::pages::escaped;
 use crate::run::job::name_of;
 use crate::table::table;
 use crate::uploads::Uploads;

@@ -287,7 +287,9 @@ async fn code(args: &RunArgs) -> anyhow::Result<String> {
     } else {
         job::read(file)?
     };
-    let text = job::program(file, &content)?;
+    let mut notes = Vec::new();
+    let text = job::program(file, &content, &mut notes)?;
+    notes.iter().for_each(|note| eprintln!("quorun: {note}"));
     let text = text.with_context(|| format!("{} is not text in UTF-8", file.display()));
     Ok(text.map_err(|error| usage(&error))?.into_owned())
 }

@@ -17,7 +17,7 @@ use quorun_client::error::usage;
 use quorun_client::target::Target;
 use serde_json::json;
 
-use crate::jobs::escaped;
+use crate::pages::escaped;
 use crate::{printable, progress};
 
 /// Folder in which relative paths of a session begin.

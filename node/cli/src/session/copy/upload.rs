@@ -12,7 +12,7 @@ use quorun_client::{RequestBody, parse, success_body};
 use serde_json::{Value, json};
 
 use super::{CONCURRENCY, HOME, PERMISSIONS, Transfer, label, within};
-use crate::jobs::escaped;
+use crate::pages::escaped;
 use crate::session::post_once;
 use crate::uploads::content;
 

@@ -1,0 +1,178 @@
+//! Finds the program among the files that a student has handed in.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail};
+use quorun_api::language::Language;
+use quorun_problems::handins::Tree;
+
+use super::RunArgs;
+use super::job::{FileContent, ProgramFiles, beside, find};
+
+/// Extensions of documents and of what compilers make. No program needs such files.
+const UNNEEDED: [&str; 11] = [
+    "class", "doc", "docx", "exe", "mov", "mp4", "o", "obj", "odt", "pdf", "pptx",
+];
+
+/// Returns the files of a program, the one that is run first.
+pub fn program(
+    handed_in: Tree,
+    args: &RunArgs,
+    languages: &[Language],
+
+    notes: &mut Vec<String>,
+) -> anyhow::Result<ProgramFiles> {
+    let (is_alone, mut files) = (handed_in.len() == 1, Vec::new());
+    for (path, content) in handed_in {
+        match content {
+            Err(reason) if is_alone => bail!("{reason}"),
+            Err(reason) => notes.push(format!("{path} is left out: {reason}")),
+            Ok(_)
+                if UNNEEDED
+                    .iter()
+                    .any(|extension| quorun_text::document::is(Path::new(&path), extension)) =>
+            {
+                notes.push(format!("{path} is left out"));
+            }
+            Ok(content) => files.push((PathBuf::from(path), content)),
+        }
+    }
+    let language_of = |path: &Path| {
+        find(languages, None, path)
+            .ok()
+            .flatten()
+            .map(|language| &language.name)
+    };
+    // A dialect has no extensions of its own.
+    let asked = args
+        .lang
+        .as_deref()
+        .and_then(|name| find(languages, Some(name), Path::new("")).ok()?)
+        .and_then(|language| language_of(Path::new(&language.source)));
+    let size = |name: &&String| {
+        files
+            .iter()
+            .filter(|(path, _)| language_of(path) == Some(*name))
+            .map(|(_, content)| content.len())
+            .sum::<usize>()
+    };
+    let language = files
+        .iter()
+        .filter_map(|(path, _)| language_of(path))
+        .max_by_key(|name| (Some(*name) == asked, size(name)));
+    let is_source = |path: &Path| is_alone || language.is_some() && language_of(path) == language;
+    let sources = Vec::from_iter(files.iter().filter(|(path, _)| is_source(path)).map(
+        |(path, content)| {
+            (
+                path.as_path(),
+                String::from_utf8_lossy(content).into_owned(),
+            )
+        },
+    ));
+    let first = sources
+        .first()
+        .context("no file has the extension of a language")?
+        .0;
+    let given = sources.iter().find(|(path, _)| {
+        args.entrypoint
+            .as_ref()
+            .is_some_and(|name| path.ends_with(name))
+    });
+    let start = match given {
+        Some((path, _)) => path,
+        None if args.is_library
+            || beside(&args.with)?
+                .iter()
+                .any(|(name, _)| args.starts_with(Path::new(name))) =>
+        {
+            first
+        }
+        None => start(&sources)?,
+    };
+    // The program runs in the folder that has all its sources, and headers, unless its name is part of their paths.
+    let is_root = |folder: &&Path| {
+        let has_headers = files.iter().all(|(path, _)| {
+            path.starts_with(folder)
+                || path
+                    .extension()
+                    .is_none_or(|own| own != "h" && own != "hpp")
+        });
+        has_headers
+            && !(args.is_library && (folder.ends_with("src") || folder.ends_with("lib")))
+            && sources
+                .iter()
+                .all(|(path, _)| path.starts_with(folder) && *path != folder.join("__init__.py"))
+    };
+    let (root, start) = (
+        start
+            .ancestors()
+            .skip(1)
+            .find(is_root)
+            .map(Path::to_owned)
+            .unwrap_or_default(),
+        start.to_owned(),
+    );
+    files.sort_by_key(|(path, _)| (*path != start, !path.starts_with(&root)));
+    let mut placed = ProgramFiles::new();
+    for (path, content) in files {
+        let name = root
+            .ancestors()
+            .find_map(|folder| path.strip_prefix(folder).ok())
+            .unwrap_or(&path);
+        if placed.iter().any(|(other, _)| other == name) {
+            notes.push(format!(
+                "{} is left out: a file beside the program has its name",
+                path.display()
+            ));
+        } else {
+            placed.push((name.to_owned(), FileContent::Read(content)));
+        }
+    }
+    Ok(placed)
+}
+
+/// Returns the source that starts a program. Each sign that some have rules out the others.
+fn start<'a>(sources: &[(&'a Path, String)]) -> anyhow::Result<&'a Path> {
+    let stem = |path: &Path| {
+        path.file_stem()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    };
+    let is_used = |path: &Path| {
+        let name = stem(path);
+        sources.iter().any(|(other, text)| {
+            *other != path
+                && text
+                    .split(|sign: char| !sign.is_alphanumeric() && sign != '_')
+                    .any(|word| word == name)
+        })
+    };
+    let signs = |(path, text): &(&Path, String)| {
+        let name = stem(path).to_lowercase();
+        [
+            !text.trim().is_empty(),
+            name.trim_matches('_') == "main",
+            !name.contains("test"),
+            ["int main", "void main", "func main", "fn main"]
+                .iter()
+                .any(|mark| text.contains(mark)),
+            !is_used(path),
+            text.contains("__main__"),
+        ]
+    };
+    let best = sources.iter().map(signs).max();
+    match &Vec::from_iter(
+        sources
+            .iter()
+            .filter(|source| Some(signs(source)) == best)
+            .map(|(path, _)| *path),
+    )[..]
+    {
+        [one] => Ok(one),
+        several => bail!(
+            "choose the program with --entrypoint: {}",
+            Vec::from_iter(several.iter().map(|path| path.to_string_lossy())).join(", ")
+        ),
+    }
+}

@@ -1,0 +1,427 @@
+//! Tests as people have them: JSON, TOML, YAML, CSV, a folder of inputs and answers, or unit tests.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow, bail, ensure};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use quorun_client::error::usage;
+use quorun_problems::{Package, ReadOptions, yaml_as_json};
+use quorun_text::{decode, document, sheet};
+use serde_json::{Map, Value, json};
+
+use super::job;
+
+/// Members of a submission that a file of test cases can have.
+const JUDGING: [&str; 8] = [
+    "tests",
+    "unit_tests",
+    "checker",
+    "interactor",
+    "groups",
+    "passes",
+    "parallel",
+    "stop_on_failure",
+];
+/// Members whose values are texts, also if they look like numbers.
+const TEXTS: [&str; 12] = [
+    "stdin",
+    "input",
+    "expected",
+    "output",
+    "name",
+    "group",
+    "args",
+    "checker_args",
+    "require_pass",
+    "content",
+    "source",
+    "command",
+];
+
+/// Tests by which programs are judged.
+#[derive(clap::Args, Clone, Debug)]
+#[group(id = "test_files", multiple = true)]
+pub struct TestArgs {
+    /// Test cases: a file in JSON, TOML, YAML or CSV, or a folder of .in and .out files
+    #[arg(long, value_name = "FILE")]
+    tests: Option<PathBuf>,
+    /// Checker of the test cases: lines, exact, tokens, floats, contains or regex [default: lines]
+    #[arg(long, value_name = "NAME", requires = "tests")]
+    checker: Option<String>,
+    /// File of unit tests, or a folder whose content goes beside the program; repeatable
+    #[arg(long, value_name = "PATH")]
+    unit_tests: Vec<PathBuf>,
+    /// Like --unit-tests, for tests whose names and messages are hidden
+    #[arg(long, value_name = "PATH")]
+    hidden_tests: Vec<PathBuf>,
+    /// Weight of the unit tests with this name, class or file; repeatable [default: 1]
+    #[arg(long, value_name = "NAME=NUMBER")]
+    weight: Vec<String>,
+}
+
+impl TestArgs {
+    /// Returns the files and folders that have the tests.
+    pub fn paths(&self) -> impl Iterator<Item = &PathBuf> {
+        self.tests
+            .iter()
+            .chain(&self.unit_tests)
+            .chain(&self.hidden_tests)
+    }
+
+    /// Returns whether the options name unit tests.
+    pub const fn has_unit_tests(&self) -> bool {
+        !self.unit_tests.is_empty() || !self.hidden_tests.is_empty()
+    }
+
+    /// Returns the members of a submission or a problem, or null without tests.
+    pub fn read(&self) -> anyhow::Result<Value> {
+        self.members().map_err(|error| usage(&error))
+    }
+
+    fn members(&self) -> anyhow::Result<Value> {
+        let mut members = self.tests.as_deref().map_or(Ok(Value::Null), read)?;
+        if let Some(checker) = &self.checker {
+            members["checker"] = json!(checker);
+        }
+        for (member, paths) in [
+            ("files", &self.unit_tests),
+            ("hidden_files", &self.hidden_tests),
+        ] {
+            let mut files = members["unit_tests"][member]
+                .as_array()
+                .cloned()
+                .unwrap_or_default();
+            for (name, content) in job::beside(paths)? {
+                files.push(job::file(
+                    &name,
+                    &content,
+                    decode(&content, None).ok().as_deref(),
+                ));
+            }
+            if !paths.is_empty() {
+                members["unit_tests"][member] = files.into();
+            }
+        }
+        for text in &self.weight {
+            let pair = text
+                .rsplit_once('=')
+                .and_then(|(name, number)| Some((name, number.parse::<u32>().ok()?)));
+            let (name, number) = pair.with_context(|| {
+                format!("--weight {text}: it should be NAME=NUMBER, with a whole number")
+            })?;
+            members["unit_tests"]["weights"][name] = number.into();
+        }
+        Ok(members)
+    }
+}
+
+/// Reads a text in any encoding, and says so if that is a guess.
+pub fn text_of(path: &Path) -> anyhow::Result<String> {
+    let (bytes, label) = (job::read(path)?, path.display());
+    ensure!(
+        !bytes.starts_with(b"PK\x03\x04"),
+        "{label} is a workbook or an archive; save it as CSV or text"
+    );
+    let (text, guess) =
+        quorun_text::decode_or_guess(&bytes).map_err(|error| anyhow!("{label} {error}"))?;
+    if let Some(encoding) = guess {
+        eprintln!("quorun: {label} is not UTF-8, and is read as {encoding}");
+    }
+    Ok(quorun_text::unix(text.into_owned()))
+}
+
+fn read(path: &Path) -> anyhow::Result<Value> {
+    let is = |extensions: &[&str]| {
+        extensions
+            .iter()
+            .any(|extension| document::is(path, extension))
+    };
+    let value = if path.is_dir() || is(&["zip"]) {
+        pairs(path)
+    } else if is(&["csv", "tsv"]) {
+        table(&text_of(path)?)
+    } else if is(&["yaml", "yml"]) {
+        yaml_as_json(&text_of(path)?).map(|value| document::lower(typed(value)))
+    } else if is(&["toml"]) {
+        Ok(document::read_toml(path)?)
+    } else {
+        Ok(document::read_json(path)?)
+    };
+    value
+        .and_then(members)
+        .with_context(|| path.display().to_string())
+}
+
+fn pairs(path: &Path) -> anyhow::Result<Value> {
+    let package = Package::read_with(
+        path,
+        &ReadOptions {
+            plain: true,
+            ..ReadOptions::default()
+        },
+    )?;
+    package
+        .warnings
+        .iter()
+        .for_each(|warning| eprintln!("quorun: {warning}"));
+    package
+        .unused
+        .iter()
+        .for_each(|name| eprintln!("quorun: {name} is not part of a test case"));
+    let cases = package
+        .groups
+        .iter()
+        .flat_map(|group| &group.tests)
+        .map(|test| {
+            let is_hidden = format!("{}/{}{}", package.files.name, package.files.root, test.name)
+                .to_lowercase()
+                .split(|sign: char| !sign.is_alphabetic())
+                .any(|word| matches!(word, "hidden" | "secret"));
+            let mut case = json!({ "name": test.name, "hidden": is_hidden });
+            for (member, file) in [("stdin", &test.input), ("expected", &test.answer)] {
+                let mut bytes = Vec::new();
+                package.files.copy(file, &mut bytes)?;
+                match decode(&bytes, None) {
+                    Ok(text) => case[member] = json!(text),
+                    Err(reason) => {
+                        eprintln!(
+                            "quorun: {} {reason}, unless these bytes are meant",
+                            file.path
+                        );
+                        case[format!("{member}_base64")] = BASE64.encode(&bytes).into();
+                    }
+                }
+            }
+            Ok(case)
+        });
+    cases.collect()
+}
+
+fn table(text: &str) -> anyhow::Result<Value> {
+    let mut rows = sheet::rows(text)?.into_iter();
+    let head = Vec::from_iter(rows.next().into_iter().flatten().map(|name| member(&name)));
+    ensure!(
+        head.iter().any(|name| name == "expected"),
+        "the first row must name the columns, such as input and expected"
+    );
+    let is_known = |name: &str| {
+        matches!(
+            name,
+            "name" | "stdin" | "expected" | "weight" | "hidden" | "group"
+        )
+    };
+    for (n, name) in head.iter().enumerate().filter(|(_, name)| !name.is_empty()) {
+        ensure!(!head[..n].contains(name), "two columns are {name}");
+        if !is_known(name) {
+            eprintln!(
+                "quorun: the column {name:?} is not used; name, input, expected, weight, hidden and group are"
+            );
+        }
+    }
+    let cases = rows.zip(2..).map(|(mut row, number)| {
+        ensure!(
+            row.iter().skip(head.len()).all(String::is_empty),
+            "row {number} has more cells than the first one"
+        );
+        row.resize(head.len(), String::new());
+        let cells = head
+            .iter()
+            .cloned()
+            .zip(row)
+            .filter(|(name, cell)| is_known(name) && (name == "expected" || !cell.is_empty()));
+        // A cell has no line end, which many programs need.
+        Ok(typed(
+            cells
+                .map(|(name, cell)| {
+                    if name == "stdin" && !cell.ends_with('\n') {
+                        (name, cell + "\n")
+                    } else {
+                        (name, cell)
+                    }
+                })
+                .collect(),
+        ))
+    });
+    cases.collect()
+}
+
+/// Returns the member of a test case that a column or a key stands for.
+fn member(name: &str) -> String {
+    match name.trim().to_lowercase().replace(' ', "_").as_str() {
+        "input" => "stdin",
+        "output" | "expected_output" => "expected",
+        other => other,
+    }
+    .to_owned()
+}
+
+/// Turns texts into numbers and truth values, except those of [`TEXTS`], which are never null.
+fn typed(value: Value) -> Value {
+    match value {
+        Value::Array(items) => items.into_iter().map(typed).collect(),
+        Value::Object(members) => members
+            .into_iter()
+            .map(|(name, value)| {
+                if TEXTS.contains(&&*member(&name)) {
+                    (name, if value.is_null() { "".into() } else { value })
+                } else {
+                    (name, typed(value))
+                }
+            })
+            .collect(),
+        Value::String(text) => match text.trim().to_lowercase().as_str() {
+            "true" | "yes" | "x" => true.into(),
+            "false" | "no" => false.into(),
+            other => other
+                .replace(',', ".")
+                .parse()
+                .map_or(Value::String(text), Value::Number),
+        },
+        other => other,
+    }
+}
+
+fn members(value: Value) -> anyhow::Result<Value> {
+    let mut members = match value {
+        Value::Array(_) => Map::from_iter([("tests".to_owned(), value)]),
+        Value::Object(members) => members,
+        _ => bail!("neither a list of test cases nor an object with tests"),
+    };
+    if let Some(name) = members
+        .keys()
+        .find(|name| !JUDGING.contains(&name.as_str()))
+    {
+        bail!("{name} is not one of {}", JUDGING.join(", "));
+    }
+    if let Some(own) = members.get("unit_tests") {
+        ensure!(
+            own.is_object() && own.get("weights").is_none_or(Value::is_object),
+            "unit_tests and its weights must be objects"
+        );
+        return Ok(members.into());
+    }
+    let tests = members
+        .get_mut("tests")
+        .and_then(Value::as_array_mut)
+        .filter(|tests| !tests.is_empty())
+        .context("there are no test cases")?;
+    for (test, number) in tests.iter_mut().zip(1..) {
+        let Value::Object(own) = test.take() else {
+            bail!("test {number} is not an object")
+        };
+        if let Some((name, _)) = own
+            .iter()
+            .find(|(name, value)| value.is_f64() && TEXTS.contains(&&*member(name)))
+        {
+            bail!(
+                "test {number}: put {name} in quotation marks, so that its digits stay as they are"
+            );
+        }
+        let own = own
+            .into_iter()
+            .map(|(name, value)| match (member(&name), value) {
+                (name, Value::Number(number)) if TEXTS.contains(&&*name) => {
+                    (name, number.to_string().into())
+                }
+                (name, value) if name == "hidden" && (value == 0 || value == 1) => {
+                    (name, (value == 1).into())
+                }
+                other => other,
+            });
+        *test = own.collect();
+    }
+    make_weights_whole(tests);
+    Ok(members.into())
+}
+
+/// Multiplies all weights by the power of ten that makes them whole, which leaves the scores as they are.
+fn make_weights_whole(tests: &mut [Value]) {
+    if !tests.iter().any(|test| test["weight"].is_f64()) {
+        return;
+    }
+    let weights = Vec::from_iter(
+        tests
+            .iter()
+            .map(|test| test.get("weight").map_or(Some(1.0), Value::as_f64)),
+    );
+    let fits = |factor: &f64| {
+        weights
+            .iter()
+            .flatten()
+            .all(|weight| (weight * factor - (weight * factor).round()).abs() < 1e-6)
+    };
+    let factor = [1.0, 10.0, 100.0, 1000.0]
+        .into_iter()
+        .find(fits)
+        .unwrap_or(10_000.0);
+    for (test, weight) in tests.iter_mut().zip(weights) {
+        if let Some(weight) = weight {
+            test["weight"] = ((weight * factor).round() as i64).into();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(name: &str, text: &str) -> anyhow::Result<Value> {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        super::read(&path)
+    }
+
+    #[test]
+    fn all_formats_give_the_same_cases() {
+        let cases = json!([{ "stdin": "1\n", "expected": "0.50", "weight": 5, "hidden": true }, { "expected": "8", "weight": 10 }]);
+        for (name, text) in [
+            (
+                "a.json",
+                r#"[{"stdin": "1\n", "expected": "0.50", "weight": 0.5, "hidden": true}, {"expected": 8}]"#,
+            ),
+            (
+                "a.toml",
+                "[[tests]]\nstdin = \"1\\n\"\nexpected = '0.50'\nweight = 0.5\nhidden = true\n[[tests]]\nexpected = 8",
+            ),
+            (
+                "a.yml",
+                "- input: |\n    1\n  output: 0.50\n  weight: 0.5\n  hidden: yes\n- expected: 8",
+            ),
+            (
+                "a.CSV",
+                "\u{feff}Input;Expected Output;Weight;Hidden\r\n1;0.50;0,5;1\r\n;8\r\n;;;\r\n",
+            ),
+        ] {
+            assert_eq!(read(name, text).unwrap()["tests"], cases, "{name}");
+        }
+        assert_eq!(
+            read("a.toml", "stop_on_failure = true\n[[tests]]").unwrap()["stop_on_failure"],
+            true
+        );
+    }
+
+    #[test]
+    fn wrong_files_are_rejected() {
+        for wrong in [
+            "",
+            "[]",
+            "{}",
+            "7",
+            "[7]",
+            r#"{"tests": 7}"#,
+            r#"{"unit_tests": 7}"#,
+            r#"{"tests": [{}], "language": "c"}"#,
+        ] {
+            assert!(read("a.json", wrong).is_err(), "{wrong}");
+        }
+        for (name, wrong) in [
+            ("a.toml", "tests = ["),
+            ("a.csv", "4,8\n5,10"),
+            ("a.csv", "input,expected\n1,2,3"),
+        ] {
+            assert!(read(name, wrong).is_err(), "{wrong}");
+        }
+    }
+}
