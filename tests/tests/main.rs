@@ -13,6 +13,7 @@ mod bad_input;
 mod bench;
 mod calls;
 mod chaos;
+mod class;
 mod collector;
 mod dev;
 mod dialogues;

@@ -141,6 +141,41 @@ sys.exit(7)
 ";
 
 #[test]
+async fn programs_at_a_prompt_hold_no_slot() {
+    // More than the pool has sandboxes for one slot.
+    const PROMPTS: usize = 8;
+    let plan = Plan::new(Executor::Process)
+        .nodes(1)
+        .slots(1)
+        .arg(format!("--max-prompts={PROMPTS}"));
+    let cluster = Cluster::start(plan).await;
+    cluster.last_rules().await;
+    let (client, mut waiting) = (cluster.any(), Vec::new());
+    for n in 0..=PROMPTS {
+        if n == PROMPTS {
+            assert_eq!(client.lang("bash", "echo 1").await.text(), "1\n");
+        }
+        let mut attached =
+            Attached::open(client, &client.submit(&interactive("python", ECHO)).await).await;
+        attached.until("ready").await;
+        waiting.push(attached);
+    }
+    let behind = client
+        .post_json(
+            "/v1/jobs?wait=1",
+            &json!({ "language": "bash", "source": ":" }),
+        )
+        .await
+        .expect(202);
+    assert_eq!(behind["state"], "queued");
+    for mut attached in waiting {
+        attached.eof().await;
+        assert_eq!(attached.end().await.0["exit_code"], 7);
+        client.finished(behind["id"].as_str().expect("an id")).await;
+    }
+}
+
+#[test]
 async fn input_just_before_a_close_arrives() {
     let cluster = SharedCluster::join().await;
     let id = cluster.any().submit(&interactive("python", ECHO)).await;

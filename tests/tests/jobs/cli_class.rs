@@ -46,14 +46,14 @@ async fn errors_name_the_file_of_the_student() {
     // Under its own name, this program would import itself.
     let done = run("random.py", "import random\nprint(random.choice('a'))").await;
     assert_eq!(out(&done), "a\n", "{done:?}");
-    // A source in a legacy encoding is refused with the encoding's name, unless the program
+    // A source in a legacy encoding is read with a note, unless the program
     // declares it.
     let latin = |first: &str| [first.as_bytes(), b"print('\xe9t\xe9')\n"].concat();
     let program = home.join("latin.py").display().to_string();
     std::fs::write(&program, latin("")).expect("write");
     let done = quorun(home, &["run", &program, "--url", url]).await;
     assert!(err(&done).contains("windows-1252"), "{done:?}");
-    assert_eq!(done.status.code(), Some(2), "{done:?}");
+    assert_eq!(out(&done), "été\n", "{done:?}");
     std::fs::write(&program, latin("# coding: latin-1\n")).expect("write");
     let done = quorun(home, &["run", &program, "--url", url]).await;
     assert_eq!(out(&done), "été\n", "{done:?}");

@@ -373,9 +373,30 @@ async fn guides_lead_to_their_results() {
     let guides = pages(GUIDES);
     assert!(!guides.is_empty(), "the guides are not found");
     for guide in guides {
-        let examples = examples(&guide);
+        let mut examples = examples(&guide);
         assert!(!examples.is_empty(), "{guide} has no examples");
-        check(&examples, &Cluster::of_processes().await).await;
+        if !examples
+            .iter()
+            .any(|example| example.command.contains("conf/tokens.toml"))
+        {
+            check(&examples, &Cluster::of_processes().await).await;
+            continue;
+        }
+        let tokens = quorun_tests::Tokens::new();
+        let (token, file) = (
+            tokens.draw("teacher", "admin", &[]),
+            tokens.file().display().to_string(),
+        );
+        let plan = quorun_tests::Plan::new(quorun_tests::Executor::Docker)
+            .nodes(1)
+            .slots(1);
+        let cluster = Cluster::start(plan.arg(format!("--tokens={file}")).bearing(&token)).await;
+        cluster.last_rules().await;
+        examples[0].command.insert_str(
+            0,
+            &format!("mkdir conf; ln -s {file} conf/tokens.toml; export QUORUN_TOKEN={token}\n"),
+        );
+        check(&examples, &cluster).await;
     }
 }
 

@@ -1,0 +1,76 @@
+//! Homework as it comes from Moodle and Canvas, and checkers that forgive a prompt.
+
+use quorun_tests::{SharedCluster, program};
+use serde_json::json;
+
+/// Runs a script in a new folder. Its `grade` prints name and verdict of each student who is to double a number.
+async fn graded(script: &str) -> String {
+    let (cluster, folder) = (SharedCluster::join().await, tempfile::tempdir().unwrap());
+    let setup = r#"set -e; mkdir cases; echo 4 > cases/1.in; echo 8 > cases/1.out; right='print(2 * int(input()))'
+        put() { mkdir -p "$(dirname "$1")"; printf "$2" > "$1"; }
+        grade() { "$0" run --each --csv --tests cases "$@" | tail -n +2 | cut -d , -f 1,3; }"#;
+    let mut command = tokio::process::Command::new("bash");
+    command
+        .args(["-c", &format!("{setup}\n{script}")])
+        .arg(program::quorun())
+        .current_dir(&folder);
+    command.env("QUORUN_URL", cluster.any().url()).env(
+        "QUORUN_TOKEN",
+        cluster
+            .any()
+            .authorization()
+            .unwrap()
+            .trim_start_matches("Bearer "),
+    );
+    let ran = command.output().await.unwrap();
+    assert!(ran.status.success(), "{ran:?}");
+    String::from_utf8(ran.stdout).unwrap()
+}
+
+#[test]
+async fn export_of_moodle_is_graded() {
+    let script = r#"s=assignsubmission_file
+        put "x/=1_1_$s/week/src/twice.py" "\n# caf\xe9\n$right"; put "x/=1_1_$s/report.pdf" x
+        put "x/b_2_$s/run.py" 'import helper'; put "x/b_2_$s/helper.py" "$right"; put x/b_2_assignsubmission_onlinetext/text.html x
+        put a.py "$right"; python3 -m zipfile -c "x/b_3_${s}_work.zip" a.py
+        put "x/c_4_$s/work.zip" broken; mkdir "x/d_5_$s"; put "x/e_6_$s/a.py" "$right"; put "x/e_6_$s/b.py" 'print(0)'
+        python3 -m zipfile -c x.zip x; grade x; grade x.zip; grade x/*; grade --entrypoint a.py x/e*"#;
+    let rows = "'=1,accepted\nb,accepted\nb,accepted\nc,not judged\nd,not judged\ne,not judged\n";
+    assert_eq!(graded(script).await, rows.repeat(3) + "e,accepted\n");
+}
+
+#[test]
+async fn export_of_canvas_gets_the_files_of_the_teacher() {
+    let script = r"put x/a_111_5001_my_code-2.py 'from part import f'; put x/a_111_5002_part.py 'f = lambda n: 2 * n'
+        put x/b_LATE_112_5003_my_code.py 'f = abs'; put x/b_LATE_112_5004_driver.py 'print(8)'
+        put x/c_113_5005_my_code.py.bak x
+        put given/driver.py 'import my_code; print(my_code.f(int(input())))'; grade --with given/driver.py --entrypoint driver.py x";
+    assert_eq!(
+        graded(script).await,
+        "a,accepted\nb LATE,wrong_answer\nc,not judged\n"
+    );
+}
+
+#[test]
+async fn checkers_look_anywhere() {
+    let cluster = SharedCluster::join().await;
+    let job = |checker: &str, right: &str, wrong: &str| json!({ "language": "bash", "source": "printf 'n? 18 \\nbye'", "checker": checker, "tests": [{ "expected": right }, { "expected": wrong, "weight": 3 }] });
+    for request in [
+        job("contains", "18\r\nbye\n", "1."),
+        job("regex", "\\b1[78]$\n", "\\b8"),
+    ] {
+        assert_eq!(
+            cluster.any().run(&request).await["score"],
+            0.25,
+            "{request}"
+        );
+    }
+    assert_eq!(
+        cluster
+            .any()
+            .post_json("/v1/jobs", &job("regex", "", "("))
+            .await
+            .problem(422, "invalid-request")["field"],
+        "tests[1].expected"
+    );
+}

@@ -1,0 +1,296 @@
+//! Unit tests of each framework.
+
+use quorun_tests::{Client, SharedCluster};
+use serde_json::{Value, json};
+
+fn files(files: &[(&str, &str)]) -> Value {
+    files
+        .iter()
+        .map(|(name, content)| json!({ "name": name, "content": content }))
+        .collect()
+}
+
+async fn judged(client: &Client, language: &str, own: &[(&str, &str)], tests: &Value) -> Value {
+    client.run(&json!({ "language": language, "files": files(own), "unit_tests": tests, "limits": { "wall_ms": 60_000 } })).await
+}
+
+/// Judges a function that returns its argument, in which `BODY` stands for a further statement. The first test
+/// expects that, and the second one 4242.
+async fn check(language: &str, (name, source): (&str, &str), exit: &str, test: (&str, &str)) {
+    let (cluster, tests) = (
+        SharedCluster::with_containers().await,
+        json!({ "files": files(&[test]), "weights": { "TestB": 3, "test_b": 3 } }),
+    );
+    let job = judged(
+        cluster.any(),
+        language,
+        &[(name, &source.replace("BODY", "")), (test.0, "replaced")],
+        &tests,
+    )
+    .await;
+    assert_eq!(
+        json!([
+            job["verdict"],
+            job["tests_passed"],
+            job["tests_total"],
+            job["score"]
+        ]),
+        json!(["wrong_answer", 1, 2, 0.25]),
+        "{job:#}"
+    );
+    assert!(
+        job["tests"][1]["message"].to_string().contains("4242")
+            && job["stderr"].to_string().contains("gives way"),
+        "{job:#}"
+    );
+    let job = judged(
+        cluster.any(),
+        language,
+        &[(name, &source.replace("BODY", exit))],
+        &tests,
+    )
+    .await;
+    assert!(
+        job["score"] == 0.0
+            && (job["verdict"] == "wrong_answer" || job["verdict"] == "runtime_error"),
+        "{job:#}"
+    );
+}
+
+#[test]
+async fn scripts_are_tested() {
+    let test = "import unittest, own\ndef test_a(): assert own.f(1) == 1\nclass T(unittest.TestCase):\n def test_b(self):\n  for n in 4242, 1:\n   with self.subTest(n): self.assertEqual(own.f(1), n)";
+    check(
+        "python",
+        (
+            "own.py",
+            "import os\ndef f(n):\n print('ok')\n BODY\n return n",
+        ),
+        "os._exit(0)",
+        ("own_test.py", test),
+    )
+    .await;
+    let test = "require 'minitest/autorun'; require_relative 'own'\nclass T < Minitest::Test\ndef test_a = assert_equal(1, f(1))\ndef test_b = assert_equal(4242, f(1))\nend";
+    check(
+        "ruby",
+        ("own.rb", "def f(n)\nputs 'ok'\nBODY\nn end"),
+        "exit 0",
+        ("own_test.rb", test),
+    )
+    .await;
+    let test = "import test from 'node:test'; import assert from 'node:assert'; import { f } from './own.js';\ntest('test_a', () => assert.equal(f(1), 1)); test('test_b', () => assert.equal(f(1), 4242));";
+    check(
+        "javascript",
+        ("own.js", "exports.f = (n) => { BODY; return n; };"),
+        "process.exit(0)",
+        ("own.test.mjs", test),
+    )
+    .await;
+    check(
+        "typescript",
+        (
+            "own.ts",
+            "export const f = (n: number) => { BODY; return n; };",
+        ),
+        "process.exit(0)",
+        ("own.test.ts", test),
+    )
+    .await;
+}
+
+#[test]
+async fn junit_is_run() {
+    let test = "package p; import org.junit.jupiter.api.*; class OwnTest { @Test void test_a() { Assertions.assertEquals(1, Own.f(1)); }
+        @RepeatedTest(2) void test_b(RepetitionInfo n) { Assertions.assertEquals(n.getCurrentRepetition() == 1 ? 4242 : 1, Own.f(1)); } }";
+    check(
+        "java",
+        (
+            "Main.java",
+            "package p; public class Own { static int f(int n) { BODY; return n; } }",
+        ),
+        "System.exit(0)",
+        ("src/test/java/p/OwnTest.java", test),
+    )
+    .await;
+}
+
+#[test]
+async fn go_test_is_run() {
+    let test = "package own\nimport \"testing\"\nfunc TestA(t *testing.T) { if f(1) != 1 { t.Fail() } }\nfunc TestB(t *testing.T) { t.Run(\"x\", func(*testing.T) {}); t.Error(f(4242)) }";
+    check("go", ("own.go", "package own\nimport \"syscall\"\nvar exit = syscall.Exit\nfunc f(n int) int { print(\"n: \"); BODY; return n }"), "exit(0)", ("own_test.go", test)).await;
+}
+
+#[test]
+async fn cargo_test_is_run() {
+    let test = "use solution::f; #[test] fn test_a() { assert_eq!(f(1), 1) } #[test] fn test_b() { assert_eq!(f(1), 4242) }";
+    check(
+        "rust",
+        ("own.rs", "pub fn f(n: i32) -> i32 { BODY; n }"),
+        "std::process::exit(0)",
+        ("tests/own.rs", test),
+    )
+    .await;
+}
+
+#[test]
+async fn frameworks_of_cpp_are_run() {
+    for head in [
+        "#include <catch2/catch_test_macros.hpp>",
+        "#define DOCTEST_CONFIG_IMPLEMENT_WITH_MAIN\n#include <doctest/doctest.h>",
+    ] {
+        let test = format!(
+            "{head}\nint f(int);\nTEST_CASE(\"a, [b] # skip\") {{ CHECK(f(1) == 1); }}\nTEST_CASE(\"test_b\") {{ CHECK(f(1) == 4242); }}"
+        );
+        check(
+            "cpp",
+            (
+                "own.cpp",
+                "#include <cstdlib>\nint f(int n) { BODY; return n; }",
+            ),
+            "std::exit(0)",
+            ("own_test.cpp", &test),
+        )
+        .await;
+    }
+}
+
+#[test]
+async fn output_of_unity_is_read() {
+    // Projects bring Unity themselves. This macro prints its lines.
+    let test = r#"#include <stdio.h>
+        int f(int), test_a = 1, test_b = 4242;
+        #define RUN_TEST(n) printf(f(1) == n ? "t.c:1:" #n ":PASS\n" : "t.c:2:" #n ":FAIL: Expected %d\n", n)
+        int main(void) {
+            RUN_TEST(test_a);
+            RUN_TEST(test_b);
+            return puts("2 Tests 1 Failures 0 Ignored");
+        }"#;
+    check(
+        "c",
+        (
+            "own.c",
+            "#include <stdlib.h>\nint f(int n) { BODY; return n; }",
+        ),
+        "exit(0)",
+        ("test/test_own.c", test),
+    )
+    .await;
+}
+
+#[test]
+async fn early_end_fails_the_tests_after_it() {
+    let cluster = SharedCluster::with_containers().await;
+    let tests = json!({ "files": files(&[("test_own.py", "import pytest, own\n@pytest.mark.parametrize('n', range(4))\ndef test_f(n): own.f(n)")]) });
+    let own = "import os, pytest\ndef f(n):\n if n == 1: pytest.skip()\n if n == 2: os.abort()";
+    let job = judged(
+        cluster.any(),
+        "python",
+        &[
+            ("own.py", own),
+            ("conftest.py", "1 / 0"),
+            ("pytest.py", "1 / 0"),
+        ],
+        &tests,
+    )
+    .await;
+    let verdicts = Value::from_iter((0..4).map(|n| job["tests"][n]["verdict"].clone()));
+    assert_eq!(
+        json!([verdicts, job["score"], job["tests"][3]["name"]]),
+        json!([
+            ["accepted", "wrong_answer", "runtime_error", "runtime_error"],
+            0.25,
+            "test_own.py::test_f[3]"
+        ]),
+        "{job:#}"
+    );
+    let job = judged(cluster.any(), "python", &[("own.py", "def f(")], &tests).await;
+    assert!(
+        job["score"] == 0.0 && job["stderr"].to_string().contains("SyntaxError"),
+        "{job:#}"
+    );
+}
+
+#[test]
+async fn any_command_can_report() {
+    let cluster = SharedCluster::join().await;
+    let passed = "<testsuite><testcase name='a'/></testsuite>";
+    for (script, report, verdict, score) in [
+        (
+            "echo 1..2; echo ok; echo not ok; exit 1",
+            None,
+            "wrong_answer",
+            0.5,
+        ),
+        ("echo 1..1; echo ok; exit 1", None, "runtime_error", 0.0),
+        ("echo ok", None, "runtime_error", 0.0),
+        (
+            &*format!("echo \"{passed}\" | tee 1.xml 2.xml"),
+            Some("*.xml"),
+            "accepted",
+            1.0,
+        ),
+        ("true", Some("*.xml"), "runtime_error", 0.0),
+    ] {
+        let tests =
+            json!({ "files": files(&[("t", script)]), "command": ["bash", "t"], "report": report });
+        let job = judged(
+            cluster.any(),
+            "bash",
+            &[("own.sh", ":"), ("own.xml", passed)],
+            &tests,
+        )
+        .await;
+        assert!(
+            job["verdict"] == verdict && job["score"] == score,
+            "{script}: {job:#}"
+        );
+    }
+    for (tests, field) in [
+        (json!({}), "unit_tests.files"),
+        (json!({ "files": files(&[("t.java", "")]) }), "language"),
+        (
+            json!({ "files": files(&[("t.py", "")]), "framework": "x" }),
+            "unit_tests.framework",
+        ),
+    ] {
+        let refused = cluster
+            .any()
+            .post_json(
+                "/v1/jobs",
+                &json!({ "language": "python", "source": "1", "unit_tests": tests }),
+            )
+            .await;
+        assert_eq!(refused.problem(422, "invalid-request")["field"], field);
+    }
+}
+
+#[test]
+async fn hidden_run_counts() {
+    let cluster = SharedCluster::with_containers().await;
+    let test = ("test_a.py", "def test_a(): pass");
+    for (visible, hidden, score) in [
+        (("data.csv", "1"), test, 1.0),
+        (
+            test,
+            ("test_a.py", "import os\ndef test_a(): os._exit(0)"),
+            0.0,
+        ),
+        (
+            test,
+            ("test_b.py", "import pytest; pytest.importorskip('absent')"),
+            0.0,
+        ),
+    ] {
+        let job = judged(
+            cluster.any(),
+            "python",
+            &[("own.py", "1")],
+            &json!({ "files": files(&[visible]), "hidden_files": files(&[hidden]) }),
+        )
+        .await;
+        assert!(
+            job["score"] == score && (job["verdict"] == "accepted") == (score == 1.0),
+            "{job:#}"
+        );
+    }
+}
