@@ -3,14 +3,14 @@
 /// Name and compressed content of each file.
 #[rustfmt::skip]
 pub(crate) const FILES: &[(&str, &[u8])] = &[
-    ("chunk-6AOYT4GQ.js", include_bytes!("../assets/chunk-6AOYT4GQ.js.gz")),
+    ("chunk-A5VS56PB.js", include_bytes!("../assets/chunk-A5VS56PB.js.gz")),
     ("chunk-MEAWCKHD.js", include_bytes!("../assets/chunk-MEAWCKHD.js.gz")),
-    ("chunk-NIXADJFL.js", include_bytes!("../assets/chunk-NIXADJFL.js.gz")),
     ("chunk-RV4PN2O2.js", include_bytes!("../assets/chunk-RV4PN2O2.js.gz")),
     ("chunk-U55K35FY.js", include_bytes!("../assets/chunk-U55K35FY.js.gz")),
+    ("chunk-UY7TVQXE.js", include_bytes!("../assets/chunk-UY7TVQXE.js.gz")),
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
-    ("console-JO2X5SSJ.css", include_bytes!("../assets/console-JO2X5SSJ.css.gz")),
-    ("console-QZ62T77Z.js", include_bytes!("../assets/console-QZ62T77Z.js.gz")),
+    ("console-2BW3SGS5.css", include_bytes!("../assets/console-2BW3SGS5.css.gz")),
+    ("console-HBJJRHXU.js", include_bytes!("../assets/console-HBJJRHXU.js.gz")),
     ("dist-CSX5TMLJ.js", include_bytes!("../assets/dist-CSX5TMLJ.js.gz")),
     ("dist-D2PUE4VD.js", include_bytes!("../assets/dist-D2PUE4VD.js.gz")),
     ("dist-FCKCFOOR.js", include_bytes!("../assets/dist-FCKCFOOR.js.gz")),
@@ -19,11 +19,11 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("dist-UGJBBT44.js", include_bytes!("../assets/dist-UGJBBT44.js.gz")),
     ("dist-VIMVE5VL.js", include_bytes!("../assets/dist-VIMVE5VL.js.gz")),
     ("dist-ZND7NJ54.js", include_bytes!("../assets/dist-ZND7NJ54.js.gz")),
-    ("editor-3TQLZJBC.js", include_bytes!("../assets/editor-3TQLZJBC.js.gz")),
+    ("editor-MBSZ6GDW.js", include_bytes!("../assets/editor-MBSZ6GDW.js.gz")),
     ("icon-JFQ5XNPJ.svg", include_bytes!("../assets/icon-JFQ5XNPJ.svg.gz")),
     ("index.html", include_bytes!("../assets/index.html.gz")),
     ("perl-QNZ6PUJQ.js", include_bytes!("../assets/perl-QNZ6PUJQ.js.gz")),
     ("ruby-ELLS5X7F.js", include_bytes!("../assets/ruby-ELLS5X7F.js.gz")),
     ("shell-4TYSOLRT.js", include_bytes!("../assets/shell-4TYSOLRT.js.gz")),
-    ("terminal-BHBURFDW.js", include_bytes!("../assets/terminal-BHBURFDW.js.gz")),
+    ("terminal-S2YNY6A6.js", include_bytes!("../assets/terminal-S2YNY6A6.js.gz")),
 ];

@@ -1,8 +1,7 @@
 import { offline } from "./api/connection";
 import { rights, setToken } from "./api/session";
-import { forgetNames } from "./files/names";
 import { pages } from "./pages";
-import { forget } from "./run/program";
+import { claimStorage } from "./storage";
 import { texts } from "./texts";
 import { changeTheme, theme } from "./theme";
 import { Button } from "./ui/controls";
@@ -23,7 +22,8 @@ export function Header({ current }: { current: string }) {
       <nav aria-label={texts.navigation.label}>
         {[...pages].map(
           ([name, page]) =>
-            page.isAllowed() && (
+            page.isAllowed() &&
+            (page.place?.() ?? "tabs") === "tabs" && (
               <a key={name} href={`#/${name}`} aria-current={name === current ? "page" : undefined}>
                 {page.title}
               </a>
@@ -63,10 +63,18 @@ function Account() {
   }
   return (
     <Popup class="button quiet" button={name}>
-      {() => (
+      {(close) => (
         <div class="account">
           <strong>{name}</strong>
           <span class="soft">{texts.account.roles[role]}</span>
+          {[...pages].map(
+            ([path, page]) =>
+              page.place?.() === "account" && (
+                <a key={path} href={`#/${path}`} onClick={close}>
+                  {page.title}
+                </a>
+              ),
+          )}
           <Button icon="leave" label={texts.account.signOut} onClick={signOut} />
         </div>
       )}
@@ -76,9 +84,6 @@ function Account() {
 
 function signOut(): void {
   setToken("");
-  // The next user of the browser sees nothing of this one.
-  forget();
-  forgetNames();
-  sessionStorage.clear();
+  claimStorage("");
   location.reload();
 }

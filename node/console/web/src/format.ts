@@ -9,6 +9,11 @@ export function amount(value: number): string {
   return number.format(value);
 }
 
+/** "66.6 %", from a score. It is rounded down, so that only a full score is 100 %. */
+export function percent(score: number): string {
+  return `${Math.floor(Math.round(score * 1e6) / 1000) / 10} %`;
+}
+
 /** "14 ms", "1.2 s", "3 min". */
 export function duration(ms: number): string {
   if (ms < 1000) {
@@ -87,4 +92,9 @@ export function visible(text: string): string {
     }
     return code === 0x7f ? "\u2421" : String.fromCharCode(0x2400 + code);
   });
+}
+
+/** Like `visible`, but leaves out the colour codes of terminals. */
+export function uncoloured(text: string): string {
+  return visible(text).replace(/␛\[[\d;]*m(?:␛\[K)?/g, "");
 }

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 
 import { ApiPage } from "./ApiPage";
-import { maySubmit } from "./api/session";
+import { maySubmit, rights } from "./api/session";
 import { ClusterPage } from "./cluster/ClusterPage";
 import { FilesPage } from "./files/FilesPage";
 import { JobPage } from "./jobs/JobPage";
@@ -10,6 +10,7 @@ import { JobsPage } from "./jobs/JobsPage";
 import { LanguagesPage } from "./languages/LanguagesPage";
 import { ProblemPage } from "./problems/ProblemPage";
 import { ProblemsPage } from "./problems/ProblemsPage";
+import { ResultsPage } from "./problems/ResultsPage";
 import { RunPage } from "./run/RunPage";
 import { SessionPage } from "./sessions/SessionPage";
 import { SessionsPage } from "./sessions/SessionsPage";
@@ -19,10 +20,14 @@ import { texts } from "./texts";
 interface Page {
   title: string;
   isAllowed: () => boolean;
+  /** Place of its link in the header; among the tabs by default. */
+  place?: () => "tabs" | "account" | "none";
   show: (path: string[]) => JSX.Element;
 }
 
 const always = (): boolean => true;
+/** Students and others who only run programs rarely need these pages. */
+const technical = () => (rights.value?.role === "submit" ? "account" : "tabs");
 
 /** The pages in the order of the navigation. */
 export const pages = new Map<string, Page>([
@@ -54,11 +59,36 @@ export const pages = new Map<string, Page>([
       show: ([name]) => (name ? <ProblemPage name={name} key={name} /> : <ProblemsPage />),
     },
   ],
+  [
+    "results",
+    {
+      title: texts.problems.results.title,
+      isAllowed: always,
+      place: () => "none",
+      show: () => <ResultsPage />,
+    },
+  ],
   ["files", { title: texts.navigation.files, isAllowed: always, show: () => <FilesPage /> }],
-  ["cluster", { title: texts.navigation.cluster, isAllowed: always, show: () => <ClusterPage /> }],
+  [
+    "cluster",
+    {
+      title: texts.navigation.cluster,
+      isAllowed: always,
+      place: technical,
+      show: () => <ClusterPage />,
+    },
+  ],
   [
     "languages",
-    { title: texts.navigation.languages, isAllowed: always, show: () => <LanguagesPage /> },
+    {
+      title: texts.navigation.languages,
+      isAllowed: always,
+      place: technical,
+      show: () => <LanguagesPage />,
+    },
   ],
-  ["api", { title: texts.navigation.api, isAllowed: always, show: () => <ApiPage /> }],
+  [
+    "api",
+    { title: texts.navigation.api, isAllowed: always, place: technical, show: () => <ApiPage /> },
+  ],
 ]);

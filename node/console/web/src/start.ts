@@ -5,6 +5,7 @@ import { api, type Cluster } from "./api/client";
 import { currentNode, isHome, leaveNode, setOtherNodes, sleep } from "./api/connection";
 import { readLanguages } from "./api/languages";
 import { rights } from "./api/session";
+import { claimStorage } from "./storage";
 
 /** Interval in which the addresses of the nodes and the languages are read again. */
 const REFRESH = 60_000;
@@ -14,6 +15,11 @@ const RETRY = 500;
 export async function readRights(): Promise<void> {
   const { data: found } = await api.GET("/v1/token");
   if (found) {
+    if (claimStorage(found.name ?? "")) {
+      location.reload();
+      // Nothing is shown until then.
+      await new Promise(() => undefined);
+    }
     rights.value = found;
   }
 }

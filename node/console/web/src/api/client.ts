@@ -20,6 +20,7 @@ export type Priority = Schemas["Priority"];
 export type Problem = Schemas["Problem"];
 export type ProblemContent = Schemas["ProblemContent"];
 export type Processes = Schemas["SessionProcesses"];
+export type Results = Schemas["Results"];
 export type Session = Schemas["Session"];
 export type SessionRun = Schemas["SessionRun"];
 export type StoredFile = Schemas["StoredFile"];

@@ -14,7 +14,7 @@ const token = signal(sessionStorage.getItem(KEY) ?? "");
 export const rights = signal<Rights | null | undefined>(undefined);
 export const maySubmit = computed(() => rights.value?.role === "submit" || isAdmin.value);
 export const isAdmin = computed(() => rights.value?.role === "admin");
-/** Returns whether something belongs to the user. Only its owner can use a problem. */
+/** Returns whether something belongs to the user. */
 export const isOwner = (owner: string | null): boolean => owner === (rights.value?.name ?? null);
 /** True if the cluster has tokens. */
 export const hasTokens = computed(() => rights.value?.name !== null);

@@ -138,10 +138,15 @@ export async function save(path: string, file: { name: string; size: number }): 
     return new Response(response.body.pipeThrough(counter)).blob();
   });
   if (content) {
-    const link = document.createElement("a");
-    link.href = URL.createObjectURL(content);
-    link.download = file.name;
-    link.click();
-    setTimeout(() => URL.revokeObjectURL(link.href), SAVED);
+    saveBlob(content, file.name);
   }
+}
+
+/** Saves data of this page on this computer. */
+export function saveBlob(content: Blob, name: string): void {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(content);
+  link.download = name;
+  link.click();
+  setTimeout(() => URL.revokeObjectURL(link.href), SAVED);
 }

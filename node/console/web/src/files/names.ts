@@ -4,6 +4,8 @@
  */
 import { signal } from "@preact/signals";
 
+import { store } from "../storage";
+
 const KEY = "quorun.names";
 /** Number of names that are kept. */
 const MOST = 2_000;
@@ -27,15 +29,5 @@ export function setName(sha256: string, name: string): void {
   const others = [...names.value].filter(([known]) => known !== sha256);
   const pairs = [...others, [sha256, name] as const].slice(-MOST);
   names.value = new Map(pairs);
-  try {
-    localStorage.setItem(KEY, JSON.stringify(pairs));
-  } catch {
-    // The storage is full. The name is known until the page is closed.
-  }
-}
-
-/** Removes all names from the browser. */
-export function forgetNames(): void {
-  localStorage.removeItem(KEY);
-  names.value = new Map();
+  store(KEY, pairs, [localStorage]);
 }

@@ -75,7 +75,7 @@ function Details({ job, onChange }: { job: Job; onChange: () => void }) {
         <div>
           <h1>{titleOf(job.language)}</h1>
           <div class="result">
-            <JobBadge state={job.state} verdict={job.verdict} />
+            <JobBadge {...job} />
             <Measures job={job} />
           </div>
         </div>

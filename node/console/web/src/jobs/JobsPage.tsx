@@ -4,8 +4,8 @@ import { useEffect, useState } from "preact/hooks";
 
 import { api, data, type JobSummary } from "../api/client";
 import { languages, titleOf } from "../api/languages";
-import { isAdmin, maySubmit } from "../api/session";
-import { ago, duration, fullTime, size, time } from "../format";
+import { hasTokens, isOwner, maySubmit } from "../api/session";
+import { ago, duration, fullTime, percent, size, time } from "../format";
 import { href, replace, route } from "../route";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
@@ -26,9 +26,9 @@ function parameters(): Record<string, string> {
   return Object.fromEntries(route.value.query);
 }
 
-/** Shows the list with other filters, from its beginning. */
+/** Shows the current page with other filters, from its beginning. */
 function set(part: Record<string, string>): void {
-  replace(href("jobs", { ...parameters(), cursor: "", ...part }));
+  replace(href(route.value.path[0] ?? "jobs", { ...parameters(), cursor: "", ...part }));
 }
 
 export function JobsPage() {
@@ -122,7 +122,9 @@ function Filters({ isFiltered }: { isFiltered: boolean }) {
         />
       ))}
       <TimeFilter />
-      <LabelFilter />
+      {hasTokens.value && <TextFilter name="owner" />}
+      <TextFilter name="problem" />
+      <TextFilter name="label" />
       {isFiltered && (
         <Button kind="quiet" label={texts.jobs.clear} onClick={() => replace("#/jobs")} />
       )}
@@ -207,7 +209,7 @@ const local = (iso: string): string => {
 };
 const universal = (text: string): string => text && new Date(text).toISOString();
 
-function TimeFilter() {
+export function TimeFilter() {
   const current = parameters();
   // The address can contain anything.
   const timeOf = (name: string): string =>
@@ -241,17 +243,21 @@ function TimeFilter() {
   );
 }
 
-function LabelFilter() {
-  const label = parameters()["label"] ?? "";
+export function TextFilter({ name }: { name: "owner" | "problem" | "label" }) {
+  const value = parameters()[name] ?? "";
+  // A refresh of the list must not undo what is being typed.
+  const [typed, setTyped] = useState(value);
+  useEffect(() => setTyped(value), [value]);
   return (
     <input
       type="search"
-      class="label-filter"
-      aria-label={texts.jobs.label}
-      placeholder={texts.jobs.label}
-      title={texts.jobs.labelHint}
-      value={label}
-      onChange={(event) => set({ label: event.currentTarget.value.trim() })}
+      class="text-filter"
+      aria-label={texts.jobs[name]}
+      placeholder={texts.jobs[name]}
+      title={name === "label" ? texts.jobs.labelHint : texts.jobs.namesHint}
+      value={typed}
+      onInput={(event) => setTyped(event.currentTarget.value)}
+      onChange={(event) => set({ [name]: event.currentTarget.value.trim() })}
     />
   );
 }
@@ -263,7 +269,8 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
   const names = texts.jobs.columns;
   const [now, setNow] = useState(Date.now());
   useEffect(() => setNow(Date.now()), [jobs]);
-  const hasOwners = isAdmin.value && jobs.some(({ owner }) => owner);
+  const hasOwners = jobs.some(({ owner }) => owner && !isOwner(owner));
+  const hasProblems = jobs.some(({ problem }) => problem);
   const hasLabels = jobs.some(({ labels }) => labels.length > 0);
   return (
     <Table
@@ -274,12 +281,26 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
       columns={[
         {
           title: names.result,
-          show: ({ id, state, verdict }) => (
+          show: ({ id, ...job }) => (
             <a class="cover" href={href(`jobs/${id}`)} aria-label={texts.jobs.open(shortId(id))}>
-              <JobBadge state={state} verdict={verdict} />
+              <JobBadge {...job} />
             </a>
           ),
         },
+        jobs.some(({ score }) => score !== null) && {
+          title: names.score,
+          class: "number",
+          show: ({ score, replaced_by: rejudged }) =>
+            typeof rejudged?.score === "number"
+              ? texts.jobs.rejudged(percent(rejudged.score))
+              : score !== null && percent(score),
+        },
+        hasOwners && {
+          title: names.owner,
+          class: hasProblems ? "owner" : "owner wide",
+          show: ({ owner }) => <span title={owner}>{owner}</span>,
+        },
+        hasProblems && { title: texts.jobs.problem, class: "clip", show: ({ problem }) => problem },
         {
           title: names.job,
           class: "wide",
@@ -289,7 +310,11 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
             </span>
           ),
         },
-        { title: names.language, show: ({ language }) => titleOf(language) },
+        {
+          title: names.language,
+          class: hasProblems ? "wide" : "",
+          show: ({ language }) => titleOf(language),
+        },
         hasLabels && {
           title: names.labels,
           class: "labels wide",
@@ -299,11 +324,6 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
                 {label}
               </span>
             )),
-        },
-        hasOwners && {
-          title: names.owner,
-          class: "owner wide",
-          show: ({ owner }) => <span title={owner}>{owner}</span>,
         },
         { title: names.node, class: "number wide", show: ({ node }) => node },
         {

@@ -1,33 +1,31 @@
-/** One problem: its limits, test groups and test cases. */
+/** One problem: its statement, limits, test groups and test cases. */
 import { useState } from "preact/hooks";
 
 import { api, ApiError, data, type ProblemContent, type StoredProblem } from "../api/client";
 import { titleOf } from "../api/languages";
-import { isOwner, maySubmit } from "../api/session";
+import { isAdmin, isOwner, maySubmit } from "../api/session";
 import { amount, duration, fullTime, size, visible } from "../format";
-import { go, route } from "../route";
+import { go, href, route } from "../route";
+import { clear } from "../run/current";
 import { change } from "../run/program";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { Question } from "../ui/dialog";
 import { usePoll } from "../ui/poll";
-import { Empty, Loading } from "../ui/status";
+import { Badge, Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
+import { readProblem, referenceOf } from "./reference";
 
 const REFRESH = 60_000;
 /** Part of a text that is shown in the table, in characters. */
-const SHOWN = 60;
+const SHOWN = 2_000;
 
-type Test = ProblemContent["tests"][number];
+type Test = NonNullable<ProblemContent["tests"]>[number];
 type Groups = NonNullable<ProblemContent["groups"]>;
 
 export function ProblemPage({ name }: { name: string }) {
   const owner = route.value.query.get("owner");
-  const read = (signal: AbortSignal): Promise<StoredProblem> => {
-    const query = { include: "content" as const, ...(owner !== null && { owner }) };
-    const params = { path: { name }, query };
-    return data(api.GET("/v1/problems/{name}", { params, signal }));
-  };
+  const read = (signal: AbortSignal) => readProblem(name, owner, signal);
   const { value: problem, error } = usePoll(read, REFRESH, `${name} ${owner}`);
   return (
     <main class="page" id="content">
@@ -45,39 +43,62 @@ function Details({ problem }: { problem: StoredProblem }) {
   const { name, title, content } = problem;
   const [isRemoving, setRemoving] = useState(false);
   const names = texts.problems;
+  const reference = referenceOf(problem);
+  const isManaged = isOwner(problem.owner) || isAdmin.value;
   return (
     <>
       <header class="page-head job-head">
         <div>
           <h1>{title ?? name}</h1>
           <span class="soft">
-            {names.version(name, problem.version, fullTime(problem.changed_at))}
+            {names.version(reference, problem.version, fullTime(problem.changed_at))}
           </span>
         </div>
-        {maySubmit.value && (
-          <div class="row">
-            {(isOwner(problem.owner) || problem.owner === null) && (
-              <Button
-                kind="primary"
-                icon="play"
-                label={names.submit}
-                onClick={() => {
-                  change({ mode: "tests", problem: name });
-                  go("#/run");
-                }}
-              />
-            )}
+        <div class="row">
+          {maySubmit.value && (
+            <Button
+              kind="primary"
+              icon="play"
+              label={names.submit}
+              onClick={() => {
+                change({ mode: "tests", problem: reference });
+                clear();
+                go("#/run");
+              }}
+            />
+          )}
+          <a class="button" href={href("jobs", { problem: reference })}>
+            {names.submissions}
+          </a>
+          {isOwner(problem.owner) && (
+            <a class="button" href={href("results", { problem: reference })}>
+              {names.results.title}
+            </a>
+          )}
+          {maySubmit.value && isManaged && (
             <Button kind="danger" label={names.remove.action} onClick={() => setRemoving(true)} />
-          </div>
-        )}
+          )}
+        </div>
       </header>
       {content && (
         <div class="columns">
           <div>
+            {content.statement && (
+              <section class="panel statement" aria-label={names.statement}>
+                {visible(content.statement)}
+              </section>
+            )}
             {content.groups && <GroupTable groups={content.groups} />}
-            <TestTable tests={content.tests} />
+            {content.tests && (
+              <TestTable
+                title={isManaged ? names.tests.title : names.tests.samples}
+                tests={content.tests}
+              />
+            )}
+            <TestFiles title={texts.run.unit.title} files={content.unit_tests?.files} />
+            <TestFiles title={names.tests.hiddenFiles} files={content.unit_tests?.hidden_files} />
           </div>
-          <Limits content={content} />
+          <Facts problem={problem} content={content} />
         </div>
       )}
       {isRemoving && (
@@ -98,14 +119,14 @@ function Details({ problem }: { problem: StoredProblem }) {
   );
 }
 
-/** Returns how the output is judged. */
-function judgeOf({ checker, interactor }: ProblemContent): string {
+/** Returns how the output is judged. Only the owner gets the checker. */
+function judgeOf({ checker, interactor }: ProblemContent): string | undefined {
   const names = texts.problems.judges;
   const kind = typeof checker === "string" ? checker : checker?.type;
-  return interactor ? names.interactor : (names[kind as keyof typeof names] ?? names.lines);
+  return interactor ? names.interactor : names[kind as keyof typeof names];
 }
 
-function Limits({ content }: { content: ProblemContent }) {
+function Facts({ problem, content }: { problem: StoredProblem; content: ProblemContent }) {
   const names = texts.problems.limits;
   const {
     limits,
@@ -117,6 +138,15 @@ function Limits({ content }: { content: ProblemContent }) {
     requires,
   } = content;
   const facts: [string, string | false | 0 | null | undefined][] = [
+    [texts.problems.shared, texts.problems.sharedWith(problem.shared_with)],
+    [texts.problems.tests.title, problem.tests ? amount(problem.tests) : texts.run.unit.title],
+    [names.function, content.function],
+    [
+      texts.run.options.weights,
+      Object.entries(content.unit_tests?.weights ?? {})
+        .map((pair) => pair.join(": "))
+        .join(", "),
+    ],
     [names.cpu, limits?.cpu_ms && duration(limits.cpu_ms)],
     [names.wall, limits?.wall_ms && duration(limits.wall_ms)],
     [
@@ -192,21 +222,51 @@ function GroupTable({ groups }: { groups: Groups }) {
   );
 }
 
-function TestTable({ tests }: { tests: Test[] }) {
+function TestFiles({ title, files }: { title: string; files: Test["files"] }) {
+  const names = texts.problems.tests;
+  return files?.length ? (
+    <section>
+      <h2>{title}</h2>
+      <Table
+        label={title}
+        class="cases"
+        rows={files}
+        keyOf={({ name }) => name}
+        columns={[
+          { title: names.name, class: "clip", show: ({ name }) => name },
+          {
+            title: names.content,
+            show: (file) => (
+              <Content text={file.content} binary={file.content_base64} sha256={file.sha256} />
+            ),
+          },
+        ]}
+      />
+    </section>
+  ) : null;
+}
+
+function TestTable({ title, tests }: { title: string; tests: Test[] }) {
   const names = texts.problems.tests;
   const rows = tests.map((test, place) => ({ ...test, place }));
   return (
     <section>
-      <h2>{names.title}</h2>
+      <h2>{title}</h2>
       <Table
-        label={names.title}
+        label={title}
+        class="cases"
         rows={rows}
         keyOf={({ place }) => place}
         columns={[
           {
             title: names.name,
             class: "clip",
-            show: ({ name, place }) => name ?? texts.run.test.name(place + 1),
+            show: ({ name, place, hidden }) => (
+              <>
+                <p class="clip">{name ?? texts.run.test.name(place + 1)}</p>
+                {hidden && <Badge tone="plain">{texts.results.hidden}</Badge>}
+              </>
+            ),
           },
           tests.some(({ group }) => group) && {
             title: names.group,
@@ -215,14 +275,12 @@ function TestTable({ tests }: { tests: Test[] }) {
           },
           {
             title: names.input,
-            class: "clip",
             show: (test) => (
               <Content text={test.stdin} binary={test.stdin_base64} sha256={test.stdin_sha256} />
             ),
           },
           {
             title: names.expected,
-            class: "clip",
             show: (test) => (
               <Content
                 text={test.expected}
@@ -255,5 +313,6 @@ function Content({ text, binary, sha256 }: ContentProps) {
   if (binary) {
     return <span class="soft">{texts.problems.tests.binary}</span>;
   }
-  return <span class="code">{visible((text ?? "").slice(0, SHOWN))}</span>;
+  const shown = text && text.length > SHOWN ? `${text.slice(0, SHOWN)}…` : text;
+  return <pre class="code">{visible(shown ?? "")}</pre>;
 }

@@ -3,9 +3,10 @@ import { useState } from "preact/hooks";
 
 import { api, data, type StoredProblem } from "../api/client";
 import { currentNode } from "../api/connection";
-import { hasTokens, isAdmin, isOwner, maySubmit } from "../api/session";
+import { hasTokens, isOwner, maySubmit } from "../api/session";
 import { ago, fullTime } from "../format";
 import { go, href, route } from "../route";
+import { change } from "../run/program";
 import { texts } from "../texts";
 import { Button, CopyButton } from "../ui/controls";
 import { Dialog } from "../ui/dialog";
@@ -31,8 +32,10 @@ export function ProblemsPage() {
   return (
     <main class="page" id="content">
       <header class="page-head">
-        <h1>{texts.problems.title}</h1>
-        <span class="grow" />
+        <h1 class="grow">{texts.problems.title}</h1>
+        <a class="button" href="#/results">
+          {texts.problems.results.title}
+        </a>
         {maySubmit.value && (
           <Button
             kind="primary"
@@ -64,7 +67,7 @@ export function ProblemsPage() {
           )}
         </nav>
       )}
-      {isAdding && <PushDialog onClose={() => setAdding(false)} />}
+      {isAdding && <AddDialog onClose={() => setAdding(false)} />}
     </main>
   );
 }
@@ -78,7 +81,7 @@ function linkOf(name: string, owner: string | null): string {
 function ProblemTable({ problems }: { problems: StoredProblem[] }) {
   const names = texts.problems.columns;
   const now = Date.now();
-  const hasOwners = isAdmin.value && problems.some(({ owner }) => owner);
+  const hasOwners = problems.some(({ owner }) => !isOwner(owner));
   return (
     <Table
       label={texts.problems.title}
@@ -105,7 +108,12 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
           class: "owner wide",
           show: ({ owner }) => <span title={owner ?? ""}>{owner}</span>,
         },
-        { title: names.tests, class: "number", show: ({ tests }) => tests },
+        problems.some(({ shared_with: shared }) => shared) && {
+          title: texts.problems.shared,
+          class: "clip wide",
+          show: ({ shared_with: shared }) => texts.problems.sharedWith(shared),
+        },
+        { title: names.tests, class: "number", show: ({ tests }) => tests || texts.run.unit.title },
         { title: names.version, class: "number wide", show: ({ version }) => version },
         {
           title: names.changed,
@@ -117,8 +125,8 @@ function ProblemTable({ problems }: { problems: StoredProblem[] }) {
   );
 }
 
-/** Shows the command that imports a package. */
-function PushDialog({ onClose }: { onClose: () => void }) {
+/** Leads to the editor of tests, and shows the command that imports a package. */
+function AddDialog({ onClose }: { onClose: () => void }) {
   const names = texts.problems.add;
   const command = [
     ...(hasTokens.value ? ["QUORUN_TOKEN_FILE=~/.quorun-token"] : []),
@@ -127,6 +135,10 @@ function PushDialog({ onClose }: { onClose: () => void }) {
   ].join(" \\\n    ");
   return (
     <Dialog title={names.title} onClose={onClose}>
+      <p>{names.writeAbout}</p>
+      <a class="button primary" href="#/run" onClick={() => change({ mode: "tests", problem: "" })}>
+        {names.write}
+      </a>
       <p>{names.about}</p>
       <pre class="output command" tabIndex={0} aria-label={names.command}>
         {command}

@@ -11,6 +11,8 @@ interface EditorViewProps {
   /** Identifies the text. The editor shows `text` only when this changes, because the user edits it. */
   version: string;
   text: string;
+  /** Numbers of the lines with errors. */
+  marks?: number[] | undefined;
   onChange: (text: string) => void;
   onRun: () => void;
 }
@@ -21,9 +23,11 @@ export function EditorView(props: EditorViewProps) {
   const editor = useRef<Editor>(undefined);
   const latest = useRef(props);
   latest.current = props;
+  const mark = (): void => editor.current?.mark(latest.current.marks ?? []);
   const show = (): void => {
     const { name, language, text } = latest.current;
     editor.current?.show(text, name.split(".").pop() ?? "", `${language}/${name}`);
+    mark();
   };
   useEffect(() => {
     let isGone = false;
@@ -44,6 +48,7 @@ export function EditorView(props: EditorViewProps) {
     };
   }, []);
   useEffect(show, [props.version]);
+  useEffect(mark, [props.marks]);
   return (
     <div class="editor" ref={parent}>
       <pre class="editor-text">{props.text}</pre>

@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 
+import { saveBlob } from "../api/transfers";
 import { texts } from "../texts";
 import { Button, Field } from "../ui/controls";
 import { Dialog, Question } from "../ui/dialog";
@@ -14,7 +15,10 @@ interface FileTabsProps {
 /** Files of the program. The first one is run. */
 export function FileTabs({ selected, onSelect }: FileTabsProps) {
   const { files } = program.value;
-  const [isAdding, setAdding] = useState(false);
+  const [dialog, setDialog] = useState<"add" | "rename">();
+  const file = files.find(({ name }) => name === selected);
+  const download = (): void =>
+    saveBlob(new Blob([file?.content ?? ""], { type: "application/octet-stream" }), selected);
   const [removing, setRemoving] = useState("");
   const remove = (removed: string): void =>
     change({ files: files.filter(({ name }) => name !== removed) });
@@ -37,13 +41,30 @@ export function FileTabs({ selected, onSelect }: FileTabsProps) {
           )}
         </span>
       ))}
-      <Button
-        kind="quiet"
-        icon="plus"
-        label={texts.run.addFile}
-        short
-        onClick={() => setAdding(true)}
-      />
+      <span class="file-actions">
+        <Button
+          kind="quiet"
+          icon="plus"
+          label={texts.run.addFile}
+          short
+          onClick={() => setDialog("add")}
+        />
+        <span class="grow" />
+        <Button
+          kind="quiet"
+          icon="edit"
+          label={texts.run.renameFile(selected)}
+          short
+          onClick={() => setDialog("rename")}
+        />
+        <Button
+          kind="quiet"
+          icon="download"
+          label={texts.files.download(selected)}
+          short
+          onClick={download}
+        />
+      </span>
       {removing && (
         <Question
           title={texts.run.removeTitle(removing)}
@@ -54,28 +75,43 @@ export function FileTabs({ selected, onSelect }: FileTabsProps) {
           onClose={() => setRemoving("")}
         />
       )}
-      {isAdding && <NewFile onClose={() => setAdding(false)} onSelect={onSelect} />}
+      {dialog && (
+        <FileDialog
+          renamed={dialog === "rename" ? file : undefined}
+          onClose={() => setDialog(undefined)}
+          onSelect={onSelect}
+        />
+      )}
     </nav>
   );
 }
 
-interface NewFileProps {
+interface FileDialogProps {
+  renamed: SourceFile | undefined;
   onClose: () => void;
   onSelect: (name: string) => void;
 }
 
-/** Adds an empty file, or texts of this computer. */
-function NewFile({ onClose, onSelect }: NewFileProps) {
-  const { files } = program.value;
-  const [name, setName] = useState("");
+/** Renames a file, or adds an empty one or texts of this computer. */
+function FileDialog({ renamed, onClose, onSelect }: FileDialogProps) {
+  const { files, mode } = program.value;
+  const [name, setName] = useState(renamed?.name ?? "");
+  const guessRole = (file: SourceFile): SourceFile =>
+    mode === "unit" && /test|spec/i.test(file.name) ? { ...file, role: "tests" } : file;
   const [problem, setProblem] = useState("");
   const add = (added: SourceFile[]): void => {
-    const taken = added.find((one) => files.some((file) => file.name === one.name));
+    const taken = added.find((one) =>
+      files.some((file) => file !== renamed && file.name === one.name),
+    );
     const [first] = added;
     if (taken) {
       setProblem(texts.run.nameTaken(taken.name));
     } else if (first) {
-      change({ files: [...files, ...added] });
+      change({
+        files: renamed
+          ? files.map((file) => (file === renamed ? first : file))
+          : [...files, ...added.map(guessRole)],
+      });
       onSelect(first.name);
       onClose();
     }
@@ -88,11 +124,14 @@ function NewFile({ onClose, onSelect }: NewFileProps) {
     }
   };
   return (
-    <Dialog title={texts.run.newFile} onClose={onClose}>
+    <Dialog
+      title={renamed ? texts.run.renameFile(renamed.name) : texts.run.newFile}
+      onClose={onClose}
+    >
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          add([{ name: name.trim(), content: "" }]);
+          add([{ content: "", ...renamed, name: name.trim() }]);
         }}
       >
         <Field label={texts.run.fileName} error={problem || undefined}>
@@ -103,6 +142,7 @@ function NewFile({ onClose, onSelect }: NewFileProps) {
               maxLength={255}
               pattern=".*\S.*"
               required
+              autofocus
               autocomplete="off"
               spellcheck={false}
               onInput={(event) => {
@@ -113,18 +153,24 @@ function NewFile({ onClose, onSelect }: NewFileProps) {
           )}
         </Field>
         <footer>
-          <label class="button">
-            {texts.run.upload}
-            <input
-              type="file"
-              class="unseen"
-              multiple
-              onChange={(event) => void upload([...(event.currentTarget.files ?? [])])}
-            />
-          </label>
+          {!renamed && (
+            <label class="button">
+              {texts.run.upload}
+              <input
+                type="file"
+                class="unseen"
+                multiple
+                onChange={(event) => void upload([...(event.currentTarget.files ?? [])])}
+              />
+            </label>
+          )}
           <span class="grow" />
           <Button label={texts.cancel} onClick={onClose} />
-          <Button kind="primary" type="submit" label={texts.run.create} />
+          <Button
+            kind="primary"
+            type="submit"
+            label={renamed ? texts.run.rename : texts.run.create}
+          />
         </footer>
       </form>
     </Dialog>

@@ -7,7 +7,8 @@ import { change, program, type Options } from "./program";
 export function OptionFields() {
   const { language, mode, options } = program.value;
   const known = languages.value?.find(({ name }) => name === language);
-  const limits = known?.limits;
+  // Unit tests have other defaults than the language.
+  const limits = mode === "unit" ? undefined : known?.limits;
   const labels = texts.run.options;
   const text = (name: keyof Options, hint?: string) => (
     <Field label={labels[name]} {...(hint && { hint })}>
@@ -48,6 +49,9 @@ export function OptionFields() {
       <div class="fields">
         {text("args")}
         {known?.compiled && text("compileArgs")}
+        {text("env", labels.envHint)}
+        {mode === "unit" && text("weights", labels.weightsHint)}
+        {mode === "unit" && text("framework", labels.frameworkHint)}
         {mode === "input" && text("outputs", labels.outputsHint)}
       </div>
       <div class="fields narrow">

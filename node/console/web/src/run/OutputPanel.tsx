@@ -1,17 +1,18 @@
 import { useEffect, useRef } from "preact/hooks";
 
 import type { Job } from "../api/client";
-import { sentence, visible } from "../format";
+import { sentence, uncoloured } from "../format";
 import { href } from "../route";
 import { texts } from "../texts";
+import { Button } from "../ui/controls";
 import { FileList } from "../ui/FileList";
 import { Measures } from "../ui/Measures";
 import { Badge, JobBadge } from "../ui/status";
 import { TestResults } from "../ui/TestResults";
-import { execution, terminalSize } from "./current";
+import { execution, run, terminalSize } from "./current";
 import type { Execution } from "./execution";
 import { OutputView } from "./OutputView";
-import { program } from "./program";
+import { change, program } from "./program";
 import { TerminalPane } from "./TerminalPane";
 
 /** Result of the latest run. */
@@ -70,7 +71,7 @@ function Status({ execution: current }: { execution: Execution }) {
   if (job) {
     return (
       <>
-        <JobBadge state={job.state} verdict={job.verdict} />
+        <JobBadge {...job} />
         <Measures job={job} />
       </>
     );
@@ -117,11 +118,36 @@ function Result({ execution: current }: { execution: Execution }) {
   return (
     <>
       <Problem execution={current} />
+      {job && <InputHint job={job} />}
       {job && <CompilerOutput job={job} />}
       {hasOutput && <OutputView output={current.output} />}
       {job && <JobNotes job={job} hasOutput={hasOutput} />}
       {job && <FileList files={job.files} />}
     </>
+  );
+}
+
+/** Errors of Python, Ruby and Java at the end of the input. */
+const END_OF_INPUT =
+  /EOFError: EOF when reading a line|\(EOFError\)|NoSuchElementException.{0,20}\n.*Scanner/;
+
+function InputHint({ job: { verdict, stderr } }: { job: Job }) {
+  if (
+    program.value.mode !== "input" ||
+    verdict !== "runtime_error" ||
+    !END_OF_INPUT.test(stderr ?? "")
+  ) {
+    return null;
+  }
+  const runInTerminal = (): void => {
+    change({ mode: "terminal" });
+    run();
+  };
+  return (
+    <p class="warning row">
+      {texts.run.endOfInput}
+      <Button label={texts.run.inTerminal} onClick={runInTerminal} />
+    </p>
   );
 }
 
@@ -132,7 +158,7 @@ export function CompilerOutput({ job: { compile } }: { job: Job }) {
     <section class="compiler">
       <h3>{texts.run.compiler}</h3>
       <pre class="output" tabIndex={0} aria-label={texts.run.compiler}>
-        <span class="stderr">{visible(text)}</span>
+        <span class="stderr">{uncoloured(text)}</span>
       </pre>
     </section>
   ) : null;

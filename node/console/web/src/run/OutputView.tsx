@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 
+import { uncoloured } from "../format";
 import { texts } from "../texts";
 import type { Block, Output } from "./output";
 
@@ -14,7 +15,7 @@ function element(block: Block): VNode {
       <div class="output-block" key={block.id}>
         {block.parts.map(({ stream, text }, n) => (
           <span key={n} class={stream}>
-            {text}
+            {uncoloured(text)}
           </span>
         ))}
       </div>

@@ -1,5 +1,5 @@
 /** Page to write and run programs. */
-import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 
 import { languages } from "../api/languages";
 import { replace, route } from "../route";
@@ -7,13 +7,15 @@ import { texts } from "../texts";
 import { Button, Select, Tabs } from "../ui/controls";
 import { Loading } from "../ui/status";
 import { EditorView } from "./EditorView";
-import { execution, refuse, run, stop } from "./current";
+import { clear, execution, ranFiles, refuse, run, stop } from "./current";
+import { errorLines } from "./errors";
 import { FileTabs } from "./FileTabs";
 import { OptionFields } from "./OptionFields";
 import { OutputPanel } from "./OutputPanel";
 import {
   change,
   chooseLanguage,
+  hasOptions,
   opened,
   own,
   program,
@@ -22,8 +24,9 @@ import {
   unpack,
   type Mode,
 } from "./program";
+import { SaveDialog } from "./SaveDialog";
 import { ShareDialog } from "./ShareDialog";
-import { TestEditor } from "./TestEditor";
+import { TestEditor, UnitTestEditor } from "./TestEditor";
 
 export function RunPage() {
   const shared = route.value.query.get("program");
@@ -35,7 +38,7 @@ export function RunPage() {
     }
   }, [shared]);
   const known = languages.value;
-  const { language, files, mode } = program.value;
+  const { language, files } = program.value;
   useLayoutEffect(() => {
     const [first] = known ?? [];
     if (first && files.length === 0 && !shared) {
@@ -46,7 +49,7 @@ export function RunPage() {
     return <Loading />;
   }
   return (
-    <main class={`run-page in-${mode}`} id="content" onKeyDown={runByKey}>
+    <main class="run-page" id="content" onKeyDown={runByKey}>
       <h1 class="unseen">{texts.navigation.run}</h1>
       <EditorPanel />
       <InputPanel />
@@ -74,6 +77,9 @@ function EditorPanel() {
   }
   const file = files.find(({ name }) => name === selected) ?? files[0];
   const isRunning = execution.value !== undefined && !execution.value.isOver;
+  // After an edit, the numbers of the lines may no longer be right.
+  const job = file && ranFiles.value.includes(file) ? execution.value?.job.value : undefined;
+  const marks = useMemo(() => job && errorLines(job, file?.name ?? ""), [job, file]);
   const edit = (content: string): void =>
     change({ files: files.map((one) => (one === file ? { ...one, content } : one)) });
   return (
@@ -87,6 +93,7 @@ function EditorPanel() {
             const chosen = offered.find((one) => one.name === name);
             if (chosen) {
               chooseLanguage(chosen);
+              clear();
             }
           }}
         />
@@ -117,6 +124,7 @@ function EditorPanel() {
         language={language}
         version={`${opened.value} ${file?.name}`}
         text={file?.content ?? ""}
+        marks={marks}
         onChange={edit}
         onRun={run}
       />
@@ -129,10 +137,12 @@ const modes: readonly (readonly [Mode, string])[] = [
   ["input", texts.run.input],
   ["terminal", texts.run.terminal],
   ["tests", texts.run.tests],
+  ["unit", texts.run.unit.title],
 ];
 
 function InputPanel() {
-  const { mode, stdin } = program.value;
+  const { mode, stdin, problem } = program.value;
+  const [isSaving, setSaving] = useState(false);
   return (
     <section class="panel input-panel" aria-label={texts.run.input}>
       <header>
@@ -143,7 +153,12 @@ function InputPanel() {
           panel="input"
           onChange={(chosen) => change({ mode: chosen })}
         />
+        <span class="grow" />
+        {(mode === "unit" || (mode === "tests" && !problem)) && (
+          <Button label={texts.run.save.action} onClick={() => setSaving(true)} />
+        )}
       </header>
+      {isSaving && <SaveDialog onClose={() => setSaving(false)} />}
       <div class="scroll" id="input" role="tabpanel">
         {mode === "input" && (
           <textarea
@@ -151,13 +166,15 @@ function InputPanel() {
             aria-label={texts.run.input}
             placeholder={texts.run.inputHint}
             spellcheck={false}
+            rows={Math.min(stdin.split("\n").length + 1, 10)}
             value={stdin}
             onInput={(event) => change({ stdin: event.currentTarget.value })}
           />
         )}
         {mode === "terminal" && <p class="note">{texts.run.terminalHint}</p>}
         {mode === "tests" && <TestEditor />}
-        <OptionFields />
+        {mode === "unit" && <UnitTestEditor />}
+        {hasOptions(program.value) && <OptionFields />}
       </div>
     </section>
   );

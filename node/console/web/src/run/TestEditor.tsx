@@ -1,9 +1,9 @@
 import { api, data } from "../api/client";
-import { isOwner } from "../api/session";
-import { href } from "../route";
+import { visible } from "../format";
+import { parseReference, problemLink, readProblem, referenceOf } from "../problems/reference";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
-import { usePoll } from "../ui/poll";
+import { NEVER, usePoll } from "../ui/poll";
 import { change, program, type CheckerName, type TestCase } from "./program";
 
 const checkers = Object.entries(texts.run.test.checkers) as [CheckerName, string][];
@@ -18,9 +18,11 @@ export function TestEditor() {
   const params = { query: { limit: MOST } };
   const read = (signal: AbortSignal) => data(api.GET("/v1/problems", { params, signal }));
   const offered = usePoll(read, REFRESH).value?.problems ?? [];
-  const own = offered.filter(({ owner }) => isOwner(owner));
-  const options = own.map(({ name, title }) => [name, title ?? name] as const);
-  if (problem && !own.some(({ name }) => name === problem)) {
+  const options = offered.map((one) => {
+    const reference = referenceOf(one);
+    return [reference, one.title ? `${one.title} (${reference})` : reference] as const;
+  });
+  if (problem && !options.some(([reference]) => reference === problem)) {
     options.push([problem, problem]);
   }
   return (
@@ -33,10 +35,46 @@ export function TestEditor() {
             options={[["", texts.run.test.own], ...options]}
             onChange={(name) => change({ problem: name })}
           />
-          {problem && <a href={href(`problems/${problem}`)}>{texts.run.test.show}</a>}
+          {problem && <a href={problemLink(problem)}>{texts.run.test.show}</a>}
         </div>
       )}
-      {problem ? <p class="note">{texts.run.test.judged}</p> : <OwnTests />}
+      {problem ? <Task problem={problem} /> : <OwnTests />}
+    </div>
+  );
+}
+
+function Task({ problem }: { problem: string }) {
+  const { name, owner } = parseReference(problem);
+  const { value } = usePoll((signal) => readProblem(name, owner, signal), NEVER, problem);
+  const statement = value?.content?.statement;
+  return (
+    <>
+      {statement && <p class="statement">{visible(statement)}</p>}
+      <p class="note">{value?.tests === 0 ? texts.run.unit.judged : texts.run.test.judged}</p>
+    </>
+  );
+}
+
+/** Lets the user say which files of the editor are unit tests. */
+export function UnitTestEditor() {
+  const { files } = program.value;
+  const names = texts.run.unit;
+  return (
+    <div class="test-editor">
+      <p class="note">{names.about}</p>
+      {files.slice(1).map((file) => (
+        <div class="row" key={file.name}>
+          <span class="code grow">{file.name}</span>
+          <Select
+            label={names.role(file.name)}
+            value={file.role ?? ""}
+            options={names.roles}
+            onChange={(role) =>
+              change({ files: files.map((one) => (one === file ? { ...one, role } : one)) })
+            }
+          />
+        </div>
+      ))}
     </div>
   );
 }
@@ -53,6 +91,14 @@ function OwnTests() {
         return (
           <fieldset key={place}>
             <legend>{name}</legend>
+            <label class="test-hidden" title={texts.run.test.hiddenHint}>
+              <input
+                type="checkbox"
+                checked={test.hidden ?? false}
+                onChange={(event) => edit(place, { hidden: event.currentTarget.checked })}
+              />
+              {texts.results.hidden}
+            </label>
             {tests.length > 1 && (
               <Button
                 kind="quiet"
@@ -66,7 +112,7 @@ function OwnTests() {
               {texts.run.test.input}
               <textarea
                 class="code"
-                rows={3}
+                rows={2}
                 spellcheck={false}
                 value={test.stdin}
                 onInput={(event) => edit(place, { stdin: event.currentTarget.value })}
@@ -76,7 +122,7 @@ function OwnTests() {
               {texts.run.test.expected}
               <textarea
                 class="code"
-                rows={3}
+                rows={2}
                 spellcheck={false}
                 value={test.expected}
                 onInput={(event) => edit(place, { expected: event.currentTarget.value })}

@@ -3,13 +3,14 @@ import { effect, signal } from "@preact/signals";
 
 import type { Size } from "../api/attach";
 import { maySubmit } from "../api/session";
-import { texts } from "../texts";
 import { Execution } from "./execution";
-import { program, submission } from "./program";
+import { program, submission, type SourceFile } from "./program";
 
 const KEY = "quorun.job";
 
 export const execution = signal<Execution | undefined>(undefined);
+/** Files as they were at the start of that run. */
+export const ranFiles = signal<SourceFile[]>([]);
 /** Size of the terminal on the page. */
 export const terminalSize = signal<Size>({ rows: 24, columns: 80 });
 
@@ -19,15 +20,24 @@ export function run(): void {
   }
   execution.value?.leave();
   try {
+    ranFiles.value = program.value.files;
     execution.value = Execution.start(submission(program.value, terminalSize.value));
-  } catch {
-    refuse(texts.run.options.quote);
+  } catch (error) {
+    refuse((error as Error).message);
   }
 }
 
 /** Shows why there is nothing to run. */
 export function refuse(problem: string): void {
   execution.value = Execution.refuse(problem);
+}
+
+/** Removes the result from the page. A program that still runs stays, so that it can be stopped. */
+export function clear(): void {
+  if (execution.value?.isOver) {
+    execution.value = undefined;
+    sessionStorage.removeItem(KEY);
+  }
 }
 
 export function stop(): void {

@@ -13,6 +13,7 @@ import {
 import { highlightSelectionMatches, searchKeymap } from "@codemirror/search";
 import { Compartment, EditorState, Text, type Extension } from "@codemirror/state";
 import {
+  Decoration,
   drawSelection,
   EditorView,
   highlightActiveLine,
@@ -72,6 +73,10 @@ const theme = EditorView.theme({
   ".cm-lineNumbers .cm-gutterElement": { padding: "0 8px 0 16px", minWidth: "40px" },
   ".cm-activeLine, .cm-activeLineGutter": { backgroundColor: "var(--hover)" },
   ".cm-activeLineGutter": { color: "var(--ink)" },
+  ".cm-line.cm-error": {
+    backgroundColor: "color-mix(in srgb, var(--bad) 8%, transparent)",
+    boxShadow: "inset 3px 0 var(--bad)",
+  },
   ".cm-cursor": { borderLeftColor: "var(--ink)", borderLeftWidth: "2px" },
   "&.cm-focused > .cm-scroller > .cm-selectionLayer .cm-selectionBackground, .cm-selectionBackground":
     { backgroundColor: "var(--selected)" },
@@ -93,6 +98,11 @@ const colours = HighlightStyle.define([
   { tag: [tags.typeName, tags.className, tags.namespace], color: "var(--code-type)" },
 ]);
 
+const errorLine = Decoration.line({
+  class: "cm-error",
+  attributes: { title: texts.run.errorLine },
+});
+
 export interface EditorOptions {
   label: string;
   onChange: (text: string) => void;
@@ -102,6 +112,7 @@ export interface EditorOptions {
 export class Editor {
   private readonly view: EditorView;
   private readonly syntax = new Compartment();
+  private readonly marks = new Compartment();
   private readonly options: EditorOptions;
   private extension = "";
   private key = "";
@@ -122,7 +133,7 @@ export class Editor {
     this.states.set(this.key, this.view.state);
     this.key = key;
     this.extension = extension;
-    const extensions = [this.extensions(), this.syntax.of([])];
+    const extensions = [this.extensions(), this.syntax.of([]), this.marks.of([])];
     const known = this.states.get(key);
     const isSame = known !== undefined && known.doc.eq(Text.of(text.split("\n")));
     this.view.setState(isSame ? known : EditorState.create({ doc: text, extensions }));
@@ -133,6 +144,18 @@ export class Editor {
           this.view.dispatch({ effects: this.syntax.reconfigure(support) });
         }
       });
+  }
+
+  /** Marks the lines with these numbers as errors, until the text changes. */
+  mark(lines: number[]): void {
+    const { doc } = this.view.state;
+    const ranges = lines
+      .filter((line) => line >= 1 && line <= doc.lines)
+      .map((line) => errorLine.range(doc.line(line).from));
+    const marks = EditorView.decorations.compute(["doc"], (state) =>
+      Decoration.set(state.doc === doc ? ranges : [], true),
+    );
+    this.view.dispatch({ effects: this.marks.reconfigure(marks) });
   }
 
   dispose(): void {

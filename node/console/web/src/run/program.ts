@@ -1,23 +1,27 @@
 /** The program in the editor. It survives a reload, and can be part of a link. */
 import { batch, effect, signal } from "@preact/signals";
 
-import type { Language, Problem, Submission } from "../api/client";
+import type { Language, Problem, ProblemContent, Submission } from "../api/client";
+import { store, stored } from "../storage";
 import { texts } from "../texts";
-import { splitWords } from "./words";
+import { OptionError, splitPairs, splitWords } from "./words";
 
 export interface SourceFile {
   name: string;
   content: string;
+  /** Set for a file of the unit tests. */
+  role?: "" | "tests" | "hidden";
 }
 
 export interface TestCase {
   stdin: string;
   expected: string;
+  hidden?: boolean;
 }
 
-const modes = ["input", "terminal", "tests"] as const;
+const modes = ["input", "terminal", "tests", "unit"] as const;
 export type Mode = (typeof modes)[number];
-const checkers = ["lines", "tokens", "exact", "floats"] as const;
+const checkers = ["lines", "tokens", "exact", "floats", "contains", "regex"] as const;
 export type CheckerName = (typeof checkers)[number];
 
 /** Texts of the option fields. An empty one stands for the default. */
@@ -29,6 +33,9 @@ export interface Options {
   memory: string;
   output: string;
   outputs: string;
+  env: string;
+  framework: string;
+  weights: string;
 }
 
 export interface Program {
@@ -58,16 +65,27 @@ const usual: Program = {
   tests: [{ stdin: "", expected: "" }],
   checker: "lines",
   problem: "",
-  options: { args: "", compileArgs: "", cpu: "", wall: "", memory: "", output: "", outputs: "*" },
+  options: {
+    args: "",
+    compileArgs: "",
+    cpu: "",
+    wall: "",
+    memory: "",
+    output: "",
+    outputs: "*",
+    env: "",
+    framework: "",
+    weights: "",
+  },
   isForeign: false,
 };
 
-/** Returns an object with the texts of stored or shared data, and with defaults for the others. */
+/** Returns the texts and flags of stored or shared data, and defaults for the other fields. */
 function textsOf<T extends object>(defaults: T, stored: unknown): T {
   const given = Object(stored) as Record<string, unknown>;
   const texts = Object.entries(defaults).map(([name, usual]: [string, unknown]) => {
     const text = Object.hasOwn(given, name) ? given[name] : undefined;
-    return [name, typeof text === "string" ? text : usual];
+    return [name, typeof text === typeof usual && typeof text !== "object" ? text : usual];
   });
   return Object.fromEntries(texts) as T;
 }
@@ -80,10 +98,12 @@ function listOf<T extends object>(defaults: T, stored: unknown): T[] {
 function complete(stored: unknown): Program {
   const given = Object(stored) as Partial<Record<keyof Program, unknown>>;
   const { language, mode, stdin, checker, problem } = textsOf(usual, given);
-  const tests = listOf({ stdin: "", expected: "" }, given.tests);
+  const tests = listOf({ stdin: "", expected: "", hidden: false }, given.tests);
   return {
     language,
-    files: listOf({ name: "", content: "" }, given.files).filter(({ name }) => name),
+    files: listOf<SourceFile>({ name: "", content: "", role: "" }, given.files).filter(
+      ({ name }) => name,
+    ),
     mode: modes.includes(mode) ? mode : usual.mode,
     stdin,
     tests: tests.length > 0 ? tests : usual.tests,
@@ -92,27 +112,6 @@ function complete(stored: unknown): Program {
     options: textsOf(usual.options, given.options),
     isForeign: given.isForeign === true,
   };
-}
-
-function stored(key: string): unknown {
-  // Each tab has its own program. A new tab begins with the latest one.
-  const text = sessionStorage.getItem(key) ?? localStorage.getItem(key);
-  try {
-    return text ? JSON.parse(text) : undefined;
-  } catch {
-    return undefined;
-  }
-}
-
-function store(key: string, value: unknown): void {
-  const text = JSON.stringify(value);
-  for (const storage of [sessionStorage, localStorage]) {
-    try {
-      storage.setItem(key, text);
-    } catch {
-      // The storage is full. The program is still in the editor.
-    }
-  }
 }
 
 export const program = signal<Program>(complete(stored(KEY)));
@@ -138,14 +137,6 @@ addEventListener("pagehide", () => store(KEY, program.value));
 export function change(part: Partial<Program>): void {
   const isEdited = part.files !== undefined;
   program.value = { ...program.value, ...(isEdited && { isForeign: false }), ...part };
-}
-
-/** Removes the program and all drafts from the browser. */
-export function forget(): void {
-  drafts.clear();
-  program.value = usual;
-  own.value = undefined;
-  [KEY, DRAFTS_KEY, OWN_KEY].forEach((key) => localStorage.removeItem(key));
 }
 
 /** Replaces the program in the editor. */
@@ -200,15 +191,34 @@ export function open(submission: Submission): void {
   const limits = problem ? undefined : submission.limits;
   const seconds = (ms?: number | null): string => (ms ? String(ms / 1000) : "");
   const isChecker = typeof submission.checker === "string";
-  const tests = submission.tests?.map(({ stdin, expected }) => ({
+  const tests = submission.tests?.map(({ stdin, expected, hidden }) => ({
+    hidden,
     stdin: stdin ?? "",
     expected: expected ?? "",
   }));
+  const unit = submission.unit_tests;
+  const files = [
+    ...(submission.files ?? []),
+    ...(unit?.files ?? []).map((file) => ({ ...file, role: "tests" })),
+    ...(unit?.hidden_files ?? []).map((file) => ({ ...file, role: "hidden" })),
+  ];
+  // As in the job, a file replaces an earlier one of the same name.
+  const distinct = [...new Map(files.map((file) => [file.name, file])).values()];
+  const pairs = (all: object = {}): string =>
+    Object.entries(all)
+      .map((pair) => quoted(pair.join("=")))
+      .join(" ");
   const replacement = complete({
     language: submission.language,
     // Files that are not text cannot be edited.
-    files: submission.files?.filter(({ content }) => typeof content === "string"),
-    mode: tests || problem ? "tests" : submission.interactive ? "terminal" : "input",
+    files: distinct.filter(({ content }) => typeof content === "string"),
+    mode: unit
+      ? "unit"
+      : tests || problem
+        ? "tests"
+        : submission.interactive
+          ? "terminal"
+          : "input",
     problem,
     stdin: submission.stdin ?? "",
     ...(tests && { tests }),
@@ -216,6 +226,9 @@ export function open(submission: Submission): void {
     options: {
       args: submission.args?.map(quoted).join(" ") ?? "",
       compileArgs: submission.compile_args?.map(quoted).join(" ") ?? "",
+      env: pairs(submission.env),
+      framework: unit?.framework,
+      weights: pairs(unit?.weights),
       cpu: seconds(limits?.cpu_ms),
       wall: seconds(limits?.wall_ms),
       memory: limits?.memory_kb ? String(Math.round(limits.memory_kb / 1024)) : "",
@@ -247,24 +260,63 @@ export function explainLimit({ field: rejected, limit }: Problem): string | unde
     : undefined;
 }
 
-/** Returns the request that runs a program. `size` is that of the terminal. */
-export function submission(
-  { language, files, mode, stdin, tests, checker, problem, options }: Program,
-  size: { rows: number; columns: number },
-): Submission {
+function limitsOf(options: Options): Record<string, number | null> {
   // Without a number, the limit is that of the language.
-  const limits = Object.fromEntries(
+  return Object.fromEntries(
     limitFields.map(([option, field, factor]) => {
       const text = options[option];
       return [field, text ? Math.round(Number(text) * factor) : null];
     }),
   );
+}
+
+function unitTests({ files, options }: Program): NonNullable<Submission["unit_tests"]> {
+  if (!files.some(({ role }) => role)) {
+    throw new OptionError(texts.run.unit.missing);
+  }
+  const weights = splitPairs(options.weights, /^(.+)=(\d+)$/, texts.run.options.badWeight);
+  return {
+    files: withRole(files, "tests"),
+    hidden_files: withRole(files, "hidden"),
+    framework: options.framework.trim() || null,
+    weights: Object.fromEntries(weights.map(([name, weight]) => [name, Number(weight)])),
+  };
+}
+
+function withRole(files: SourceFile[], wanted: SourceFile["role"]): SourceFile[] {
+  return files
+    .filter(({ role = "" }) => role === wanted)
+    .map(({ name, content }) => ({ name, content }));
+}
+
+/** Returns the tests and limits of a program as a problem. */
+export function problemContent(source: Program): ProblemContent {
+  const { language, mode, tests, checker, options } = source;
+  const limits = limitsOf(options);
+  return mode === "unit"
+    ? { limits, unit_tests: unitTests(source), languages: [language] }
+    : { limits, tests, checker };
+}
+
+/** Returns whether options apply. The owner of a shared problem sets them for all. */
+export function hasOptions({ mode, problem }: Program): boolean {
+  return mode !== "tests" || !problem.includes("/");
+}
+
+/** Returns the request that runs a program. `size` is that of the terminal. */
+export function submission(source: Program, size: { rows: number; columns: number }): Submission {
+  const { language, mode, stdin, tests, checker, problem, options } = source;
+  const files = withRole(source.files, "");
+  if (!hasOptions(source)) {
+    return { language, files, problem };
+  }
   const compileArgs = splitWords(options.compileArgs);
   const request = {
     language,
     files,
     args: splitWords(options.args),
-    limits,
+    env: Object.fromEntries(splitPairs(options.env, /^(.+?)=(.*)$/s, texts.run.options.badEnv)),
+    limits: limitsOf(options),
     ...(compileArgs.length > 0 && { compile_args: compileArgs }),
   };
   switch (mode) {
@@ -272,6 +324,8 @@ export function submission(
       return { ...request, stdin, outputs: splitWords(options.outputs) };
     case "terminal":
       return { ...request, interactive: true, terminal: size };
+    case "unit":
+      return { ...request, unit_tests: unitTests(source) };
     case "tests":
       return problem ? { ...request, problem } : { ...request, tests, checker };
   }

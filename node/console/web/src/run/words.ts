@@ -1,10 +1,15 @@
+import { texts } from "../texts";
+
+/** An option that cannot be read. The message is for the user. */
+export class OptionError extends Error {}
+
 /** Splits a line into words as a shell does, with quotation marks and backslashes. */
 export function splitWords(line: string): string[] {
   const words = [];
   const pattern = /(?:[^\s'"\\]+|\\[\s\S]|'[^']*'|"(?:[^"\\]|\\[\s\S])*")+/g;
   const rest = line.replace(pattern, "").trim();
   if (rest) {
-    throw new Error("A quotation mark is not closed");
+    throw new OptionError(texts.run.options.quote);
   }
   for (const [word] of line.matchAll(pattern)) {
     const parts = word.matchAll(/'([^']*)'|"((?:[^"\\]|\\[\s\S])*)"|\\([\s\S])|([^\s'"\\]+)/g);
@@ -15,4 +20,15 @@ export function splitWords(line: string): string[] {
     words.push(text);
   }
   return words;
+}
+
+/** Splits a line into words, and each into the two groups of a pattern, or fails with `help`. */
+export function splitPairs(line: string, pattern: RegExp, help: string): [string, string][] {
+  return splitWords(line).map((word) => {
+    const [, name, value = ""] = pattern.exec(word) ?? [];
+    if (!name) {
+      throw new OptionError(`${word}: ${help}`);
+    }
+    return [name, value];
+  });
 }

@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 
 import { api, data, type SessionRun } from "../api/client";
 import { maySubmit } from "../api/session";
-import { visible } from "../format";
+import { uncoloured } from "../format";
 import { href } from "../route";
 import { Execution } from "../run/execution";
 import { OutputView } from "../run/OutputView";
@@ -22,6 +22,12 @@ const REFRESH = 1_000;
 const IMAGES = ["image/png", "image/jpeg", "image/svg+xml"];
 /** Longest document that browsers take from an address. */
 const LONGEST_PAGE = 1_000_000;
+/** Start of a pandas table, and its replacement. The page's policy forbids styles in a frame. */
+const DATA_FRAME = '<table border="1" class="dataframe">';
+const PLAIN_TABLE =
+  '<font face="sans-serif" size=2><table rules=rows frame=void cellpadding=6 bordercolor=#d8dee4>';
+/** Height of a row of that table, in pixels. */
+const ROW = 29;
 
 interface RunViewProps {
   session: string;
@@ -69,7 +75,7 @@ export function RunView({ session: id, run: number, isLast, isAwaited, act, onEn
         <h2>{names.name(number)}</h2>
         {run && (
           <div class="result">
-            <JobBadge state={run.state} verdict={run.verdict} />
+            <JobBadge {...run} />
             <Measures job={run} />
           </div>
         )}
@@ -141,7 +147,7 @@ function Content({ run, follows, onEnd }: ContentProps) {
 function Text({ class: name, label, text }: { class: string; label: string; text: string }) {
   return (
     <pre class={`output ${name}`} tabIndex={0} aria-label={label}>
-      {visible(text)}
+      {uncoloured(text)}
     </pre>
   );
 }
@@ -190,10 +196,20 @@ function Result({ forms }: { forms: Record<string, string> }) {
     const encoded = isText ? `charset=utf-8,${encodeURIComponent(content)}` : `base64,${content}`;
     return <img class="session-image" src={`data:${image};${encoded}`} alt={text} />;
   }
-  const page = forms["text/html"] && encodeURIComponent(forms["text/html"]);
+  const html = forms["text/html"] ?? "";
+  const page = encodeURIComponent(html.replaceAll(DATA_FRAME, PLAIN_TABLE));
   if (page && page.length <= LONGEST_PAGE) {
-    const source = `data:text/html;charset=utf-8,${page}`;
-    return <iframe class="session-page" sandbox="" title={texts.sessions.result} src={source} />;
+    const source = `data:text/html;charset=utf-8,<!doctype html>${page}`;
+    const rows = html.includes(DATA_FRAME) ? Math.min(html.split(/<tr|<p>/).length, 15) : 8;
+    return (
+      <iframe
+        class="session-page"
+        sandbox=""
+        title={texts.sessions.result}
+        src={source}
+        height={rows * ROW}
+      />
+    );
   }
   return <Text class="stdout" label={texts.sessions.result} text={text} />;
 }

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 
 import type { Job, TestResult } from "../api/client";
-import { duration, sentence, visible } from "../format";
+import { duration, percent, sentence, uncoloured, visible } from "../format";
 import { texts } from "../texts";
 import { diff, diffOfBeginning, fold } from "./diff";
 import { Badge, JobBadge } from "./status";
@@ -18,12 +18,19 @@ export function TestResults({ job }: { job: Job }) {
       {total !== null && (
         <p class="tests-sum">
           <strong>{texts.results.passed(passed ?? 0, total)}</strong>
-          {score !== null && <span>{texts.results.score(score)}</span>}
+          {score !== null && <span>{texts.results.score(percent(score))}</span>}
         </p>
       )}
       {tests.map((test, place) => (
         <TestCase key={place} test={test} place={place} isFirstFailure={place === firstFailure} />
       ))}
+      {job.message && firstFailure < 0 && <p class="note">{sentence(job.message)}</p>}
+      {job.stderr && (
+        <div class="test-details">
+          <Text title={texts.results.framework} text={job.stderr} />
+          {job.truncated.stderr && <p class="note">{texts.run.truncated}</p>}
+        </div>
+      )}
     </div>
   );
 }
@@ -43,7 +50,7 @@ function TestCase({ test, place, isFirstFailure }: TestCaseProps) {
         <span class="test-name">{test.name ?? texts.run.test.name(place + 1)}</span>
         {test.hidden && <Badge tone="plain">{texts.results.hidden}</Badge>}
         <span class="grow" />
-        {test.wall_ms !== undefined && <span class="soft">{duration(test.wall_ms)}</span>}
+        {!!test.wall_ms && <span class="soft">{duration(test.wall_ms)}</span>}
         {test.verdict ? (
           <JobBadge state="finished" verdict={test.verdict} />
         ) : (
@@ -56,18 +63,36 @@ function TestCase({ test, place, isFirstFailure }: TestCaseProps) {
 }
 
 function TestDetails({ test }: { test: TestResult }) {
-  const { message, stdin, expected, stdout = "", stderr, truncated } = test;
+  const { message, team_message: advice, stdin, expected, stdout, stderr, truncated } = test;
+  if (stdout === undefined && stdin === undefined && test.hidden) {
+    return (
+      <div class="test-details">
+        <p class="note">{texts.results.secret}</p>
+        {advice && <Text title={texts.results.message} text={advice} />}
+      </div>
+    );
+  }
+  // A unit test has no input and no measurements, and its message quotes code.
+  if (stdin === undefined && test.wall_ms === 0 && !stdout && !stderr) {
+    return (
+      <div class="test-details">
+        <Text title={texts.results.message} text={message ?? ""} />
+      </div>
+    );
+  }
   return (
     <div class="test-details">
       {message && <p class="note">{sentence(message)}</p>}
+      {advice && <Text title={texts.results.message} text={advice} />}
       {stdin !== undefined && <Text title={texts.results.input} text={stdin} />}
       {expected === undefined || expected === null ? (
-        <Text title={texts.results.printed} text={stdout} />
+        <Text title={texts.results.printed} text={stdout ?? ""} />
       ) : (
         <Difference
           expected={visible(expected)}
-          printed={visible(stdout)}
+          printed={visible(stdout ?? "")}
           isCut={truncated?.stdout ?? false}
+          isAccepted={test.verdict === "accepted"}
           isWrong={test.verdict === "wrong_answer"}
         />
       )}
@@ -82,7 +107,7 @@ function Text({ title, text }: { title: string; text: string }) {
     <section>
       <h3>{title}</h3>
       <pre class="output" tabIndex={0} aria-label={title}>
-        {visible(text) || <span class="soft">{texts.results.nothing}</span>}
+        {uncoloured(text) || <span class="soft">{texts.results.nothing}</span>}
       </pre>
     </section>
   );
@@ -93,11 +118,13 @@ interface DifferenceProps {
   printed: string;
   /** True if only the beginning of the printed text is known. */
   isCut: boolean;
+  /** True if the checker has forgiven the differences. */
+  isAccepted: boolean;
   isWrong: boolean;
 }
 
 /** Expected and printed lines side by side. */
-function Difference({ expected, printed, isCut, isWrong }: DifferenceProps) {
+function Difference({ expected, printed, isCut, isAccepted, isWrong }: DifferenceProps) {
   const rows = isCut ? diffOfBeginning(expected, printed) : diff(expected, printed);
   const isUnseen = isWrong && rows.every((row) => row.expected === row.printed);
   return (
@@ -119,7 +146,7 @@ function Difference({ expected, printed, isCut, isWrong }: DifferenceProps) {
                     <td colSpan={2}>{texts.results.equal(row)}</td>
                   </tr>
                 ) : (
-                  <tr key={n} class={row.expected === row.printed ? "" : "different"}>
+                  <tr key={n} class={isAccepted || row.expected === row.printed ? "" : "different"}>
                     <td>{row.expected ?? <i>{texts.results.extra}</i>}</td>
                     <td>{row.printed ?? <i>{texts.results.missing}</i>}</td>
                   </tr>

@@ -28,9 +28,14 @@ function toneOf(verdict: Verdict): Tone {
 interface JobBadgeProps {
   state: JobState;
   verdict: Verdict | null;
+  /** Null if nothing has checked the output. */
+  tests_total?: number | null;
 }
 
-export function JobBadge({ state, verdict }: JobBadgeProps) {
+export function JobBadge({ state, verdict, tests_total: tests }: JobBadgeProps) {
+  if (verdict === "accepted" && tests === null) {
+    return <Badge tone="good">{texts.results.succeeded}</Badge>;
+  }
   if (verdict) {
     return <Badge tone={toneOf(verdict)}>{texts.verdicts[verdict]}</Badge>;
   }

@@ -1,0 +1,28 @@
+/** References to problems as submissions have them: `NAME`, or `OWNER/NAME` for that of another. */
+import { api, data, type StoredProblem } from "../api/client";
+import { isOwner } from "../api/session";
+import { href } from "../route";
+
+export function referenceOf({ name, owner }: StoredProblem): string {
+  return isOwner(owner) || owner === null ? name : `${owner}/${name}`;
+}
+
+export function parseReference(reference: string): { name: string; owner: string | null } {
+  const [name = "", owner = null] = reference.split("/").reverse();
+  return { name, owner };
+}
+
+export function problemLink(reference: string): string {
+  const { name, owner } = parseReference(reference);
+  return href(`problems/${name}`, { owner: owner ?? "" });
+}
+
+/** Reads a problem with its content. Without an owner, it is the user's. */
+export function readProblem(
+  name: string,
+  owner: string | null,
+  signal: AbortSignal,
+): Promise<StoredProblem> {
+  const query = { include: "content" as const, ...(owner !== null && { owner }) };
+  return data(api.GET("/v1/problems/{name}", { params: { path: { name }, query }, signal }));
+}
