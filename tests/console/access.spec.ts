@@ -1,34 +1,11 @@
 /** Signing in, and what each role sees. */
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { expect, guardedCluster, python, test } from "./fixtures.js";
 
-import { Cluster } from "./cluster.js";
-import { expect, python, test } from "./fixtures.js";
-
-const folder = mkdtempSync(join(tmpdir(), "quorun-tokens-"));
-const file = join(folder, "tokens.toml");
-const tokens = new Map<string, string>();
-let cluster: Cluster;
-
-test.beforeAll(async () => {
-  for (const role of ["read", "submit", "admin"]) {
-    const options = ["token", "new", "--name", `${role}er`, "--role", role, "--file", file];
-    const token = execFileSync(process.env.QUORUN_BIN ?? "quorun", options, { encoding: "utf8" });
-    tokens.set(role, token.trim());
-  }
-  // Plain processes start faster, and these programs are harmless.
-  cluster = await Cluster.start(["--executor=process", `--tokens=${file}`]);
-});
-
-test.afterAll(async () => {
-  await cluster.stop();
-  rmSync(folder, { recursive: true });
-});
+// Plain processes start faster, and these programs are harmless.
+const guarded = guardedCluster("process");
 
 test("a wrong token is rejected", async ({ ui }) => {
-  await ui.open(cluster.url(1));
+  await ui.open(guarded.cluster.url(1));
   await ui.expectAccessible();
   await ui.page.getByLabel("Token").fill("quorun_wrong");
   await ui.page.getByRole("button", { name: "Sign in" }).click();
@@ -37,12 +14,13 @@ test("a wrong token is rejected", async ({ ui }) => {
 
 for (const [role, pages] of [
   ["read", ["Jobs", "Sessions", "Problems", "Files", "Cluster", "Languages", "API"]],
-  ["submit", ["Run", "Jobs", "Sessions", "Problems", "Files", "Cluster", "Languages", "API"]],
+  ["submit", ["Run", "Jobs", "Sessions", "Problems", "Files"]],
   ["admin", ["Run", "Jobs", "Sessions", "Problems", "Files", "Cluster", "Languages", "API"]],
 ] as const) {
   test(`${role}: only what the role may do is shown`, async ({ ui }) => {
     const { page } = ui;
-    const token = tokens.get(role) ?? "";
+    const { cluster, tokens } = guarded;
+    const token = tokens[role];
     const asked: string[] = [];
     page.on("request", (request) => asked.push(request.url()));
     page.on("websocket", (socket) => asked.push(socket.url()));
@@ -66,13 +44,19 @@ for (const [role, pages] of [
       await page.keyboard.type("Ada\n");
       await expect(terminal).toContainText("Hello, Ada");
     }
-    await navigation.getByRole("link", { name: "Cluster" }).click();
+    const open = async (name: string): Promise<void> => {
+      if (role === "submit") {
+        await ui.click("submiter");
+      }
+      await page.getByRole("banner").getByRole("link", { name }).click();
+    };
+    await open("Cluster");
     await expect(page.getByRole("region", { name: "Nodes" })).toBeVisible();
     await expect(page.getByRole("button", { name: "Add a node" })).toHaveCount(isAdmin ? 1 : 0);
     await expect(page.getByRole("button", { name: /Actions/ })).toHaveCount(isAdmin ? 3 : 0);
 
     // The page that describes the API takes over the token.
-    await navigation.getByRole("link", { name: "API" }).click();
+    await open("API");
     await expect(page.frameLocator("iframe").locator("button.authorize")).toHaveClass(/ locked/);
     await navigation.getByRole("link", { name: "Jobs" }).click();
 

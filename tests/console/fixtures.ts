@@ -1,4 +1,9 @@
 /** Fixtures of the tests: a cluster, and the console with a program in its editor. */
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
 import { AxeBuilder } from "@axe-core/playwright";
 import { test as base, expect, type Locator, type Page } from "@playwright/test";
 
@@ -6,11 +11,13 @@ import { Cluster } from "./cluster.js";
 
 export { expect };
 
+const EXECUTOR = process.env.EXECUTOR ?? "docker";
+
 /** A program for the editor, in the form in which the console stores it. */
 export interface Program {
   language: string;
   files: { name: string; content: string }[];
-  mode?: "input" | "terminal" | "tests";
+  mode?: "input" | "terminal" | "tests" | "unit";
   stdin?: string;
   tests?: { stdin: string; expected: string }[];
   options?: { wall?: string; output?: string };
@@ -40,7 +47,7 @@ export class Console {
   /** Opens the editor with a program. */
   async write(url: string, program: Program): Promise<void> {
     await this.page.addInitScript((stored) => {
-      if (!sessionStorage.getItem("quorun.program")) {
+      if (!sessionStorage.getItem("quorun.user")) {
         sessionStorage.setItem("quorun.program", stored);
       }
     }, JSON.stringify(program));
@@ -48,7 +55,11 @@ export class Console {
   }
 
   async run(): Promise<void> {
-    await this.page.getByRole("button", { name: "Run", exact: true }).click();
+    await this.click("Run");
+  }
+
+  async click(button: string): Promise<void> {
+    await this.page.getByRole("button", { name: button, exact: true }).click();
   }
 
   /** Checks the page for barriers, in both colour schemes. */
@@ -79,7 +90,7 @@ export const test = base.extend<Fixtures, WorkerFixtures>({
   cluster: [
     // eslint-disable-next-line no-empty-pattern
     async ({}, use) => {
-      const cluster = await Cluster.start([`--executor=${process.env.EXECUTOR ?? "docker"}`]);
+      const cluster = await Cluster.start([`--executor=${EXECUTOR}`]);
       await use(cluster);
       await cluster.stop();
     },
@@ -102,3 +113,31 @@ export const test = base.extend<Fixtures, WorkerFixtures>({
     expect(errors.filter((error) => !console.provoked?.test(error))).toEqual([]);
   },
 });
+
+const ROLES = ["read", "submit", "admin"] as const;
+
+interface Guarded {
+  cluster: Cluster;
+  tokens: Record<(typeof ROLES)[number], string>;
+}
+
+/** Gives the tests of a file a cluster with a token for each role. */
+export function guardedCluster(executor = EXECUTOR): Guarded {
+  const guarded = { tokens: {} } as Guarded;
+  let folder: string;
+  test.beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), "quorun-tokens-"));
+    const file = join(folder, "tokens.toml");
+    for (const role of ROLES) {
+      const options = ["token", "new", "--name", `${role}er`, "--role", role, "--file", file];
+      const token = execFileSync(process.env.QUORUN_BIN ?? "quorun", options, { encoding: "utf8" });
+      guarded.tokens[role] = token.trim();
+    }
+    guarded.cluster = await Cluster.start([`--executor=${executor}`, `--tokens=${file}`]);
+  });
+  test.afterAll(async () => {
+    await guarded.cluster.stop();
+    rmSync(folder, { recursive: true });
+  });
+  return guarded;
+}

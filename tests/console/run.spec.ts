@@ -1,3 +1,4 @@
+import { readFile } from "node:fs/promises";
 import { deflateRawSync } from "node:zlib";
 
 import { expect, python, test } from "./fixtures.js";
@@ -15,7 +16,7 @@ test("every language runs its example", async ({ ui, cluster }) => {
     await test.step(name, async () => {
       await ui.page.getByLabel("Language").selectOption(name);
       await ui.run();
-      await expect(ui.result).toContainText("Accepted");
+      await expect(ui.result).toContainText("Succeeded");
       await expect(ui.output).toHaveText("hello\n");
     });
   }
@@ -33,7 +34,7 @@ for line in range(1, 16):
   await expect(ui.output).toContainText("line 3");
   await cluster.kill(leader);
   const lines = Array.from({ length: 15 }, (_, n) => `line ${n + 1}\n`);
-  await expect(ui.result).toContainText("Accepted");
+  await expect(ui.result).toContainText("Succeeded");
   await expect(ui.output).toHaveText(lines.join(""));
   await expect(ui.page.getByRole("alert")).toHaveCount(0);
   // The console goes on without the node that served it.
@@ -52,7 +53,30 @@ test("a program reads what is typed into its terminal", async ({ ui, cluster }) 
   await expect(terminal).toContainText("Name?");
   await ui.page.keyboard.type("Ada\n");
   await expect(terminal).toContainText("Hello, Ada");
-  await expect(ui.result).toContainText("Accepted");
+  await expect(ui.result).toContainText("Succeeded");
+});
+
+test("missing input is marked and explained", async ({ ui, cluster }) => {
+  const { page } = ui;
+  await ui.write(cluster.url(1), python('# greets\nname = input("Name? ")\nprint(name)'));
+  await ui.run();
+  await expect(page.locator(".cm-error")).toHaveText('name = input("Name? ")');
+  await ui.expectAccessible();
+  await ui.click("Run in the terminal");
+  await expect(page.locator(".terminal-pane")).toContainText("Name?");
+  await expect(page.locator(".cm-error")).toHaveCount(0);
+  await page.keyboard.type("Ada\n");
+  await expect(ui.result).toContainText("Succeeded");
+  await page.getByLabel("Language").selectOption("bash");
+  await expect(ui.result).toBeEmpty();
+});
+
+test("the program is downloaded", async ({ ui, cluster }) => {
+  await ui.write(cluster.url(1), python("print('Zoë')"));
+  const saved = ui.page.waitForEvent("download");
+  await ui.click("Download main.py");
+  expect((await saved).suggestedFilename()).toBe("main.py");
+  expect(await readFile(await (await saved).path(), "utf8")).toBe("print('Zoë')");
 });
 
 test("test cases show what differs", async ({ ui, cluster }) => {
@@ -139,9 +163,9 @@ for line in range(60000):
     print("x" * 68)`;
   await ui.write(cluster.url(1), { ...python(source), options: { output: "4096" } });
   await ui.run();
-  await expect(ui.result).toContainText("Accepted");
+  await expect(ui.result).toContainText("Succeeded");
   await expect(ui.output).toContainText("<script>document.title = 'taken'</script>");
-  await expect(ui.output).toContainText("␛]0;taken␇␛[2J␛[31mred");
+  await expect(ui.output).toContainText("␛]0;taken␇␛[2Jred");
   await expect(ui.page).toHaveTitle("Run · Quorun");
   const shown = await ui.output.evaluate((output) => output.textContent?.length ?? 0);
   expect(shown).toBeGreaterThan(4_000_000);
