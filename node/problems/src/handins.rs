@@ -18,6 +18,8 @@ use crate::files::{is_litter, join};
 const MAX_FILE: u64 = 32 << 20;
 /// Maximum size of all that one path has, in bytes. Each file counts with at least 4 KiB.
 const MAX_TOTAL: u64 = 2 << 30;
+/// Part of each name in an export of Moodle.
+const MOODLE: &str = "_assignsubmission_";
 /// Folders that tools fill with libraries.
 const LIBRARIES: [&str; 3] = ["node_modules", "site-packages", "venv"];
 
@@ -61,7 +63,8 @@ pub fn read(paths: &[PathBuf]) -> Vec<HandIn> {
                 .into_iter()
                 .for_each(|(top, files)| add(&mut all, &top, &top, files, true));
         } else {
-            add(&mut all, &label, &name, files, path.is_dir());
+            // Any file can have numbers in its name, as those of Canvas do.
+            add(&mut all, &label, &name, files, name.contains(MOODLE));
         }
     }
     all
@@ -90,7 +93,7 @@ fn entries(files: Tree) -> BTreeMap<String, Tree> {
 fn student(entry: &str) -> Option<(String, &str, String)> {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     // Moodle: `NAME_NUMBER_assignsubmission_PLUGIN`, with `_FILE` if it makes no folders.
-    if let Some((who, rest)) = entry.split_once("_assignsubmission_") {
+    if let Some((who, rest)) = entry.split_once(MOODLE) {
         let (name, number) = who.rsplit_once('_')?;
         return Some((
             name.to_owned(),
@@ -178,7 +181,7 @@ pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
             );
             match is_passed_over(&name) {
                 true if is_of_student(&name) => {
-                    drop(files.insert(format!("{prefix}{name}"), Err(LITTER.to_owned())))
+                    drop(files.insert(format!("{prefix}{name}"), Err(LITTER.to_owned())));
                 }
                 true => {}
                 false if kind.is_dir() => pending.push((entry.path(), format!("{prefix}{name}/"))),

@@ -167,10 +167,8 @@ pub struct Settings {
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     pub session_network: Vec<String>,
     /// Sessions whose programs may be root
-    ///
-    /// With `tokens`, those of admins and of tokens with `root = true`, and all in a cluster without tokens.
-    #[arg(long, value_name = "WHICH", default_value = "tokens", value_parser = ["all", "tokens", "none"])]
-    pub session_root: String,
+    #[arg(long, value_name = "WHICH", value_enum, default_value = "tokens")]
+    pub session_root: SessionRoot,
     /// Maximum number of sessions of an owner
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     pub sessions_per_owner: u64,
@@ -551,6 +549,17 @@ impl Default for Settings {
     fn default() -> Self {
         Self::of_options(&[]).unwrap()
     }
+}
+
+/// Sessions whose programs may be root.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum SessionRoot {
+    /// Those of all tokens
+    All,
+    /// Those of admins and of tokens with `root = true`, and all in a cluster without tokens
+    Tokens,
+    /// No session
+    None,
 }
 
 #[cfg(test)]

@@ -88,7 +88,9 @@ async fn students_never_see_what_is_hidden() {
             other.get(&path).await,
             student.get(&path.replace("v1/jobs", "submissions")).await,
             other.get(&problem).await,
-            student.delete(&problem).await,
+            student
+                .delete(&problem.replace("&include=content", ""))
+                .await,
             other.post_json("/v1/jobs", &submission(name, source)).await,
         ] {
             assert_eq!(refused.status, 404, "{}", refused.text());

@@ -359,6 +359,7 @@ mod tests {
         let manifest = rules.problem(problem)?;
         let hash: FileHash = "0".repeat(64).parse().unwrap();
         let content = ProblemContent {
+            shared_with: [].into(),
             title: None,
             tests: 1,
             manifest: StoredContent { hash, size: 1 },

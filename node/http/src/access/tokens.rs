@@ -437,7 +437,7 @@ mod tests {
             ),
             (good.clone() + &good, "same sha256"),
             ("[[token]]\nname = \"a\"\n".to_owned(), "missing field"),
-            ("quorun_oops".to_owned(), "at byte"),
+            ("quorun_oops".to_owned(), "(line 1)"),
             (
                 "[[token]]\nrole = \"quorun_oops\"\n".to_owned(),
                 "role should be read, submit or admin, and max_priority",

@@ -31,6 +31,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             content: content(),
         }),
         "manifest" => encode(&Manifest {
+            statement: None,
             limits: ProblemLimits {
                 cpu_ms: Some(1_000),
                 time_factors: [("python".to_owned(), 3_000)].into(),

@@ -18,6 +18,7 @@ use super::Tasks;
 use super::base::Base;
 use super::services::Services;
 use crate::config::Config;
+use crate::settings::SessionRoot;
 
 /// Returns the state of the handlers. Cancelling `closing` ends the API.
 pub fn state(
@@ -53,8 +54,8 @@ pub fn state(
             policy: sessions::Policy {
                 per_owner: config.settings.sessions_per_owner,
                 images: config.settings.session_images.clone(),
-                root: (config.settings.session_root != "tokens")
-                    .then(|| config.settings.session_root == "all"),
+                root: (config.settings.session_root != SessionRoot::Tokens)
+                    .then(|| config.settings.session_root == SessionRoot::All),
                 disk_mb: config.settings.session_disk_mb,
                 network: config.settings.session_network.clone(),
             },

@@ -300,7 +300,7 @@ fn job_executor(
             .unwrap_or_else(|| machine_memory_mb().unwrap_or(4096) * 3 / 4)
             << 20,
         disk_mb: settings.session_disk_mb,
-        allows_root: settings.session_root != "none",
+        allows_root: settings.session_root != crate::settings::SessionRoot::None,
         may_pull: config.pulls.of_ledger,
     });
     tasks.spawn(host.clone().run());

@@ -209,7 +209,7 @@ impl Journal {
                 let opened = loop {
                     match if_there(root.open(path, OFlags::RDONLY)) {
                         Err(Errno::AGAIN) if began.elapsed() < LEASE_TIMEOUT => {
-                            std::thread::sleep(Duration::from_millis(20))
+                            std::thread::sleep(Duration::from_millis(20));
                         }
                         opened => break opened?,
                     }
