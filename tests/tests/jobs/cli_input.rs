@@ -231,9 +231,9 @@ async fn a_dash_stands_for_stdin_once() {
     let input = write(&home.join("input"), "typed\n");
     let done = run(&["-", "--lang", "bash", "--stdin", &input], b"cat").await;
     assert_eq!(out(&done), "typed\n", "{done:?}");
-    let done = run(&["-", "--lang", "bash"], b"\xff").await;
+    let done = run(&["-", "--lang", "bash"], b"ab\0\xff").await;
     assert_eq!(done.status.code(), Some(2), "{done:?}");
-    assert!(err(&done).contains("stdin (-) is not UTF-8"), "{done:?}");
+    assert!(err(&done).contains("stdin (-) is not text"), "{done:?}");
 
     for (wrong, words) in [
         (

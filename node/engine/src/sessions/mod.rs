@@ -202,10 +202,16 @@ impl Sessions {
 
     /// Returns a session as it was after one of its runs.
     async fn after(&self, principal: &Principal, run: Run) -> Result<Session, Error> {
+        let now = self.find(principal, &run.id.session.to_string()).await?;
+        let job = self.read(move |view| view.job(run.job)).await?;
         Ok(Session {
             last_run: run.id.number,
             last_job: run.job,
-            ..self.find(principal, &run.id.session.to_string()).await?
+            // A run that has needed no node leaves it parked.
+            live: now
+                .live
+                .filter(|_| job.is_some_and(|job| job.node.is_some())),
+            ..now
         })
     }
 

@@ -7,6 +7,7 @@ import random
 import shutil
 import stat
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 
 TOPS = [b"/srv", b"/usr/share/perl5/Debconf", b"/etc/apt", b"/usr/share/base-files"]
@@ -48,12 +49,17 @@ def write_unseen(path: bytes, other: bytes) -> None:
     os.utime(path, ns=(0, before.st_mtime_ns)) if random.getrandbits(1) else None
 
 
+def replace_by_folder(path: bytes) -> None:
+    shutil.rmtree(path) if os.path.isdir(path) else os.remove(path)
+    os.mkdir(path)
+
+
 def change() -> None:
     top = random.choice([top for top in TOPS if os.path.isdir(top)])
     paths = [path for path in walk(top) if not os.path.islink(path)]
     new = os.path.join(random.choice([top, *filter(os.path.isdir, paths)]), random.choice(NAMES))
     old, file = random.choice(paths or [new]), random.choice([*filter(os.path.isfile, paths)] or [new])
-    actions = [
+    actions: list[Callable[[], object]] = [
         lambda: write(new, 0),
         lambda: write(file, random.choice([0, 5000, 5 << 20])),
         lambda: write_unseen(file, new),
@@ -65,7 +71,7 @@ def change() -> None:
         lambda: os.rename(old, new),
         lambda: os.remove(file),
         lambda: shutil.rmtree(old) if os.path.isdir(old) else os.remove(old),
-        lambda: (shutil.rmtree(old) if os.path.isdir(old) else os.remove(old), os.mkdir(old)),
+        lambda: replace_by_folder(old),
         lambda: os.chmod(old, random.choice([0, 0o4755, 0o1777, 0o640])),
         lambda: os.chown(old, random.randrange(3000), random.randrange(3000)),
         lambda: os.utime(old, ns=(0, random.randrange(-(10**18), 2 * 10**18))),
