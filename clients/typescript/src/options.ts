@@ -59,13 +59,7 @@ interface Judging {
   unit_tests?: Record<string, unknown>;
   stop_on_failure?: boolean;
   checker?:
-    | "lines"
-    | "exact"
-    | "tokens"
-    | "floats"
-    | "contains"
-    | "regex"
-    | Record<string, unknown>;
+    "lines" | "exact" | "tokens" | "floats" | "contains" | "regex" | Record<string, unknown>;
   interactor?: Record<string, unknown>;
   groups?: Record<string, unknown>[];
   passes?: number;

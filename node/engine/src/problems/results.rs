@@ -6,8 +6,7 @@ use quorun_ledger::rejudging::Judgement;
 use quorun_ledger::{JobFilter, JobId, Verdict};
 
 use crate::caller::Principal;
-use crate::jobs::Jobs;
-use crate::submission::{Error, Invalid};
+use crate::jobs::{Error, Jobs};
 
 /// Number of jobs that are read at once, and the maximum number of such reads.
 const PAGE: usize = 1000;
@@ -25,14 +24,15 @@ pub struct Best {
 }
 
 /// Returns the best submissions, by owner and problem, to the caller's problems and of the caller itself.
+/// Returns nothing if there are too many jobs to read.
 ///
 /// # Errors
-/// Returns an error if there are too many jobs, or the cluster cannot be reached.
+/// Returns an error if the cluster cannot be reached.
 pub async fn best(
     jobs: &Jobs,
     caller: &Principal,
     mut filter: JobFilter,
-) -> Result<BTreeMap<String, BTreeMap<String, Best>>, Error> {
+) -> Result<Option<BTreeMap<String, BTreeMap<String, Best>>>, Error> {
     (filter.owner, filter.oldest_first) = (caller.owner().map(|owner| owner.name), true);
     let rank = |result: Option<Judgement>| {
         result.map(|result| {
@@ -70,15 +70,8 @@ pub async fn best(
         }
         behind = page.next;
         if behind.is_none() {
-            return Ok(table);
+            return Ok(Some(table));
         }
     }
-    Err(Invalid::new(
-        "submitted_after",
-        format!(
-            "there are more than {} jobs; choose a shorter time with submitted_after",
-            PAGE * PAGES
-        ),
-    )
-    .into())
+    Ok(None)
 }

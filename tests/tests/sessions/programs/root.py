@@ -5,6 +5,7 @@ import os
 import resource
 import signal
 import socket
+from collections.abc import Callable
 from contextlib import suppress
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -17,7 +18,7 @@ def call(name: str, *arguments: object) -> None:
 
 assert os.getuid() == 0
 thread = max(os.listdir("/proc/1/task"), key=int)
-ATTEMPTS = {
+ATTEMPTS: dict[str, Callable[[], object]] = {
     "read the warden's memory": lambda: os.open("/proc/1/mem", os.O_RDONLY),
     "read it through its thread": lambda: os.open(f"/proc/{thread}/mem", os.O_RDONLY),
     "read the node's calls": lambda: os.open("/proc/1/fd/0", os.O_RDONLY | os.O_NONBLOCK),

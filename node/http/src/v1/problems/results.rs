@@ -47,6 +47,8 @@ pub async fn results(
     };
     let filter = filter(&submissions.rules(), &parameters)?;
     let table = best(&jobs, &caller.principal(), filter).await?;
+    let detail = "there are too many jobs; choose a shorter time with submitted_after";
+    let table = table.ok_or_else(|| ApiError::invalid("submitted_after", detail))?;
     let problems = Vec::from_iter(BTreeSet::from_iter(
         table.values().flat_map(|row| row.keys().cloned()),
     ));
