@@ -71,7 +71,10 @@ impl Exporter {
             let overdue_ms = view.next_due()?.map_or(0, |at| now.saturating_sub(at));
             let mut storing = 0;
             for job in view.nodes()?.into_iter().flat_map(|node| node.storing) {
-                storing += u64::from(view.job(job)?.is_some_and(|job| job.storage_wait.is_some()));
+                let is_at_prompt = view
+                    .job(job)?
+                    .is_some_and(|job| job.outcome.is_none() && job.storage_wait.is_none());
+                storing += u64::from(!is_at_prompt);
             }
             Ok(LedgerFigures {
                 node: view.node(id)?,

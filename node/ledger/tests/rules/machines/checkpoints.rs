@@ -112,7 +112,13 @@ fn rewind_fences_the_machine_but_not_its_successor() {
         .unwrap();
     assert_eq!(
         (&cluster.saved_by(job), cluster.home(session)),
-        (&first, None)
+        (
+            &Saved {
+                follows: Some(2),
+                ..first.clone()
+            },
+            None
+        )
     );
     cluster.start(session);
     assert!(
