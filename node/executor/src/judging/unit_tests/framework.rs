@@ -247,6 +247,11 @@ pub(super) fn reporting(
                 .chain(folders)
                 .chain(words(&["-O0"]));
             spec.compile_args.splice(..0, before);
+            // Version 2 is compiled with every submission.
+            if mentions(files, "catch.hpp") {
+                language.compile_limits.cpu_ms *= 3;
+                language.compile_limits.wall_ms *= 3;
+            }
             if mentions(files, "<catch2/catch_") {
                 spec.compile_args
                     .extend(words(&["-lCatch2Main", "-lCatch2"]));
