@@ -99,7 +99,7 @@ struct JudgedFile {
     result: Result<Job, String>,
     /// Job or problem as a node has sent it, with the name of the file.
     json: Value,
-    /// What was left out, replaced or guessed.
+    /// Notes on files that were left out, replaced or converted.
     notes: Vec<String>,
 }
 

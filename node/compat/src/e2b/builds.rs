@@ -31,7 +31,7 @@ use super::templates::{self, TEMPLATES};
 
 /// Images of E2B for which the standard image stands in.
 const IMAGES: [&str; 2] = ["e2bdev/base", "e2bdev/code-interpreter"];
-/// What clients send as the ready command of any Dockerfile with a `CMD`.
+/// Ready command that clients send for any Dockerfile with a `CMD`.
 const FIXED_WAITS: [&str; 2] = ["sleep 20", "sleep 20.0"];
 
 pub fn routes() -> Router<App> {

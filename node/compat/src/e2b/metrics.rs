@@ -1,4 +1,4 @@
-//! What a sandbox uses. No history is kept, so an answer has at most the present measurement.
+//! Resource usage of a sandbox. No history is kept, so an answer has at most the present measurement.
 
 use std::time::{Duration, Instant};
 

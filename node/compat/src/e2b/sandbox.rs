@@ -28,7 +28,7 @@ use quorun_http::v1::sessions::SessionClient;
 
 /// Version of E2B's own service, on which its clients depend.
 const VERSION: &str = "0.6.4";
-/// That version for a sandbox that older nodes may serve: its files have no metadata.
+/// Version of envd for a sandbox that older nodes may serve: its files have no metadata.
 const OLDER_VERSION: &str = "0.5.7";
 /// Memory of a sandbox that asks for none, in KiB.
 const MEMORY_KB: u64 = 1 << 20;

@@ -63,7 +63,7 @@ impl Change {
     }
 }
 
-/// What differs between the files after two runs.
+/// Differences between the files after two runs.
 #[derive(Debug)]
 pub struct Diff {
     /// The first run. Without one, all files are added.

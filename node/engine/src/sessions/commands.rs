@@ -1,4 +1,4 @@
-//! What a client must know of a command before it types into it.
+//! Properties of a command that a client needs before it types into it.
 
 use quorun_ledger::JobState;
 

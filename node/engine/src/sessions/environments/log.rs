@@ -14,7 +14,7 @@ pub struct LogEntry {
     pub time_ms: u64,
     /// Number of its step from 1, if it belongs to one.
     pub step: Option<u32>,
-    /// What it is about.
+    /// Kind of the entry.
     pub kind: LogKind,
     /// Its lines.
     pub text: String,

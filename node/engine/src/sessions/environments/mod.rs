@@ -37,7 +37,7 @@ pub use records::{BuildId, DEFAULT_TAG, Target, build_of, name_for, split_tag};
 /// Time in which the `ready` command of an environment must succeed, in milliseconds.
 const READY_WITHIN_MS: u64 = 120_000;
 
-/// What a session of an environment begins with.
+/// Initial state and settings of the sessions of an environment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct StartingPoint {
     /// Defaults of the session. See [`Environments::create_session`] for those that apply.

@@ -1,4 +1,4 @@
-//! What a build begins with, and its steps.
+//! The base and the steps of a build.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ pub(super) const STEP_MS: u64 = 3_600_000;
 /// Description of a build.
 #[derive(Clone, Default)]
 pub struct Recipe {
-    /// What it begins with.
+    /// Base of the build.
     pub base: Base,
     /// Its steps.
     pub steps: Vec<Instruction>,

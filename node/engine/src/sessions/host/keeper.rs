@@ -30,7 +30,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 const OVERHEAD: u64 = 12 << 20;
 pub(super) const GIVEN_UP: &str = "the session was removed, rewound, paused or moved";
 
-/// What the keeper of a machine remembers.
+/// State of a machine's keeper between two checks.
 #[derive(Default)]
 struct Memory {
     /// Start of the last checkpoint that is known to be committed.

@@ -104,7 +104,7 @@ struct Activity {
     used: Instant,
     idle: Duration,
     memory_bytes: u64,
-    /// What parking would lose: processes, and variables.
+    /// True if parking would lose processes, and likewise for variables.
     loses: (bool, bool),
     /// State that the last run has exported, in a session without a record.
     exported: Option<Content>,
