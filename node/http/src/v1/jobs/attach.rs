@@ -220,6 +220,10 @@ async fn serve(
         // Reading until the client closes the connection keeps its system from discarding data that
         // the client has not read yet.
         while let Some(Ok(_)) = source.next().await {}
+        if code == TOO_BIG {
+            // The rest of the message cannot be read, so closing now would reset the connection.
+            std::future::pending::<()>().await;
+        }
     };
     let _ = tokio::time::timeout(CLOSE_TIMEOUT, handshake).await;
 }
