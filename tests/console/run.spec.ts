@@ -9,7 +9,7 @@ test("every language runs its example", async ({ ui, cluster }) => {
     languages: { name: string; offered: boolean; nodes: { state: string }[] }[];
   };
   const ready = languages.filter(({ nodes }) => nodes.every(({ state }) => state === "present"));
-  expect(ready.length).toBeGreaterThan(process.env.EXECUTOR ? 0 : 11);
+  expect(ready.length).toBeGreaterThan(process.env.EXECUTOR ? 0 : 16);
   // A busy machine may need longer than usual to start a compiler.
   await ui.write(cluster.url(1), { language: "python", files: [], options: { wall: "30" } });
   for (const { name } of ready) {
@@ -17,7 +17,8 @@ test("every language runs its example", async ({ ui, cluster }) => {
       await ui.page.getByLabel("Language").selectOption(name);
       await ui.run();
       await expect(ui.result).toContainText("Succeeded");
-      await expect(ui.output).toHaveText("hello\n");
+      // The extra image of Jest also reports on its test.
+      await expect(ui.output).toHaveText(name === "jest" ? /^hello$/m : "hello\n");
     });
   }
 });
