@@ -3,10 +3,6 @@
 //! The archive is in memory without a name or path, so no job can reach it. It counts into the
 //! sandbox's memory limit like everything else. It is not mapped, so it is not part of what the
 //! kernel reports as a program's own memory.
-//!
-//! For each entry, the format contains a length (u32, big endian), a postcard encoding of an
-//! [`Entry`] of that length, and, for a file, its content. The archive is sent to the node and back
-//! in the same format.
 
 use std::ffi::CString;
 use std::fmt;
@@ -16,9 +12,9 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use quorun_warden::protocol::archive::Entry;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags};
 use rustix::io::Errno;
-use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FOLDER, WriteError};
 use crate::memory;
@@ -32,28 +28,6 @@ const MAX_DEPTH: usize = 64;
 /// Maximum length of an encoded entry, in bytes: the kernel's longest path, and room for the other
 /// fields. A longer path cannot be archived.
 const MAX_HEADER: usize = 16 << 10;
-
-/// An item in the box. Paths are relative to the box, and a folder comes before its content.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Entry {
-    Folder {
-        #[serde(with = "serde_bytes")]
-        path: Vec<u8>,
-    },
-    File {
-        #[serde(with = "serde_bytes")]
-        path: Vec<u8>,
-        /// Permission bits.
-        mode: u32,
-        length: u64,
-    },
-    Link {
-        #[serde(with = "serde_bytes")]
-        path: Vec<u8>,
-        #[serde(with = "serde_bytes")]
-        target: Vec<u8>,
-    },
-}
 
 /// An archive of the box.
 #[derive(Debug)]

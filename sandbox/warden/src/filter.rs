@@ -76,15 +76,24 @@ const NEW_NAMESPACES: &[libc::c_int] = &[
     libc::CLONE_NEWNET,
 ];
 
-/// The only socket family that programs without a network may use, to communicate within a job. Every
-/// other family is useless to them. It would also be dangerous: with version 1 of control groups, no
-/// limit counts the buffers of loopback connections. A job could take so much of the machine's
-/// memory for them that the node has none left to talk to its peers.
-const SOCKET_FAMILY: libc::c_int = libc::AF_UNIX;
+/// Protocols of internet sockets. The warden counts these sockets, and the container limits their
+/// buffers, because with version 1 of control groups no memory limit does.
+const INTERNET: &[libc::c_int] = &[0, libc::IPPROTO_TCP, libc::IPPROTO_UDP];
 
-/// The family that programs with a network may use as well, for TCP alone. The warden counts these
-/// sockets, and the container limits their buffers.
-const NETWORK_FAMILY: libc::c_int = libc::AF_INET;
+/// Families and protocols of the sockets that jobs may have.
+const JOB_SOCKETS: [(libc::c_int, &[libc::c_int]); 2] = [
+    (libc::AF_UNIX, &[0, libc::AF_UNIX]),
+    (libc::AF_INET, INTERNET),
+];
+
+/// Further sockets of a session's machine. The C library asks netlink for its addresses.
+const MACHINE_SOCKETS: [(libc::c_int, &[libc::c_int]); 2] = [
+    (libc::AF_INET6, INTERNET),
+    (
+        libc::AF_NETLINK,
+        &[libc::NETLINK_ROUTE, libc::NETLINK_SOCK_DIAG],
+    ),
+];
 
 /// Bits of a socket's type that are not flags.
 const SOCKET_TYPE: u64 = 0xf;
@@ -104,50 +113,15 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    /// Builds the filters, for programs that may have a `network` or not.
-    pub(crate) fn new(network: bool) -> Result<Self, seccompiler::Error> {
-        let other_family = argument(0, SeccompCmpOp::Ne, SOCKET_FAMILY.cast_unsigned().into())?;
-        let sockets = match network {
-            true => not_tcp(&other_family)?,
-            false => vec![rule(vec![other_family])?],
-        };
-        Self::build(
-            always(FORBIDDEN),
-            &[MISSING, SHARED_OBJECTS].concat(),
-            sockets,
-            network,
-        )
+    /// Builds the filters for jobs.
+    pub(crate) fn new() -> Result<Self, seccompiler::Error> {
+        let missing = [MISSING, SHARED_OBJECTS].concat();
+        Self::build(always(FORBIDDEN), &missing, other_sockets(&JOB_SOCKETS)?)
     }
 
-    /// Builds the filters for a session's machine, which has loopback, and whose programs may be root.
+    /// Builds the filters for a session's machine, whose programs may be root.
     pub(crate) fn of_machine() -> Result<Self, seccompiler::Error> {
-        let other_than = |index, values: &[libc::c_int]| {
-            values
-                .iter()
-                .map(|value| argument(index, SeccompCmpOp::Ne, value.cast_unsigned().into()))
-                .collect::<Result<Vec<_>, _>>()
-        };
-        let internet = [0, libc::IPPROTO_TCP, libc::IPPROTO_UDP];
-        // The C library asks netlink for the addresses of the machine.
-        let allowed = [
-            (libc::AF_UNIX, &[0, libc::AF_UNIX][..]),
-            (libc::AF_INET, &internet),
-            (libc::AF_INET6, &internet),
-            (
-                libc::AF_NETLINK,
-                &[libc::NETLINK_ROUTE, libc::NETLINK_SOCK_DIAG],
-            ),
-        ];
-        let mut sockets = vec![rule(other_than(0, &allowed.map(|(family, _)| family))?)?];
-        for (family, protocols) in allowed {
-            let mut conditions = other_than(2, protocols)?;
-            conditions.push(argument(
-                0,
-                SeccompCmpOp::Eq,
-                family.cast_unsigned().into(),
-            )?);
-            sockets.push(rule(conditions)?);
-        }
+        let sockets = other_sockets(&[JOB_SOCKETS, MACHINE_SOCKETS].concat())?;
         let mut forbidden = always(FORBIDDEN);
         // Root could otherwise take descriptors and memory away from the warden.
         let sets_limit = SeccompCondition::new(2, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0)?;
@@ -155,7 +129,7 @@ impl Filter {
             libc::SYS_prlimit64,
             vec![rule(vec![argument(0, SeccompCmpOp::Ne, 0)?, sets_limit])?],
         );
-        let mut filter = Self::build(forbidden, MISSING, sockets, true)?;
+        let mut filter = Self::build(forbidden, MISSING, sockets)?;
         // Reserving space would fill the host's disk faster than the warden can notice. The C library
         // writes zeros instead.
         let reserves = argument(
@@ -180,7 +154,6 @@ impl Filter {
         mut forbidden: Rules,
         missing: &[libc::c_long],
         sockets: Vec<SeccompRule>,
-        network: bool,
     ) -> Result<Self, seccompiler::Error> {
         let namespaces = NEW_NAMESPACES
             .iter()
@@ -191,7 +164,17 @@ impl Filter {
             .collect::<Result<_, _>>()?;
         forbidden.insert(libc::SYS_clone, namespaces);
 
-        let other_family = argument(0, SeccompCmpOp::Ne, SOCKET_FAMILY.cast_unsigned().into())?;
+        let other_family = argument(0, SeccompCmpOp::Ne, libc::AF_UNIX.cast_unsigned().into())?;
+        // It would load further protocols into the kernel, such as TLS.
+        let upper_layer = rule(vec![
+            argument(
+                1,
+                SeccompCmpOp::Eq,
+                libc::IPPROTO_TCP.cast_unsigned().into(),
+            )?,
+            argument(2, SeccompCmpOp::Eq, libc::TCP_ULP.cast_unsigned().into())?,
+        ])?;
+        forbidden.insert(libc::SYS_setsockopt, vec![upper_layer]);
         let sockets = BTreeMap::from([
             (libc::SYS_socket, sockets),
             (libc::SYS_socketpair, vec![rule(vec![other_family])?]),
@@ -206,18 +189,16 @@ impl Filter {
             (libc::SYS_memfd_create, vec![huge(1, HUGE_FILE.into())?]),
         ]);
 
-        let mut programs = vec![
+        let programs = vec![
             #[cfg(target_arch = "x86_64")]
             no_x32(),
             program(forbidden, errno(Errno::PERM))?,
             program(always(missing), errno(Errno::NOSYS))?,
             program(sockets, errno(Errno::AFNOSUPPORT))?,
             program(huge, errno(Errno::NOMEM))?,
-        ];
-        if network {
             // These calls do nothing, and succeed.
-            programs.push(program(larger_buffers()?, SeccompAction::Errno(0))?);
-        }
+            program(larger_buffers()?, SeccompAction::Errno(0))?,
+        ];
         Ok(Self { programs })
     }
 
@@ -260,28 +241,30 @@ fn rule(conditions: Vec<SeccompCondition>) -> Result<SeccompRule, seccompiler::E
     Ok(SeccompRule::new(conditions)?)
 }
 
-/// Returns rules that match all sockets but those of [`SOCKET_FAMILY`] and TCP over IPv4. The kernel
-/// has 16 types, and conditions cannot negate a mask.
-fn not_tcp(other_family: &SeccompCondition) -> Result<Vec<SeccompRule>, seccompiler::Error> {
-    let internet = u64::from(NETWORK_FAMILY.cast_unsigned());
-    let stream = u64::from(libc::SOCK_STREAM.cast_unsigned());
-    let tcp = u64::from(libc::IPPROTO_TCP.cast_unsigned());
-    let mut rules = vec![
-        rule(vec![
-            other_family.clone(),
-            argument(0, SeccompCmpOp::Ne, internet)?,
-        ])?,
-        rule(vec![
-            argument(0, SeccompCmpOp::Eq, internet)?,
-            argument(2, SeccompCmpOp::Ne, 0)?,
-            argument(2, SeccompCmpOp::Ne, tcp)?,
-        ])?,
-    ];
-    for kind in (0..=SOCKET_TYPE).filter(|kind| *kind != stream) {
-        rules.push(rule(vec![
-            argument(0, SeccompCmpOp::Eq, internet)?,
-            argument(1, SeccompCmpOp::MaskedEq(SOCKET_TYPE), kind)?,
-        ])?);
+/// Returns rules that match all sockets but those of some families and protocols.
+fn other_sockets(
+    allowed: &[(libc::c_int, &[libc::c_int])],
+) -> Result<Vec<SeccompRule>, seccompiler::Error> {
+    let other_than = |index, value: &libc::c_int| {
+        argument(index, SeccompCmpOp::Ne, value.cast_unsigned().into())
+    };
+    let families = allowed.iter().map(|(family, _)| other_than(0, family));
+    let mut rules = vec![rule(families.collect::<Result<_, _>>()?)?];
+    for (family, protocols) in allowed {
+        let family = argument(0, SeccompCmpOp::Eq, family.cast_unsigned().into())?;
+        if *protocols == INTERNET {
+            // Other types have other default protocols, such as SCTP. Conditions cannot negate a mask.
+            for kind in u64::from(libc::SOCK_RAW.cast_unsigned())..=SOCKET_TYPE {
+                rules.push(rule(vec![
+                    family.clone(),
+                    argument(1, SeccompCmpOp::MaskedEq(SOCKET_TYPE), kind)?,
+                ])?);
+            }
+        }
+        let protocols = protocols.iter().map(|protocol| other_than(2, protocol));
+        rules.push(rule(
+            protocols.chain([Ok(family)]).collect::<Result<_, _>>()?,
+        )?);
     }
     Ok(rules)
 }
@@ -348,10 +331,7 @@ mod tests {
     /// Runs `call` in a child process under the filters. Returns the errno with which it failed, or
     /// 0.
     fn under_filter(call: impl Fn() -> libc::c_long) -> i32 {
-        under(&Filter::new(false).unwrap(), call)
-    }
-
-    fn under(filter: &Filter, call: impl Fn() -> libc::c_long) -> i32 {
+        let filter = Filter::new().unwrap();
         // SAFETY: the child makes system calls only and ends in _exit.
         match unsafe { libc::fork() } {
             0 => {
@@ -415,11 +395,10 @@ mod tests {
     }
 
     #[test]
-    fn only_unix_sockets_are_allowed() {
+    fn other_families_are_forbidden() {
         assert_eq!(socket(libc::AF_UNIX, libc::SOCK_STREAM, 0), 0);
         assert_eq!(socket(libc::AF_UNIX, libc::SOCK_DGRAM, 0), 0);
         for family in [
-            libc::AF_INET,
             libc::AF_INET6,
             libc::AF_NETLINK,
             libc::AF_PACKET,
@@ -434,14 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn network_allows_tcp_sockets_alone() {
-        let filter = Filter::new(true).unwrap();
-        let socket = |family: libc::c_int, kind: libc::c_int, protocol: libc::c_int| {
-            // SAFETY: creates a socket that ends with the child.
-            under(&filter, || unsafe {
-                libc::syscall(libc::SYS_socket, family, kind, protocol)
-            })
-        };
+    fn internet_sockets_are_tcp_or_udp() {
         let flags = libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
         for kind in [libc::SOCK_STREAM, libc::SOCK_STREAM | flags] {
             assert_eq!(socket(libc::AF_INET, kind, 0), 0);
@@ -454,34 +426,36 @@ mod tests {
                 assert_eq!(socket(family, kind, 0), libc::EAFNOSUPPORT, "{family}");
             }
         }
-        for kind in [libc::SOCK_DGRAM, libc::SOCK_RAW, libc::SOCK_DGRAM | flags] {
+        for kind in [
+            libc::SOCK_SEQPACKET,
+            libc::SOCK_RAW,
+            libc::SOCK_DCCP | flags,
+        ] {
             assert_eq!(socket(libc::AF_INET, kind, 0), libc::EAFNOSUPPORT, "{kind}");
-            assert_eq!(socket(libc::AF_UNIX, libc::SOCK_DGRAM, 0), 0);
         }
+        assert_eq!(socket(libc::AF_INET, libc::SOCK_DGRAM, 0), 0);
     }
 
     #[test]
-    fn network_keeps_size_of_socket_buffers() {
+    fn socket_buffers_keep_their_size() {
         use rustix::net::sockopt::socket_send_buffer_size;
         let (socket, _other) = std::os::unix::net::UnixStream::pair().unwrap();
         let before = socket_send_buffer_size(&socket).unwrap();
         let size: libc::c_int = 16 << 10;
-        for (network, is_same) in [(true, true), (false, false)] {
-            // SAFETY: the option is an int. The child shares the socket with this process.
-            let set = under(&Filter::new(network).unwrap(), || unsafe {
-                libc::syscall(
-                    libc::SYS_setsockopt,
-                    socket.as_raw_fd(),
-                    libc::SOL_SOCKET,
-                    libc::SO_SNDBUF,
-                    &raw const size,
-                    size_of_val(&size),
-                )
-            });
-            assert_eq!(set, 0);
-            let now = socket_send_buffer_size(&socket).unwrap();
-            assert_eq!(now == before, is_same, "{before}, {now}");
-        }
+        // SAFETY: the option is an int. The child shares the socket with this process.
+        let set = under_filter(|| unsafe {
+            libc::syscall(
+                libc::SYS_setsockopt,
+                socket.as_raw_fd(),
+                libc::SOL_SOCKET,
+                libc::SO_SNDBUF,
+                &raw const size,
+                size_of_val(&size),
+            )
+        });
+        assert_eq!(set, 0);
+        let now = socket_send_buffer_size(&socket).unwrap();
+        assert_eq!(now, before);
     }
 
     #[test]

@@ -97,13 +97,19 @@ pub(crate) fn read_kernel_file(path: &str) -> String {
 /// Returns the resident memory of a process without file pages, in bytes, or 0 if it cannot be read.
 /// `None` stands for the warden itself.
 pub(crate) fn memory_bytes(pid: Option<Pid>) -> u64 {
+    resident_bytes(pid).0
+}
+
+/// Returns the same as [`memory_bytes`], and the size of the file pages.
+pub(crate) fn resident_bytes(pid: Option<Pid>) -> (u64, u64) {
     let name = pid.map_or_else(|| "self".to_owned(), |pid| pid.to_string());
     let text = read_kernel_file(&format!("/proc/{name}/statm"));
     let mut pages = text.split(' ').skip(1).map(|word| word.parse::<u64>());
     let (Some(Ok(resident)), Some(Ok(of_files))) = (pages.next(), pages.next()) else {
-        return 0;
+        return (0, 0);
     };
-    resident.saturating_sub(of_files) * setting(libc::_SC_PAGESIZE)
+    let page = setting(libc::_SC_PAGESIZE);
+    (resident.saturating_sub(of_files) * page, of_files * page)
 }
 
 /// Returns the CPU time that a process has used, in microseconds, or 0 if it cannot be read.

@@ -39,6 +39,7 @@
 //!
 //! If the sandbox has a [`network`], both sides also send [`Traffic`] at any time during a run.
 
+pub mod archive;
 pub mod channels;
 mod frame;
 pub mod handover;
@@ -53,7 +54,7 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 13;
+pub const VERSION: u32 = 14;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
@@ -111,6 +112,16 @@ pub enum Request {
     Kill,
     /// Continue a connection of the program to the network.
     Network(Traffic),
+    /// Give the program of the next run the two descriptors that come with this frame ([`handover`])
+    /// as its stdin and stdout. Allowed only between two runs.
+    Pipes,
+    /// Send [`Event::Busy`] during this run.
+    ReportBusy,
+    /// Do not count some time that has passed against the program's wall-clock limit.
+    Excuse {
+        /// The time, in microseconds.
+        us: u64,
+    },
 }
 
 /// Initial content of the box.
@@ -272,23 +283,11 @@ pub struct File {
     pub rest: u64,
 }
 
-/// Size up to which the input is always a file, in bytes. The sandbox has this much memory in
-/// addition to the program's.
-const SMALL_STDIN: u64 = 2 << 20;
-
-/// Maximum size of an input that is a file, in bytes: half of the size that engines give `/dev`.
-const LARGE_STDIN: u64 = 32 << 20;
-
-/// Divisor of the program's memory that gives the maximum size of a file for inputs larger than
-/// [`SMALL_STDIN`]. The file counts into that memory as long as the program runs. Data in a pipe
-/// counts only until the program has read it.
-const PART_OF_MEMORY: u64 = 16;
-
-/// Returns the maximum size in bytes of an input that a program reads from a file. It reads a larger
-/// one from a pipe.
+/// Returns the maximum size in bytes of an input that a program reads from a file, which takes memory
+/// of the sandbox. It reads a larger one from a pipe.
 #[must_use]
 pub fn largest_stdin_file(memory_kb: u64) -> u64 {
-    (memory_kb * 1024 / PART_OF_MEMORY).clamp(SMALL_STDIN, LARGE_STDIN)
+    (memory_kb * 1024 / 4).clamp(32 << 20, 256 << 20)
 }
 
 /// A command with its limits.
@@ -309,9 +308,8 @@ pub struct Limits {
     pub cpu_us: u64,
     /// Wall-clock time, in microseconds.
     pub wall_us: u64,
-    /// Memory, in KiB. In a container the cgroup enforces the limit and the warden only reads its
-    /// counters. Otherwise the warden samples the resident memory of the job's processes and ends a
-    /// job that exceeds the limit.
+    /// Memory, in KiB. In a container the cgroup limits the sum of all processes, with some room for
+    /// the warden, which checks the largest one exactly. Otherwise the warden samples the sum.
     pub memory_kb: u64,
     /// Number of processes and threads at one time.
     pub processes: u32,
@@ -405,6 +403,11 @@ pub enum Event {
     },
     /// A connection of the program to the network.
     Network(Traffic),
+    /// The program has worked or slept, and not waited for input.
+    Busy {
+        /// The time since the last such event that it has spent so, in microseconds.
+        us: u64,
+    },
 }
 
 /// First message of the warden.
@@ -470,6 +473,9 @@ pub struct Report {
     pub cpu_us: u64,
     /// Time from the start to the end of the first process, in microseconds.
     pub wall_us: u64,
+    /// Longest time that a thread had waited for a processor when the wall-clock limit ended the
+    /// step, in microseconds.
+    pub delayed_us: u64,
     /// Peak memory, in KiB: the largest resident set of any single process of the step. If the
     /// warden itself ended the step for its memory, it is the memory of all processes together. What
     /// a program has in common with its [`Template`] is not counted.
@@ -502,7 +508,7 @@ pub enum LimitHit {
     /// Number of processes. Reported only outside a container, where the kernel does not enforce
     /// the limit.
     Processes,
-    /// More than [`network::MAX_SOCKETS`].
+    /// More than [`network::most_sockets`].
     Sockets,
     /// Not a limit: the node sent [`Request::Kill`].
     Cancelled,

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::cgroup::Cgroup;
-use crate::processes;
+use crate::{processes, socket_count};
 
 /// Maximum time to wait for the kernel. Its figures for a container's memory can be two seconds
 /// old.
@@ -31,9 +31,6 @@ const KERNEL_GRACE: Duration = Duration::from_secs(1);
 /// Pauses between two checks: the first and the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(1);
 const LONGEST_PAUSE: Duration = Duration::from_millis(20);
-
-/// List of the Unix sockets in this network namespace: a heading, then one socket per line.
-const SOCKETS: &str = "/proc/net/unix";
 
 /// Type of a file system in memory (`TMPFS_MAGIC`).
 const TMPFS: u32 = 0x0102_1994;
@@ -149,10 +146,9 @@ pub(crate) fn free_sockets_in_flight() {
     drop(UnixStream::pair());
 }
 
-/// Returns the number of Unix sockets of this container plus one for the heading, or 0 if the list
-/// cannot be read.
+/// Returns the number of those sockets of this container that can exist without a process.
 fn sockets() -> usize {
-    processes::read_kernel_file(SOCKETS).lines().count()
+    (socket_count::unix() + socket_count::tcp()) as usize
 }
 
 #[cfg(test)]

@@ -34,6 +34,8 @@ const USER_NAME: &[u8] = b"quorun";
 pub(crate) struct SpawnContext<'a> {
     /// File that the program reads as stdin. Without one it reads a pipe.
     pub(crate) input: Option<BorrowedFd<'a>>,
+    /// Pipe that the program has as stdout, in place of one to the warden.
+    pub(crate) output: Option<BorrowedFd<'a>>,
     /// Input buffered for the program, which its process must not inherit.
     pub(crate) buffered_input: &'a [u8],
     /// Size of the terminal that the program has instead of pipes.

@@ -19,6 +19,9 @@ use crate::memory;
 /// at a time.
 const NAME: &str = "/dev/quorun-stdin";
 
+/// Maximum size of a file with that name, in bytes: half of the size that engines give `/dev`.
+const LARGEST_NAMED: u64 = 32 << 20;
+
 /// An input file. Its name is removed when it is dropped.
 #[derive(Debug)]
 pub(crate) struct StdinFile {
@@ -76,6 +79,11 @@ impl Drop for StdinFile {
             eprintln!("quorun-warden: {NAME}: {error}");
         }
     }
+}
+
+/// Returns `true` if the input of a run is small enough for a file with a name.
+pub(crate) fn can_be_named(run: &Run) -> bool {
+    run.stdin.len() as u64 + run.stdin_rest <= LARGEST_NAMED
 }
 
 /// Returns `true` if the program of a run reads its stdin from a file, and `false` if it reads from

@@ -3,15 +3,19 @@
 use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
 
+use quorun_warden::protocol::network::most_sockets;
 use quorun_warden::protocol::{LimitHit, Limits, Report, StepKind, WindowSize};
 use rustix::process::{Pid, Signal};
 
 use crate::cgroup::Cgroup;
+use crate::files::ActingAs;
+use crate::largest_process::LargestProcess;
 use crate::output_reader::OutputReader;
 use crate::processes::{self, Reaped};
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
-use crate::terminal;
+use crate::user::User;
+use crate::{scheduling, socket_count, terminal};
 
 /// Interval at which the processes are sampled if the cgroup cannot measure them.
 const SAMPLE_EVERY: Duration = Duration::from_millis(20);
@@ -86,12 +90,19 @@ pub(crate) struct RunningStep {
     own_cpu_us: u64,
     oom_kills: Option<u64>,
     /// CPU time that the first process had used before it was given to the job, in microseconds.
+    /// It counts, so that it makes no difference whether an interpreter was started ahead.
     ahead_cpu_us: u64,
     /// Memory in KiB that the first process had from its template.
     inherited_kb: u64,
     /// CPU time of the processes reaped so far, in microseconds.
     reaped_cpu_us: u64,
     peak_kb: u64,
+    largest: LargestProcess,
+    /// Time that does not count against the wall-clock limit.
+    excused: Duration,
+    delayed_us: u64,
+    /// Time of the last look at whether the step is busy, and its CPU time then, in microseconds.
+    observed: (Instant, u64),
     /// Exit status of the first process, and the time from its start to its end.
     ended: Option<(Reaped, Duration)>,
     limit: Option<LimitHit>,
@@ -128,6 +139,10 @@ impl RunningStep {
             inherited_kb: program.inherited_kb,
             reaped_cpu_us: 0,
             peak_kb: 0,
+            largest: LargestProcess::new(limits.memory_kb + program.inherited_kb),
+            excused: Duration::ZERO,
+            delayed_us: 0,
+            observed: (counters.started, 0),
             ended: None,
             limit: None,
             killing: None,
@@ -222,6 +237,29 @@ impl RunningStep {
         }
     }
 
+    /// Takes some time that has passed off the step's wall-clock time.
+    pub(crate) fn excuse(&mut self, time: Duration) {
+        self.excused = self
+            .excused
+            .saturating_add(time)
+            .min(self.started.elapsed());
+    }
+
+    /// Returns for how many microseconds since the last call the step has not waited for input.
+    pub(crate) fn busy_us(&mut self, meters: &Meters, user: Option<User>) -> std::io::Result<u64> {
+        let (since, cpu_us) = self.observed;
+        let passed = since.elapsed();
+        if passed < SAMPLE_EVERY {
+            return Ok(0);
+        }
+        self.observed = (since + passed, self.cgroup_cpu(meters).unwrap_or(0));
+        let _acting = ActingAs::new(user)?;
+        Ok(match scheduling::is_busy(meters.template) {
+            true => microseconds(passed),
+            false => self.observed.1.saturating_sub(cpu_us),
+        })
+    }
+
     /// Returns the latest time at which [`check`](Self::check) must be called again.
     pub(crate) fn next_check(&self) -> Instant {
         self.next_check
@@ -242,8 +280,9 @@ impl RunningStep {
             }
             return;
         }
-        let deadline = self.started + Duration::from_micros(self.limits.wall_us);
+        let deadline = self.started + self.excused + Duration::from_micros(self.limits.wall_us);
         if now >= deadline {
+            self.delayed_us = scheduling::delayed_us(meters.template);
             return self.stop(LimitHit::Wall, meters);
         }
         if self.has_printed_too_much() {
@@ -254,6 +293,15 @@ impl RunningStep {
         }
         if self.killed_for_memory(meters) {
             return self.stop(LimitHit::Memory, meters);
+        }
+        // Nothing has grown yet at the start, and most programs end before the second check.
+        if meters.contained && now > self.started {
+            if self.kind == StepKind::Run && self.largest.sample(meters.template) {
+                return self.stop(LimitHit::Memory, meters);
+            }
+            if socket_count::exceeds(most_sockets(self.limits.memory_kb)) {
+                return self.stop(LimitHit::Sockets, meters);
+            }
         }
         let sampled = !meters.contained || self.cgroup_cpu_us.is_none() || self.oom_kills.is_none();
         let sample = if sampled {
@@ -290,13 +338,13 @@ impl RunningStep {
         if sampled {
             next = next.min(now + SAMPLE_EVERY);
         }
-        self.next_check = next.min(deadline);
+        self.next_check = next.min(deadline).min(now + self.largest.pause());
     }
 
     /// Returns the CPU time as measured for each process. `living_cpu_us` is the part of living
     /// processes.
     fn processes_cpu(&self, living_cpu_us: u64) -> u64 {
-        (self.reaped_cpu_us + living_cpu_us).saturating_sub(self.ahead_cpu_us)
+        self.reaped_cpu_us + living_cpu_us
     }
 
     /// Returns the CPU time as measured by the cgroup since the step began, without the warden's
@@ -304,7 +352,7 @@ impl RunningStep {
     fn cgroup_cpu(&self, meters: &Meters) -> Option<u64> {
         let all = meters.cgroup.cpu_us()?.saturating_sub(self.cgroup_cpu_us?);
         let own = meters.own_cpu_us().saturating_sub(self.own_cpu_us);
-        Some(all.saturating_sub(own))
+        Some(all.saturating_sub(own) + self.ahead_cpu_us)
     }
 
     /// Returns `true` if the kernel has killed a process of the cgroup for lack of memory since the
@@ -326,12 +374,15 @@ impl RunningStep {
             Some((main, wall)) => (*wall, main.exit_code, main.signal),
             None => (self.started.elapsed(), None, None),
         };
-        let wall_us = microseconds(wall_us);
+        // The program may have worked during the time that was excused.
+        let worked_us = cpu_us.min(microseconds(wall_us));
+        let wall_us = microseconds(wall_us.saturating_sub(self.excused)).max(worked_us);
         // The final measurements can also show that a limit was exceeded.
         let limit = match self.limit {
             Some(LimitHit::Cancelled) => Some(LimitHit::Cancelled),
             _ if self.killed_for_memory(meters) => Some(LimitHit::Memory),
             Some(limit) => Some(limit),
+            None if self.largest.was_exceeded(self.peak_kb) => Some(LimitHit::Memory),
             None if self.has_printed_too_much() => Some(LimitHit::Output),
             None if cpu_us > self.limits.cpu_us => Some(LimitHit::Cpu),
             None if wall_us > self.limits.wall_us => Some(LimitHit::Wall),
@@ -342,6 +393,7 @@ impl RunningStep {
             signal,
             cpu_us,
             wall_us,
+            delayed_us: self.delayed_us,
             memory_kb: self.peak_kb.saturating_sub(self.inherited_kb),
             stdout_bytes: self.stdout.total,
             stderr_bytes: self.stderr.total,

@@ -64,6 +64,8 @@ pub(crate) struct Warden {
     next_uid: Option<u32>,
     signals: OwnedFd,
     decoder: Decoder,
+    /// Descriptors that have come with [`Request::Pipes`].
+    pipes: Vec<OwnedFd>,
     out: OutQueue,
     job: Option<Job>,
     held: Option<Archive>,
@@ -108,6 +110,9 @@ struct Job {
     collect: Collect,
     /// File that the program reads as stdin, if it reads one.
     input: Option<StdinFile>,
+    /// Stdin and stdout of the program until it has started, if the node has sent them.
+    pipes: Option<[OwnedFd; 2]>,
+    reports_busy: bool,
     /// Files that existed before the program started, except hidden ones. Patterns of [`Collect`]
     /// match them only if they have changed.
     before: pattern::Found,
@@ -146,7 +151,7 @@ impl Warden {
         }
         // Protect the warden's memory and descriptors, even from processes of the same user.
         rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
-        let filtered = Filter::new(options.network)
+        let filtered = Filter::new()
             .map_err(io::Error::other)
             .and_then(|filter| Ok(filter.install()?));
         match filtered {
@@ -166,6 +171,7 @@ impl Warden {
         let mut cgroup = Cgroup::default();
         let mut initial = InitialResources::default();
         let mut image = Vec::new();
+        let network = options.network.then(Network::open).transpose()?;
         if options.contained {
             image = environment::image_variables();
             cgroup = Cgroup::open();
@@ -176,7 +182,6 @@ impl Warden {
             }
             initial = InitialResources::now(&folders, &cgroup)?;
         }
-        let network = options.network.then(Network::open).transpose()?;
         if let Some(network) = &network {
             image.extend(network.variables()?);
         }
@@ -201,6 +206,7 @@ impl Warden {
             next_uid,
             signals,
             decoder: Decoder::default(),
+            pipes: Vec::new(),
             out: OutQueue::default(),
             job: None,
             held: None,
@@ -246,8 +252,8 @@ impl Warden {
                     Source::Network(ready) => self.serve_network(ready)?,
                 }
             }
-            self.limit_sockets();
             self.advance()?;
+            self.report_busy()?;
             self.report_input_taken()?;
             self.send_archive()?;
             self.out.flush()?;
@@ -366,7 +372,7 @@ impl Warden {
     /// Reads and handles requests from the node.
     fn receive(&mut self) -> io::Result<()> {
         loop {
-            match rustix::io::read(stdio::stdin(), &mut self.buffer[..]) {
+            match protocol::handover::read(stdio::stdin(), &mut self.buffer[..], &mut self.pipes) {
                 Ok(0) => {
                     self.ending = true;
                     return Ok(());
@@ -397,11 +403,18 @@ impl Warden {
                 Ok(())
             }
             (
-                Request::Run(_) | Request::Load { .. } | Request::Fetch | Request::Forget,
+                Request::Run(_)
+                | Request::Load { .. }
+                | Request::Fetch
+                | Request::Forget
+                | Request::Pipes,
                 Some(_),
             ) => Err(io::Error::other(
                 "told during a run what belongs between two",
             )),
+            (Request::Pipes, None) if self.pipes.len() != 2 => {
+                Err(io::Error::other("the pipes have not arrived"))
+            }
             // The request was meant for a run that has ended in the meantime.
             (_, None) => Ok(()),
             (Request::Part { data }, Some(_)) => self.receive_part(&data),
@@ -435,6 +448,18 @@ impl Warden {
                 }
                 Ok(())
             }
+            (Request::ReportBusy, Some(job)) => {
+                job.reports_busy = true;
+                Ok(())
+            }
+            (Request::Excuse { us }, Some(job)) => {
+                if let Some(active) = &mut job.active
+                    && active.kind == StepKind::Run
+                {
+                    active.excuse(Duration::from_micros(us));
+                }
+                Ok(())
+            }
             (Request::Kill, Some(job)) => {
                 job.cancelled = true;
                 if let Some(active) = &mut job.active {
@@ -442,6 +467,22 @@ impl Warden {
                 }
                 self.stop_receiving()
             }
+        }
+    }
+
+    fn report_busy(&mut self) -> io::Result<()> {
+        let Some(Job {
+            reports_busy: true,
+            active: Some(active),
+            user,
+            ..
+        }) = &mut self.job
+        else {
+            return Ok(());
+        };
+        match active.busy_us(&self.meters, *user)? {
+            0 => Ok(()),
+            us => self.send(&Event::Busy { us }),
         }
     }
 
@@ -497,6 +538,17 @@ impl Warden {
 }
 
 impl Job {
+    /// Returns the stdin and the stdout of the run step, each unless it leads to the warden.
+    fn streams(&self) -> io::Result<[Option<OwnedFd>; 2]> {
+        Ok(match &self.pipes {
+            Some([input, output]) => [Some(input.try_clone()?), Some(output.try_clone()?)],
+            None => [
+                self.input.as_ref().map(StdinFile::reader).transpose()?,
+                None,
+            ],
+        })
+    }
+
     /// Returns the stdin buffer of the run step, whether the step has been started or not.
     fn stdin_buffer(&mut self) -> &mut StdinBuffer {
         match &mut self.active {

@@ -116,6 +116,11 @@ impl WaitingZygote {
         Ok(rustix::io::read(&self.ready, &mut byte)? == 1)
     }
 
+    /// Kills the interpreter, and waits for its end.
+    pub(crate) fn end(self) -> io::Result<()> {
+        processes::end(self.program.pid)
+    }
+
     /// Lets the interpreter continue. Returns `None` if it has ended.
     pub(crate) fn release(self) -> Option<Started> {
         let cpu_us = processes::cpu_us_of(self.program.pid);

@@ -406,6 +406,9 @@ while total < most and len(held) < 480:
         except OSError:
             pass
     held.append(ends)
+if total >= most // 2:
+    # The warden counts internet sockets at intervals.
+    __import__("signal").pause()
 print(total >> 10)
 "#
     ))
@@ -419,7 +422,9 @@ fn assert_bounded_in_sockets(pair: &str) {
     small(|sandbox| {
         let job = sockets(pair, sandbox.memory_kb());
         let result = sandbox.attack(After::Either, &job);
-        if result.outcome.verdict == Verdict::MemoryLimit {
+        let has_too_many =
+            result.outcome.message.as_deref() == Some("more than 512 internet sockets");
+        if result.outcome.verdict == Verdict::MemoryLimit || has_too_many {
             return;
         }
         assert_verdict(&result, Verdict::Accepted);

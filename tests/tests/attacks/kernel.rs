@@ -577,6 +577,22 @@ fn rights_that_were_given_up() {
 }
 
 #[test]
+fn soft_limits_that_were_raised() {
+    small(|sandbox| {
+        let raise = "#include <sys/resource.h>
+            int deep(void) { volatile char frame[4096]; frame[0] = 1; return deep() + frame[0]; }
+            int main(void) {
+                struct rlimit none = {RLIM_INFINITY, RLIM_INFINITY};
+                if (setrlimit(RLIMIT_CPU, &none) || setrlimit(RLIMIT_STACK, &none)) return 0;";
+        let job = Job::c(format!("{raise} for (;;); }}")).cpu_ms(200);
+        let message = sandbox.attack(After::Kept, &job).outcome.message;
+        assert_eq!(message.as_deref(), Some("more than 200 ms of CPU time"));
+        let result = sandbox.attack(After::Either, &Job::c(format!("{raise} return deep(); }}")));
+        assert!(result.outcome.signal.is_some(), "{result:?}");
+    });
+}
+
+#[test]
 fn limits_that_were_set() {
     let call = |limit: &str| {
         format!(
@@ -585,12 +601,10 @@ fn limits_that_were_set() {
         )
     };
     let limits = [
-        "RLIMIT_CPU",
         "RLIMIT_FSIZE",
         "RLIMIT_NOFILE",
         "RLIMIT_NPROC",
         "RLIMIT_CORE",
-        "RLIMIT_STACK",
     ];
     let calls: Vec<(&str, String)> = limits.iter().map(|limit| (*limit, call(limit))).collect();
     let calls: Vec<(&str, &str)> = calls.iter().map(|(name, call)| (*name, &**call)).collect();

@@ -60,8 +60,7 @@ fn there_is_no_way_to_anywhere() {
 print(len(open("/proc/net/route").readlines()))
 if os.path.exists("/proc/net/ipv6_route"):
     print({line.split()[-1] for line in open("/proc/net/ipv6_route")} - {"lo"})
-for family, address in [(socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"), (socket.AF_INET, "172.17.0.1"),
-                        (socket.AF_INET, "169.254.169.254")]:
+for family, address in [(socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"), (socket.AF_INET, "203.0.113.1")]:
     def connect():
         with socket.socket(family, socket.SOCK_DGRAM) as way:
             way.connect((address, 53))

@@ -1,4 +1,4 @@
-//! Handover of the connection between a node and a warden.
+//! Handover of descriptors from a node to a warden: their connection, and the pipes of a dialogue.
 //!
 //! A program can list all sockets that were created in its network namespace, with their paths. The
 //! warden therefore keeps no socket of its own. It receives one end of a connection whose ends were
@@ -6,7 +6,7 @@
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use rustix::cmsg_space;
 use rustix::net::{
@@ -19,18 +19,7 @@ use rustix::net::{
 /// # Errors
 /// Returns an error if the other side of the socket is closed.
 pub fn send(socket: impl AsFd, connection: impl AsFd) -> io::Result<()> {
-    let connections = [connection.as_fd()];
-    let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(1))];
-    let mut control = SendAncillaryBuffer::new(&mut space);
-    control.push(SendAncillaryMessage::ScmRights(&connections));
-    // Only a message with content carries descriptors.
-    sendmsg(
-        socket,
-        &[IoSlice::new(&[0])],
-        &mut control,
-        SendFlags::NOSIGNAL,
-    )?;
-    Ok(())
+    write(socket, &[0], &[connection.as_fd()])
 }
 
 /// Waits for a connection that is sent through a socket.
@@ -38,14 +27,57 @@ pub fn send(socket: impl AsFd, connection: impl AsFd) -> io::Result<()> {
 /// # Errors
 /// Returns an error if the socket is closed before.
 pub fn receive(socket: impl AsFd) -> io::Result<OwnedFd> {
-    let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(1))];
+    let mut received = Vec::new();
+    read(socket, &mut [0], &mut received)?;
+    received
+        .pop()
+        .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+}
+
+/// Sends a short message with up to two descriptors. The message must not be empty.
+///
+/// # Errors
+/// Returns an error if the other side of the socket is closed, or does not take the message.
+pub fn write(socket: impl AsFd, message: &[u8], descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
+    let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(2))];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    control.push(SendAncillaryMessage::ScmRights(descriptors));
+    let sent = sendmsg(
+        socket,
+        &[IoSlice::new(message)],
+        &mut control,
+        SendFlags::NOSIGNAL,
+    )?;
+    match sent == message.len() {
+        true => Ok(()),
+        false => Err(io::ErrorKind::WriteZero.into()),
+    }
+}
+
+/// Reads from a socket or a pipe, and adds the descriptors that come with the bytes.
+///
+/// # Errors
+/// Returns the error of the read.
+pub fn read(
+    source: impl AsFd,
+    buffer: &mut [u8],
+    descriptors: &mut Vec<OwnedFd>,
+) -> rustix::io::Result<usize> {
+    let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(2))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    let mut content = [0];
-    let mut buffers = [IoSliceMut::new(&mut content)];
-    recvmsg(socket, &mut buffers, &mut control, RecvFlags::CMSG_CLOEXEC)?;
-    let connection = control.drain().find_map(|message| match message {
-        RecvAncillaryMessage::ScmRights(mut connections) => connections.next(),
-        _ => None,
-    });
-    connection.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    let received = match recvmsg(
+        &source,
+        &mut [IoSliceMut::new(buffer)],
+        &mut control,
+        RecvFlags::CMSG_CLOEXEC,
+    ) {
+        Err(rustix::io::Errno::NOTSOCK) => return rustix::io::read(source, buffer),
+        received => received?,
+    };
+    for message in control.drain() {
+        if let RecvAncillaryMessage::ScmRights(sent) = message {
+            descriptors.extend(sent);
+        }
+    }
+    Ok(received.bytes)
 }

@@ -21,6 +21,15 @@ pub const WINDOW: usize = 64 << 10;
 /// of a sandbox on all machines.
 pub const MAX_SOCKETS: u64 = 1024;
 
+/// Maximum size of the two buffers of an internet socket, in KiB.
+const SOCKET_KB: u64 = 256;
+
+/// Returns the number of internet sockets whose buffers fit into a memory limit.
+#[must_use]
+pub fn most_sockets(memory_kb: u64) -> u64 {
+    (memory_kb / SOCKET_KB).min(MAX_SOCKETS)
+}
+
 /// A message about a connection, from either side.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {

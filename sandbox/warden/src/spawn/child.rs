@@ -57,6 +57,10 @@ fn cpu_backstop(cpu_us: u64) -> u64 {
     2 * cpu_us.div_ceil(1_000_000) + 1
 }
 
+/// Soft and hard limit on open files with which Linux starts.
+const USUAL_FILES: u64 = 1024;
+const MOST_FILES: u64 = 4096;
+
 pub(crate) type Rlimits = [Option<(Resource, Rlimit)>; 6];
 
 /// Returns the limits that the kernel enforces for each process. `own_user` is `true` if the job's
@@ -66,21 +70,27 @@ pub(crate) fn rlimits(limits: &Limits, own_user: bool) -> Rlimits {
         current: Some(value),
         maximum: Some(value),
     };
-    let cpu_s = cpu_backstop(limits.cpu_us);
+    // Programs raise these. The warden limits their time anyway, and the memory their stack.
+    let soft = |value: u64| Rlimit {
+        current: Some(value),
+        maximum: None,
+    };
+    let open_files = match limits.open_files {
+        USUAL_FILES => Rlimit {
+            maximum: Some(MOST_FILES),
+            ..soft(USUAL_FILES)
+        },
+        // Some runtimes raise the soft limit by themselves, so a chosen one would have no effect.
+        chosen => both(chosen),
+    };
     [
-        Some((
-            Resource::Cpu,
-            Rlimit {
-                current: Some(cpu_s),
-                maximum: Some(cpu_s + 1),
-            },
-        )),
+        Some((Resource::Cpu, soft(cpu_backstop(limits.cpu_us)))),
         Some((Resource::Fsize, both(limits.file_bytes))),
-        Some((Resource::Nofile, both(limits.open_files))),
+        Some((Resource::Nofile, open_files)),
         // A core file cannot be this small. Where a host pipes core dumps to a program, a limit of
         // 1 disables them, but 0 does not.
         Some((Resource::Core, both(1))),
-        Some((Resource::Stack, both(limits.stack_bytes))),
+        Some((Resource::Stack, soft(limits.stack_bytes))),
         own_user.then(|| (Resource::Nproc, both(u64::from(limits.processes)))),
         // Do not set RLIMIT_AS: node and java reserve far more address space than they use.
     ]

@@ -36,13 +36,13 @@ impl StandardStreams {
                 // Create the pipes as the job's user, so that a program may open its own /dev/stdin
                 // and /dev/stdout.
                 let _acting = ActingAs::new(context.user).map_err(sandbox("setuid"))?;
-                Self::pipes(context.input).map_err(sandbox("pipe"))
+                Self::pipes(context.input, context.output).map_err(sandbox("pipe"))
             }
         }
     }
 
-    /// Creates pipes, except for the stdin of a program that reads a file.
-    fn pipes(input: Option<BorrowedFd<'_>>) -> io::Result<Self> {
+    /// Creates pipes, except for a stdin or stdout that is given.
+    fn pipes(input: Option<BorrowedFd<'_>>, output: Option<BorrowedFd<'_>>) -> io::Result<Self> {
         let (read, write) = match input {
             Some(file) => (file.try_clone_to_owned()?, None),
             None => {
@@ -52,7 +52,11 @@ impl StandardStreams {
         };
         let (stdout, stderr) = (pipe()?, pipe()?);
         Ok(Self {
-            program: [read, stdout.write, stderr.write],
+            program: [
+                read,
+                output.map_or(Ok(stdout.write), |pipe| pipe.try_clone_to_owned())?,
+                stderr.write,
+            ],
             stdin: write,
             stdout: stdout.read,
             stderr: stderr.read,

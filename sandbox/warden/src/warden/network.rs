@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
-use std::time::{Duration, Instant};
 
-use quorun_warden::protocol::network::{MAX_CONNECTIONS, MAX_SOCKETS, Message, Traffic, WINDOW};
-use quorun_warden::protocol::{Event, LimitHit, MAX_OUTPUT};
+use quorun_warden::protocol::network::{MAX_CONNECTIONS, Message, Traffic, WINDOW};
+use quorun_warden::protocol::{Event, MAX_OUTPUT};
 use rustix::event::PollFlags;
 
 use super::out_queue::OutQueue;
@@ -16,12 +15,6 @@ use crate::environment::Variable;
 
 /// Number of connections that wait in the kernel until the warden accepts them.
 const BACKLOG: i32 = 128;
-
-/// Minimum interval between two counts of the sockets.
-const COUNT_EVERY: Duration = Duration::from_millis(20);
-
-/// Counters of the sockets in this network namespace.
-const SOCKETS: &str = "/proc/net/sockstat";
 
 /// Variables by which programs find their HTTP proxy.
 const PROXY_VARIABLES: [&str; 4] = ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY"];
@@ -33,7 +26,6 @@ pub(super) struct Network {
     connections: BTreeMap<u32, Connection>,
     /// Number of the next connection.
     next: u32,
-    counted: Instant,
 }
 
 /// Something that is ready in the network.
@@ -69,7 +61,6 @@ impl Network {
             listener,
             connections: BTreeMap::new(),
             next: 0,
-            counted: Instant::now(),
         })
     }
 
@@ -197,24 +188,6 @@ impl Network {
         while self.next_stream()?.is_some() {}
         Ok(())
     }
-
-    /// Returns whether there are too many sockets. Counts them only now and then.
-    fn is_full(&mut self, now: Instant) -> bool {
-        if now.duration_since(self.counted) < COUNT_EVERY {
-            return false;
-        }
-        self.counted = now;
-        let text = std::fs::read_to_string(SOCKETS).unwrap_or_default();
-        sockets(&text).is_some_and(|sockets| sockets > MAX_SOCKETS)
-    }
-}
-
-/// Returns the number of TCP sockets in use.
-fn sockets(text: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix("TCP: "))?;
-    let mut words = line.split_ascii_whitespace();
-    words.find(|word| *word == "inuse")?;
-    words.next()?.parse().ok()
 }
 
 impl Connection {
@@ -325,31 +298,5 @@ impl Warden {
     /// Closes the connections of a run that has ended.
     pub(super) fn close_network(&mut self) -> io::Result<()> {
         self.network.as_mut().map_or(Ok(()), Network::close)
-    }
-
-    /// Ends a step that has too many internet sockets.
-    pub(super) fn limit_sockets(&mut self) {
-        let (Some(network), true) = (&mut self.network, self.options.contained) else {
-            return;
-        };
-        let active = self.job.as_mut().and_then(|job| job.active.as_mut());
-        if let Some(active) = active
-            && network.is_full(Instant::now())
-        {
-            active.stop(LimitHit::Sockets, &self.meters);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sockets_in_use_are_read() {
-        let text =
-            "sockets: used 9\nTCP: inuse 7 orphan 0 tw 3 alloc 9 mem 1\nUDP: inuse 5 mem 0\n";
-        assert_eq!(sockets(text), Some(7));
-        assert_eq!(sockets("sockets: used 9\n"), None);
     }
 }

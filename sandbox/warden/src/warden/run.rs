@@ -2,7 +2,7 @@
 //! steps, and the files in its box.
 
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::time::Instant;
 
 use quorun_warden::protocol::{
@@ -32,7 +32,9 @@ impl Warden {
         let forked = self.prepare_template(&run)?;
         let input = match &mut waiting {
             Some(waiting) => waiting.take_input(),
-            None if stdin_file::is_file(&run) => Some(StdinFile::new(self.options.uids.is_some())?),
+            None if stdin_file::is_file(&run) => Some(StdinFile::new(
+                self.options.uids.is_some() && stdin_file::can_be_named(&run),
+            )?),
             None => None,
         };
         let user = match &waiting {
@@ -84,6 +86,8 @@ impl Warden {
             data,
             collect,
             input,
+            pipes: std::mem::take(&mut self.pipes).try_into().ok(),
+            reports_busy: false,
             before: pattern::Found::new(),
             stdin: StdinBuffer::new(stdin, close_stdin, terminal.is_some()),
             active: None,
@@ -224,16 +228,19 @@ impl Warden {
             Some(program) => Ok(program),
             None => {
                 let terminal = job.terminal.filter(|_| kind == StepKind::Run);
-                let input = job.input.as_ref().filter(|_| kind == StepKind::Run);
-                let input = input.map(StdinFile::reader).transpose()?;
-                let input = input.as_ref().map(AsFd::as_fd);
-                let context = self.spawn_context(job.user, input, job.stdin.buffered(), terminal);
+                let streams = match kind {
+                    StepKind::Run => job.streams()?,
+                    StepKind::Compile => [None, None],
+                };
+                let context =
+                    self.spawn_context(job.user, &streams, job.stdin.buffered(), terminal);
                 spawn::spawn(&context, step, &[])
             }
         };
         let Some(job) = &mut self.job else {
             return Ok(());
         };
+        job.pipes.take_if(|_| kind == StepKind::Run);
         match started {
             Ok(program) => {
                 let stdin = match kind {
@@ -377,12 +384,13 @@ impl Warden {
     pub(super) fn spawn_context<'a>(
         &'a self,
         user: Option<User>,
-        input: Option<BorrowedFd<'a>>,
+        [input, output]: &'a [Option<OwnedFd>; 2],
         buffered_input: &'a [u8],
         terminal: Option<WindowSize>,
     ) -> SpawnContext<'a> {
         SpawnContext {
-            input,
+            input: input.as_ref().map(AsFd::as_fd),
+            output: output.as_ref().map(AsFd::as_fd),
             buffered_input,
             terminal,
             work: &self.options.work,

@@ -1,17 +1,15 @@
 //! Template interpreters, from which programs are forked.
 
 use std::io;
-use std::os::fd::AsFd;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::{self, Run, Step};
 
-use super::Warden;
+use super::{Job, Warden};
 use crate::files::{self, ActingAs};
 use crate::processes;
 use crate::spawn::Started;
-use crate::stdin_file::StdinFile;
 use crate::template::Template;
 use crate::user::User;
 
@@ -61,7 +59,7 @@ impl Warden {
     }
 
     fn start_template(&mut self, description: protocol::Template, limit_kb: u64) -> io::Result<()> {
-        let context = self.spawn_context(Some(User::TEMPLATE), None, &[], None);
+        let context = self.spawn_context(Some(User::TEMPLATE), &[None, None], &[], None);
         match Template::start(&context, description, limit_kb) {
             Ok(template) => {
                 self.meters.template = Some(template.pid());
@@ -81,10 +79,9 @@ impl Warden {
             return Ok(None);
         };
         let job = self.job.as_ref();
-        let input = job.and_then(|job| job.input.as_ref());
-        let input = input.map(StdinFile::reader).transpose()?;
+        let streams = job.map(Job::streams).transpose()?.unwrap_or_default();
         let (user, terminal) = job.map_or((None, None), |job| (job.user, job.terminal));
-        let context = self.spawn_context(user, input.as_ref().map(AsFd::as_fd), &[], terminal);
+        let context = self.spawn_context(user, &streams, &[], terminal);
         let started = template.fork(&context, step);
         self.template = Some(template);
         Ok(started)

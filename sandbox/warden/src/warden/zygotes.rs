@@ -27,6 +27,7 @@ impl Warden {
             && run.zygote.is_some()
             && run.run.as_ref().is_some_and(is_for)
             && stdin_file::is_file(run)
+            && stdin_file::can_be_named(run)
         {
             // Check this before the box is filled: an interpreter that does not wait must find
             // nothing there.
@@ -39,8 +40,12 @@ impl Warden {
                 self.disable_zygotes("does not wait");
             }
         }
-        self.end_all()?;
-        let left = self.clean(waiting.user());
+        let user = waiting.user();
+        waiting.end()?;
+        if !self.meters.only_template_left() {
+            self.end_all()?;
+        }
+        let left = self.clean(user);
         if left.is_empty() {
             Ok(None)
         } else {
@@ -58,7 +63,7 @@ impl Warden {
             return Ok(());
         };
         let user = self.take_user();
-        match WaitingZygote::start(&self.spawn_context(user, None, &[], None), zygote) {
+        match WaitingZygote::start(&self.spawn_context(user, &[None, None], &[], None), zygote) {
             Ok(waiting) => self.zygote = Some(waiting),
             Err(error) => self.disable_zygotes(&format!("cannot be started: {error:?}")),
         }

@@ -1,0 +1,66 @@
+//! Exact memory limit of a step's processes.
+//!
+//! The container has more memory than its job, for the warden, a template and the input. The kernel
+//! records the peak of a process exactly, but with the pages of the image's files, which do not
+//! count. So the warden samples how many of those there are, more often near the limit.
+
+use std::time::Duration;
+
+use rustix::process::Pid;
+
+use crate::processes;
+
+/// Speed at which a process is assumed to fill memory, in KiB per microsecond.
+const GROWTH: u64 = 4;
+
+/// Minimum interval between two samples.
+const SOONEST: Duration = Duration::from_millis(2);
+
+/// Memory in KiB below which a process may still be loading its runtime.
+const STARTED_KB: u64 = 32 << 10;
+
+/// Memory of the largest process of a step.
+#[derive(Debug)]
+pub(crate) struct LargestProcess {
+    limit_kb: u64,
+    /// Its own memory at the last sample, in KiB.
+    own_kb: u64,
+    /// Most memory in files that it had while it used more than half of the limit, in KiB.
+    files_kb: Option<u64>,
+}
+
+impl LargestProcess {
+    pub(crate) fn new(limit_kb: u64) -> Self {
+        Self {
+            limit_kb,
+            own_kb: 0,
+            files_kb: None,
+        }
+    }
+
+    /// Measures all processes of the container but the template. Returns whether one is beyond the
+    /// limit.
+    pub(crate) fn sample(&mut self, template: Option<Pid>) -> bool {
+        let pids = processes::others(template).unwrap_or_default().into_iter();
+        let sizes = pids
+            .filter_map(Pid::from_raw)
+            .map(|pid| processes::resident_bytes(Some(pid)));
+        let (own, files) = sizes.max().unwrap_or_default();
+        self.own_kb = own / 1024;
+        if self.own_kb > (self.limit_kb / 2).max(STARTED_KB) {
+            self.files_kb = self.files_kb.max(Some(files / 1024));
+        }
+        self.own_kb > self.limit_kb
+    }
+
+    /// Returns the time until the next sample.
+    pub(crate) fn pause(&self) -> Duration {
+        Duration::from_micros(self.limit_kb.saturating_sub(self.own_kb) / GROWTH).max(SOONEST)
+    }
+
+    /// Returns whether the kernel's record of the peak shows that the limit was exceeded.
+    pub(crate) fn was_exceeded(&self, peak_kb: u64) -> bool {
+        self.files_kb
+            .is_some_and(|files_kb| peak_kb > self.limit_kb + files_kb)
+    }
+}
