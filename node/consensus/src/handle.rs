@@ -17,7 +17,7 @@ use crate::error::{Error, ProposeError, ReadError};
 use crate::executor_node::{Records, Subscriptions, Upstream};
 use crate::feeds::Feeds;
 use crate::metrics::Metrics;
-use crate::network::{FilesClient, PeerClient, Peers};
+use crate::network::{CompilationsClient, FilesClient, PeerClient, Peers};
 use crate::proposer::Proposer;
 use crate::read::Reader;
 use crate::startup_check::{Formation, PeerProgress};
@@ -321,6 +321,12 @@ impl Handle {
     #[must_use]
     pub fn files(&self, id: NodeId) -> Option<FilesClient> {
         self.client(id, Peers::files)
+    }
+
+    /// Returns a client for the Compilations service of a node. Returns `None` if the node is unknown.
+    #[must_use]
+    pub fn compilations(&self, id: NodeId) -> Option<CompilationsClient> {
+        self.client(id, Peers::compilations)
     }
 
     fn client<T>(

@@ -99,7 +99,7 @@ pub use error::{Error, ProposeError, ReadError};
 pub use executor_node::{EXECUTOR_FINDS_LEADER, EXECUTOR_REPORTS_EVERY, Records, Subscriptions};
 pub use handle::Handle;
 pub use metrics::Metrics;
-pub use network::{FilesClient, Identity, PeerClient, PeerTransport};
+pub use network::{CompilationsClient, FilesClient, Identity, PeerClient, PeerTransport};
 pub use node::start;
 #[cfg(feature = "simulation")]
 pub use node::start_simulated;

@@ -25,6 +25,7 @@
 //! - `caller` says who makes a request, and what it may see.
 //! - `admission` limits what this node handles at one time.
 //! - `limits` has the bounds on requests and settings, and `hosts` the patterns of allowed hosts.
+//! - `compilations` shares compiled programs between nodes.
 //! - `streams` carries the output and input of running programs.
 //! - `metrics` counts events, and `traces` records spans.
 //! - `wording` has phrases that errors share.
@@ -37,6 +38,7 @@ pub mod callbacks;
 pub mod caller;
 pub mod clock;
 pub mod cluster;
+pub mod compilations;
 pub mod files;
 pub mod hosts;
 pub mod job_executor;

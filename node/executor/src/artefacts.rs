@@ -33,7 +33,7 @@ const LENGTH: usize = 4;
 
 /// Hash of everything that an artefact depends on.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ArtefactKey([u8; HASH]);
+pub(crate) struct ArtefactKey(pub(crate) [u8; HASH]);
 
 impl ArtefactKey {
     /// Returns the key of a task's artefact in the image with this id.
@@ -303,7 +303,7 @@ fn discard(path: &Path) {
     }
 }
 
-fn encode(artefact: &Artefact) -> Vec<u8> {
+pub(crate) fn encode(artefact: &Artefact) -> Vec<u8> {
     let compile = codec::encode(&artefact.compile);
     // The limits of the compile step bound the compiler's output.
     let length = u32::try_from(compile.len()).unwrap_or(u32::MAX);
@@ -319,7 +319,7 @@ fn encode(artefact: &Artefact) -> Vec<u8> {
     bytes
 }
 
-fn decode(bytes: &Bytes) -> Option<Artefact> {
+pub(crate) fn decode(bytes: &Bytes) -> Option<Artefact> {
     let body = bytes.strip_prefix(MAGIC.as_slice())?;
     let (hash, body) = body.split_first_chunk::<HASH>()?;
     if blake3::hash(body) != *hash {

@@ -339,8 +339,7 @@ impl Docker {
         let ready = tokio::select! {
             ready = link.ready(START_TIMEOUT) => ready,
             Ok(stream) = connected => {
-                let (reader, writer) = stream.into_split();
-                let attached = std::mem::replace(&mut link, Link::new(reader, writer));
+                let attached = std::mem::replace(&mut link, Link::of_socket(stream));
                 // The warden still writes its log to the engine.
                 tokio::spawn(attached.drain());
                 link.ready(START_TIMEOUT).await

@@ -2,6 +2,7 @@
 
 mod execution;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +16,7 @@ pub use self::execution::JobStreams;
 use crate::artefacts::Artefacts;
 use crate::backend::Backend;
 use crate::backend_types::SandboxKey;
+use crate::compiling::{Compilations, Servers};
 use crate::docker::Docker;
 use crate::health::{Health, HealthState};
 use crate::machines::MachineSupply;
@@ -51,6 +53,8 @@ pub enum Error {
 pub struct Executor {
     pub(crate) sandboxes: Sandboxes,
     pub(crate) slots: Slots,
+    /// The core of each slot, if slots are pinned.
+    cores: Arc<[String]>,
     machines: MachineSupply,
     /// Number of runs that began in an interpreter started in advance, or `None` if this feature is
     /// off. Each test case counts as a run.
@@ -121,17 +125,19 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
     let config = pool_config(&backend, &options);
     let health = HealthState::not_ready("starting: the container engine has not been asked yet");
     let pool = Pool::new(backend, config);
+    // A template pays off with its second program.
+    let has_templates = options.templates
+        && options.kind == Kind::Docker
+        && options.max_jobs_per_sandbox != Some(1);
+    let servers = has_templates.then(|| Servers::new(pool.clone()));
     let executor = Executor {
+        cores: options.cores.iter().map(u32::to_string).collect(),
         machines: MachineSupply::new(pool.clone(), &options),
-        sandboxes: Sandboxes::new(pool, artefacts, health),
+        sandboxes: Sandboxes::new(pool, artefacts, servers, health),
         slots: Slots::new(options.slots),
         // Without containers, waiting interpreters would run directly on the node's machine.
         zygotes: (options.zygotes && options.kind == Kind::Docker).then(Arc::default),
-        // A template pays off with its second program.
-        forks: (options.templates
-            && options.kind == Kind::Docker
-            && options.max_jobs_per_sandbox != Some(1))
-        .then(Arc::default),
+        forks: has_templates.then(Arc::default),
     };
     let run = Box::pin(executor.clone().run());
     Ok((executor, run))
@@ -199,6 +205,22 @@ impl Executor {
                 pool.maintain(Instant::now());
             }
         }
+    }
+
+    /// Returns a handle whose sandboxes run on the core of a slot, or without one on those of all.
+    pub(crate) fn in_slot(&self, slot: Option<usize>) -> Cow<'_, Self> {
+        let mut executor = Cow::Borrowed(self);
+        if !self.cores.is_empty() {
+            let own = slot.and_then(|slot| self.cores.get(slot)).cloned();
+            executor.to_mut().sandboxes.cores = Some(own.unwrap_or_else(|| self.cores.join(",")));
+        }
+        executor
+    }
+
+    /// Returns the compiled programs, which the node shares with others.
+    #[must_use]
+    pub const fn compilations(&self) -> &Compilations {
+        &self.sandboxes.compilations
     }
 
     /// Returns the executor's current health and all further changes.

@@ -157,6 +157,7 @@ fn version_task(language: &Language) -> Option<Task> {
             ..JobSpec::default()
         },
         checker: None,
+        grader: None,
         files: JobFiles::default(),
         network: None,
     })

@@ -1,6 +1,7 @@
 //! Input of a running program: stdin and its end, signals, and the size of the terminal.
 
 use std::collections::VecDeque;
+use std::os::fd::OwnedFd;
 
 use bytes::Bytes;
 use quorun_ledger::StoredContent;
@@ -46,6 +47,14 @@ pub(crate) struct Input {
     stored_stdin: Option<mpsc::Receiver<FilePiece>>,
     /// Reason why a stored file could not be read. The run was ended for it.
     failure: Option<String>,
+    /// Stdin and stdout of the program, until the warden has them.
+    pipes: Option<[OwnedFd; 2]>,
+    /// The program has such pipes.
+    is_direct: bool,
+    /// Receives the times for which the program is busy, in microseconds.
+    pub(crate) busy: Option<mpsc::Sender<u64>>,
+    /// Times that do not count against the program's wall-clock limit, in microseconds.
+    pub(crate) excused: Option<mpsc::Receiver<u64>>,
 }
 
 impl Input {
@@ -59,6 +68,27 @@ impl Input {
         Self {
             stdin: Some(stdin),
             ..Self::default()
+        }
+    }
+
+    /// Returns the input of a program whose stdin and stdout are these pipes.
+    pub(crate) fn direct(pipes: [OwnedFd; 2]) -> Self {
+        Self {
+            pipes: Some(pipes),
+            is_direct: true,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn take_pipes(&mut self) -> Option<[OwnedFd; 2]> {
+        self.pipes.take()
+    }
+
+    /// Passes on for how many microseconds the program was busy.
+    pub(crate) fn was_busy(&self, us: u64) {
+        if let Some(busy) = &self.busy {
+            // The other program may have ended.
+            let _ = busy.try_send(us);
         }
     }
 
@@ -77,7 +107,7 @@ impl Input {
 
     /// Returns whether the program's stdin stays open after the data submitted with the job.
     pub(crate) fn is_open(&self) -> bool {
-        self.stdin.is_some() || self.stored_stdin.is_some()
+        self.is_direct || self.stdin.is_some() || self.stored_stdin.is_some()
     }
 
     /// Feeds the program from a stored file.
@@ -124,6 +154,7 @@ impl Input {
             rest,
             in_flight,
             parts,
+            excused,
             stored_stdin,
             ..
         } = self;
@@ -132,6 +163,7 @@ impl Input {
             signal = receive(signals) => Request::Signal { signal },
             // A size does not count as used: another try starts with the terminal's current size.
             size = changed(sizes) => return Request::Resize { size: window_size(size) },
+            us = receive(excused) => return Request::Excuse { us },
             part = receive(parts) => {
                 return self.stored(part, |data| Request::Part { data });
             }

@@ -55,6 +55,7 @@ pub(crate) fn arranged(task: &Task) -> Cow<'_, Task> {
     let starting = units
         .iter()
         .find_map(|unit| Some((unit, unit.main()?)))
+        .or_else(|| Some((first, first.types.iter().find(|part| part.short_main)?)))
         .or_else(|| Some((first, first.types.first()?)));
     let Some((program, class)) = starting else {
         return Cow::Borrowed(task);
@@ -129,6 +130,8 @@ struct Type<'a> {
     public: bool,
     /// The type has a `main` method that can be started.
     main: bool,
+    /// The type has a `main` that Java 25 may start, which need not be static or take arguments.
+    short_main: bool,
 }
 
 impl<'a> Unit<'a> {
@@ -174,7 +177,18 @@ impl<'a> Unit<'a> {
                         name: next(1),
                         public: declared().contains(&"public"),
                         main: false,
+                        short_main: false,
                     });
+                }
+                // A compact source file is one class with the name of the file.
+                ("main", 0) if next(1) == "(" && declared().ends_with(&["void"]) => {
+                    unit.types = vec![Type {
+                        name: unit.own_name(),
+                        public: false,
+                        main: true,
+                        short_main: true,
+                    }];
+                    break;
                 }
                 ("main", 1) if next(1) == "(" => {
                     let parameters = tokens[at + 2..].split(|token| *token == ")").next();
@@ -187,8 +201,10 @@ impl<'a> Unit<'a> {
                     let starts = declared.contains(&"static")
                         && declared.ends_with(&["void"])
                         && (interface || declared.contains(&"public"));
-                    if let (true, Some(last)) = (strings && starts, unit.types.last_mut()) {
-                        last.main = true;
+                    if let Some(last) = unit.types.last_mut() {
+                        last.main |= strings && starts;
+                        last.short_main |=
+                            declared.ends_with(&["void"]) && (strings || parameters.is_empty());
                     }
                 }
                 _ => {}
@@ -356,6 +372,8 @@ mod tests {
                 "B",
                 "Main.java",
             ),
+            ("class A {} class B { void main() {} }", "B", "Main.java"),
+            ("public record R() {} void main() {}", "Main", "Main.java"),
             // Without a `main`, `java` itself reports what is missing.
             ("public class A { }", "A", "A.java"),
             ("import java.util.*;", "Main", "Main.java"),

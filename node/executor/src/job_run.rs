@@ -27,6 +27,7 @@ use crate::judging::cases::{Cases, MAX_CASE_OUTPUT, Turn, beginning, is_over};
 use crate::judging::interaction;
 use crate::judging::judge::{CheckResult, Judge, Pass};
 use crate::judging::passes::Passes;
+use crate::judging::timing::{self, Quiet, SecondRuns};
 use crate::output_log::OutputLog;
 use crate::program::{JobProgram, RunParams};
 use crate::sandboxes::RunResult;
@@ -52,6 +53,7 @@ pub(crate) struct JobRun<'a> {
     turn: Option<Turn<'a>>,
     /// Passes of the current test case.
     passes: Passes,
+    second_runs: SecondRuns,
     helpers: Helpers<'a>,
     /// Test cases that call a function may share a run.
     may_share: bool,
@@ -108,6 +110,7 @@ impl<'a> JobRun<'a> {
             cases,
             turn: cases.begin(),
             passes: Passes::default(),
+            second_runs: SecondRuns::default(),
             helpers,
             may_share: true,
         }
@@ -132,6 +135,7 @@ impl<'a> JobRun<'a> {
         &mut self,
         link: &mut Link,
         judge: &mut Option<Judge<'a>>,
+        quiet: &Quiet,
         input: &mut Input,
         cancel: &CancellationToken,
     ) -> Result<NextStep, Interrupted> {
@@ -141,34 +145,12 @@ impl<'a> JobRun<'a> {
         };
         self.program.enter_sandbox();
         if !self.has_tests() {
-            let limits = self.task.spec.limits;
-            let params = RunParams {
-                stdin: self.task.spec.stdin.clone(),
-                limits,
-                args: Vec::new(),
-                compared: None,
-                data: Vec::new(),
-                further: false,
-                collect: None,
-            };
-            let transcript = self
-                .program
-                .run(params, link, self.output(), input, cancel)
-                .await?;
-            if let Some(reason) = failure(&transcript, input) {
-                return Ok(NextStep::SandboxFailed(reason));
-            }
-            let (stdout, stderr) = self.output().finish();
-            let mut result = self.program.result(&limits, transcript, stdout, stderr);
-            if self.task.spec.output_order {
-                result.output.order = self.output().order();
-            }
-            if self.program.has_syntax_error(&result, link, cancel).await {
-                // The output stays in stdout and stderr, where clients that followed the job saw
-                // it.
-                result.outcome.fail(Cause::SYNTAX_ERROR, SYNTAX_ERROR);
-            }
-            return Ok(NextStep::Finished(Box::new(result)));
+            // A program that waits for a person would hold up all second runs.
+            let _running = quiet
+                .enter(false, cancel)
+                .await
+                .filter(|_| !self.task.spec.interactive);
+            return self.run_once(link, input, cancel).await;
         }
         while let Some((index, case)) = self.case() {
             if index > 0 {
@@ -194,10 +176,15 @@ impl<'a> JobRun<'a> {
             if let Some(batch) = &batch {
                 batch.adapt(&mut params);
             }
+            let is_timed = self.task.spec.problem.is_some() && batch.is_none();
+            if is_timed {
+                (params.limits, params.further) = (timing::with_margin(limits), true);
+            }
             // The output of a test case has a log without readers because it may be secret.
             let output = OutputLog::default();
             let interactor = judge.as_mut().filter(|judge| judge.is_interactor());
             let mut input = Input::none();
+            let running = quiet.enter(self.second_runs.is_second(), cancel).await;
             let (transcript, dialogue) = if let Some(judge) = interactor {
                 if let Err(run_result) = judge.prepare(cancel).await {
                     return Ok(NextStep::NotJudged(run_result));
@@ -219,12 +206,19 @@ impl<'a> JobRun<'a> {
                 let run = self.program.run(params, link, &output, &mut input, cancel);
                 (run.await?, None)
             };
+            drop(running);
             if let Some(reason) = failure(&transcript, &mut input) {
                 return Ok(NextStep::SandboxFailed(reason));
             }
             let ran = matches!(transcript.end, End::Ran(_));
+            // An interactor has changed what it keeps from earlier passes.
+            let is_repeatable = is_timed && (dialogue.is_none() || pass.input.is_none());
+            let repeats = is_repeatable && self.second_runs.repeats(&transcript.end, &limits);
             let (stdout, stderr) = output.finish();
-            let result = self.program.result(&limits, transcript, stdout, stderr);
+            let mut result = self.program.result(&limits, transcript, stdout, stderr);
+            if is_timed {
+                timing::enforce(&mut result.outcome, &limits);
+            }
             if !ran {
                 return Ok(NextStep::Finished(Box::new(result)));
             }
@@ -233,6 +227,7 @@ impl<'a> JobRun<'a> {
                 return Ok(NextStep::Finished(Box::new(not_run(result, hidden))));
             }
             let decided = match (batch, dialogue) {
+                _ if repeats => Ok(Vec::new()),
                 (Some(batch), _) => Box::pin(batch.results(result))
                     .await
                     .map_err(RunResult::Retry),
@@ -259,6 +254,43 @@ impl<'a> JobRun<'a> {
             }
         }
         Ok(NextStep::Finished(Box::new(self.summary())))
+    }
+
+    /// Performs the run of a job without test cases.
+    async fn run_once(
+        &mut self,
+        link: &mut Link,
+        input: &mut Input,
+        cancel: &CancellationToken,
+    ) -> Result<NextStep, Interrupted> {
+        let limits = self.task.spec.limits;
+        let params = RunParams {
+            stdin: self.task.spec.stdin.clone(),
+            limits,
+            args: Vec::new(),
+            compared: None,
+            data: Vec::new(),
+            further: false,
+            collect: None,
+        };
+        let transcript = self
+            .program
+            .run(params, link, self.output(), input, cancel)
+            .await?;
+        if let Some(reason) = failure(&transcript, input) {
+            return Ok(NextStep::SandboxFailed(reason));
+        }
+        let (stdout, stderr) = self.output().finish();
+        let mut result = self.program.result(&limits, transcript, stdout, stderr);
+        if self.task.spec.output_order {
+            result.output.order = self.output().order();
+        }
+        if self.program.has_syntax_error(&result, link, cancel).await {
+            // The output stays in stdout and stderr, where clients that followed the job saw
+            // it.
+            result.outcome.fail(Cause::SYNTAX_ERROR, SYNTAX_ERROR);
+        }
+        Ok(NextStep::Finished(Box::new(result)))
     }
 
     /// Records what a run has decided, from the case `first` on. Returns the job's result if no case is
@@ -402,13 +434,16 @@ impl<'a> JobRun<'a> {
     async fn end_case(
         &mut self,
         mut result: JobResult,
-        checked: Option<CheckResult>,
+        mut checked: Option<CheckResult>,
         last: bool,
     ) -> Option<JobResult> {
         let Some(turn) = self.turn.take() else {
             return Some(result);
         };
         self.passes.finish(&mut result.outcome);
+        let message = checked.as_mut().map(|checked| &mut checked.message);
+        self.second_runs
+            .finish(message.unwrap_or(&mut result.outcome.message));
         self.turn = match self.helpers {
             // The case may have been interrupted, and is given back.
             Helpers::Helper(slot) if slot.is_needed() => return Some(result),

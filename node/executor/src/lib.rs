@@ -14,6 +14,7 @@
 mod artefacts;
 mod backend;
 mod backend_types;
+mod compiling;
 pub mod deadline;
 mod docker;
 mod executor;
@@ -46,6 +47,7 @@ mod warden;
 mod warden_client;
 
 pub use backend_types::{Image, Presence};
+pub use compiling::{Compilations, OtherNodes};
 pub use executor::{Error, Executor, JobStreams, start};
 pub use files::{DOWNLOAD_LIMIT, JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
 pub use health::{Health, Unavailable};

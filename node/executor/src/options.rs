@@ -33,6 +33,8 @@ pub struct Options {
     pub kind: Kind,
     /// Maximum number of jobs that run at the same time.
     pub slots: usize,
+    /// The core of each slot, or none if sandboxes may use all. Only available in containers.
+    pub cores: Vec<u32>,
     /// Identity of the node, for its sandboxes.
     pub labels: Labels,
     /// Data folder of the node. The process executor creates its sandboxes in it.
@@ -44,8 +46,8 @@ pub struct Options {
     /// Starts the interpreter for the next job in advance, in languages that support it. It then
     /// waits in its sandbox. Only available in containers.
     pub zygotes: bool,
-    /// Forks programs from a template interpreter in their sandbox, in languages that define one.
-    /// Only available in containers.
+    /// Forks programs from a template interpreter in their sandbox, in languages that define one,
+    /// and keeps a Java compiler running. Only available in containers.
     pub templates: bool,
     /// Size limit of the images that are pulled for sessions, in bytes.
     pub session_image_bytes: u64,
@@ -79,6 +81,7 @@ impl Options {
         Self {
             kind,
             slots,
+            cores: Vec::new(),
             labels,
             data_dir,
             max_jobs_per_sandbox: None,

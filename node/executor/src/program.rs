@@ -114,6 +114,16 @@ impl<'a> JobProgram<'a> {
         }
     }
 
+    /// Creates the program of a task from an artefact that was just compiled for it.
+    pub(crate) fn compiled(task: &'a Task, artefact: Artefact) -> Self {
+        let mut program = Self::new(task, None, Some(artefact));
+        program
+            .compile
+            .iter_mut()
+            .for_each(|compile| compile.cached = false);
+        program
+    }
+
     /// Starts interpreters in advance if `zygotes` is set. It counts those that are used.
     pub(crate) fn with_zygotes(mut self, zygotes: Option<&'a AtomicU64>) -> Self {
         self.zygotes = zygotes;
@@ -148,7 +158,10 @@ impl<'a> JobProgram<'a> {
         cancel: &CancellationToken,
     ) -> Result<Transcript, Interrupted> {
         let limits = params.limits;
-        let content = self.load_box(params.further, link).await;
+        let content = match input.take_pipes().map(|pipes| link.send_pipes(&pipes)) {
+            Some(Err(error)) => Err(error),
+            _ => self.load_box(params.further, link).await,
+        };
         let content = content.map_err(|cause| Interrupted {
             cause,
             started: false,
@@ -254,7 +267,13 @@ impl<'a> JobProgram<'a> {
                 .zygotes
                 // An interpreter started in advance has pipes for its output and a file as its
                 // stdin. It therefore cannot serve a job with a terminal or interactive stdin.
-                .filter(|_| run.terminal.is_none() && run.close_stdin && run.template.is_none())
+                .filter(|_| run.terminal.is_none() && run.close_stdin)
+                // Where there are templates, a job that has none wants or needs a start of its own.
+                .filter(|_| {
+                    self.forks.is_none()
+                        || (self.task.language.preload.is_empty()
+                            && !self.task.spec.fresh_interpreter)
+                })
                 .and_then(|_| task::zygote(self.task, step));
         }
         run
@@ -310,11 +329,11 @@ impl<'a> JobProgram<'a> {
         }
         let archive = link.fetch(artefacts::largest_apart(self.task)).await?;
         self.held = false;
-        self.archive = Some(archive.clone());
         let most = task::box_bytes(self.task.spec.limits.memory_kb);
         if archive.len() as u64 > most {
             return Ok(Err(format!("the files take more than {} KiB", most / 1024)));
         }
+        self.archive = Some(archive.clone());
         Ok(Ok(match (self.key, &self.compile) {
             (Some(key), Some(compile)) if !self.cached && !compile.truncated => {
                 self.cached = true;

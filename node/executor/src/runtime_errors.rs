@@ -110,15 +110,21 @@ struct Interpreter {
     checks_all: bool,
 }
 
+const PYTHON: Interpreter = Interpreter {
+    name: "python",
+    messages: &["SyntaxError: ", "IndentationError: ", "TabError: "],
+    check: &[
+        "-c",
+        "import sys\nfor name in sys.argv[1:]: compile(open(name, 'rb').read(), name, 'exec')",
+    ],
+    checks_all: true,
+};
+
 const INTERPRETERS: &[Interpreter] = &[
+    PYTHON,
     Interpreter {
-        name: "python",
-        messages: &["SyntaxError: ", "IndentationError: ", "TabError: "],
-        check: &[
-            "-c",
-            "import sys\nfor name in sys.argv[1:]: compile(open(name, 'rb').read(), name, 'exec')",
-        ],
-        checks_all: true,
+        name: "pypy",
+        ..PYTHON
     },
     Interpreter {
         name: "node",

@@ -1,18 +1,18 @@
-//! Provides a job with its program and sandboxes, and cleans the sandboxes afterwards.
+//! Provides a job with sandboxes, and cleans them afterwards.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use quorun_ledger::job::{JobResult, Outcome, Output, Party, Reason, Verdict};
+use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
 use quorun_metrics::Histogram;
-use quorun_warden::protocol::End;
 use tokio_util::sync::CancellationToken;
 
 use crate::artefacts::{Artefact, ArtefactKey, Artefacts};
 use crate::backend_types::CreateError;
+use crate::compiling::{Compilations, Servers};
 use crate::deadline::Step;
 use crate::health::{HealthState, Unavailable};
+use crate::judging::timing::Quiet;
 use crate::output_log::OutputLog;
 use crate::pool::{DiscardReason, Lease, Owner, Pool};
 use crate::program::{ArchiveAction, GRACE, JobProgram};
@@ -48,116 +48,34 @@ impl RunResult {
 #[derive(Clone, Debug)]
 pub(crate) struct Sandboxes {
     pub(crate) pool: Pool,
-    artefacts: Artefacts,
+    pub(crate) artefacts: Artefacts,
+    pub(crate) compilations: Compilations,
+    /// Compilers that keep running, if they are enabled.
+    pub(crate) servers: Option<Servers>,
+    pub(crate) quiet: Quiet,
+    /// Cores to which this handle restricts its sandboxes.
+    pub(crate) cores: Option<String>,
     pub(crate) health: HealthState,
     /// Distribution of the times that jobs waited for a sandbox.
     pub(crate) waits: Arc<Histogram>,
 }
 
 impl Sandboxes {
-    pub(crate) fn new(pool: Pool, artefacts: Artefacts, health: HealthState) -> Self {
+    pub(crate) fn new(
+        pool: Pool,
+        artefacts: Artefacts,
+        servers: Option<Servers>,
+        health: HealthState,
+    ) -> Self {
         Self {
             pool,
+            compilations: Compilations::new(artefacts.clone()),
+            servers,
+            quiet: Quiet::default(),
+            cores: None,
             artefacts,
             health,
             waits: Arc::new(Histogram::of_times()),
-        }
-    }
-
-    /// Returns the key of a task's artefact in its sandbox's image, or `None` if the task is not
-    /// compiled or the cache is disabled.
-    fn artefact_key(&self, task: &Task, image_id: Option<&str>) -> Option<ArtefactKey> {
-        // With a network, the source does not determine what the compiler makes of it.
-        if task.language.compile.is_none() || !self.artefacts.is_on() || task.network.is_some() {
-            return None;
-        }
-        Some(ArtefactKey::of(task, image_id?))
-    }
-
-    /// Returns a sandbox for a task, and its program.
-    pub(crate) async fn prepare<'a>(
-        &self,
-        task: &'a Task,
-        from_artefact: bool,
-        cancel: &CancellationToken,
-    ) -> Result<(Lease, JobProgram<'a>), RunResult> {
-        let lease = self.acquire(task, cancel).await?;
-        let mut program = self.program(task, lease.image_id(), from_artefact).await;
-        let key = |memory_kb| self.pool.backend().key(&task.language.image, memory_kb);
-        let apart = key(task.spec.limits.memory_kb) != key(task::compile_memory_kb(task));
-        if !apart || !program.is_source() {
-            return Ok((lease, program));
-        }
-        // The sandbox is returned first, so that no job occupies two while others wait for one.
-        lease.return_to_pool();
-        self.compile(&mut program, cancel).await?;
-        Ok((self.acquire(task, cancel).await?, program))
-    }
-
-    /// Compiles a program in a sandbox with the compiler's memory, and fetches the compiled program
-    /// from there. If the program does not compile, the error contains the job's result.
-    pub(crate) async fn compile(
-        &self,
-        program: &mut JobProgram<'_>,
-        cancel: &CancellationToken,
-    ) -> Result<(), RunResult> {
-        let task = program.task();
-        let memory_kb = task::compile_memory_kb(task);
-        let mut lease = self.acquire_with(task, memory_kb, cancel).await?;
-        lease.count_job();
-        let Some(link) = lease.link() else {
-            return Err(RunResult::Retry("the compiler's sandbox has gone".into()));
-        };
-        // The compiler's output is not streamed.
-        let output = OutputLog::default();
-        let transcript = match program.compile_apart(link, &output, cancel).await {
-            Ok(transcript) => transcript,
-            Err(interrupted) => {
-                let ended = self.interrupted(task, lease, interrupted, &output);
-                ended.await?;
-                return Err(RunResult::finished(verdict::compiler_out_of_memory(task)));
-            }
-        };
-        if let Some(reason) = verdict::sandbox_failed(&transcript) {
-            self.release_without_archive(lease);
-            return Err(RunResult::Retry(reason));
-        }
-        let compiled = matches!(transcript.end, End::Compiled);
-        let limits = task.spec.limits;
-        let mut result = program.result(&limits, transcript, Bytes::new(), Bytes::new());
-        if !compiled {
-            self.release(lease, program);
-            return Err(RunResult::finished(result));
-        }
-        let taken = async {
-            let clean = link.clean().await?;
-            Ok::<_, SandboxError>((clean, program.fetch_program(link).await?))
-        };
-        match taken.await {
-            Ok((clean, taken)) => {
-                match clean {
-                    Ok(()) => lease.return_to_pool(),
-                    Err(reason) => lease.discard(DiscardReason::from(&reason)),
-                }
-                match taken {
-                    Ok(artefact) => {
-                        self.cache(artefact);
-                        Ok(())
-                    }
-                    Err(reason) => {
-                        let message = format!(
-                            "what the program starts with cannot be brought to its sandbox: {reason}"
-                        );
-                        let cause = Party::Compiler.failed(Reason::FileSize);
-                        result.outcome = Outcome::failed(cause, message);
-                        Err(RunResult::finished(result))
-                    }
-                }
-            }
-            Err(broken) => {
-                lease.discard(DiscardReason::from(&broken));
-                Err(RunResult::Retry(broken.to_string()))
-            }
         }
     }
 
@@ -170,35 +88,17 @@ impl Sandboxes {
         }
     }
 
-    /// Returns the program of a task for the image of its sandbox.
-    async fn program<'a>(
-        &self,
-        task: &'a Task,
-        image_id: Option<&str>,
-        from_artefact: bool,
-    ) -> JobProgram<'a> {
-        let key = self.artefact_key(task, image_id);
-        let artefact = match key {
-            Some(key) if from_artefact => self.artefacts.get(key).await,
-            _ => None,
-        };
-        // An artefact from a job with more memory may not fit into this job's sandbox.
-        let room = task::box_bytes(task.spec.limits.memory_kb);
-        let artefact = artefact.filter(|a| a.archive.len() as u64 <= room);
-        JobProgram::new(task, key, artefact)
-    }
-
     /// Returns a sandbox for a task's program.
     pub(crate) async fn acquire(
         &self,
         task: &Task,
         cancel: &CancellationToken,
     ) -> Result<Lease, RunResult> {
-        self.acquire_with(task, task.spec.limits.memory_kb, cancel)
+        self.acquire_with(task, task::sandbox_memory_kb(task), cancel)
             .await
     }
 
-    async fn acquire_with(
+    pub(crate) async fn acquire_with(
         &self,
         task: &Task,
         memory_kb: u64,
@@ -220,13 +120,7 @@ impl Sandboxes {
             lease = self.pool.acquire(&key, &owner) => lease,
         };
         self.waits.since(began);
-        let lease = lease.map(|mut lease| {
-            if let Some(link) = lease.link() {
-                link.network.clone_from(&task.network);
-            }
-            lease
-        });
-        lease.map_err(|error| match error {
+        let mut lease = lease.map_err(|error| match error {
             CreateError::Unreachable(_) => {
                 RunResult::Unavailable(self.health.set_unavailable(error.to_string()))
             }
@@ -234,7 +128,14 @@ impl Sandboxes {
                 RunResult::finished(JobResult::internal_error(error.to_string()))
             }
             CreateError::Other(_) => RunResult::NoSandbox(error.to_string()),
-        })
+        })?;
+        if let Some(link) = lease.link() {
+            link.network.clone_from(&task.network);
+        }
+        if let Some(cores) = &self.cores {
+            lease.pin(cores).await.map_err(RunResult::NoSandbox)?;
+        }
+        Ok(lease)
     }
 
     /// Cleans the sandbox of a job in the background, while the job's result is already on its way.

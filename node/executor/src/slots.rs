@@ -26,8 +26,8 @@ pub(crate) struct Slots {
 
 #[derive(Debug)]
 struct State {
-    /// Free slots by the time since when they have been free, the longest first.
-    free: Vec<Instant>,
+    /// Free slots with the time since when they have been free, the longest first.
+    free: Vec<(Instant, usize)>,
     /// Borrowed slots by number.
     borrowed: BTreeMap<u64, Borrowed>,
     next: u64,
@@ -37,6 +37,7 @@ struct State {
 struct Borrowed {
     /// Time since when no job has had the slot.
     free_since: Instant,
+    index: usize,
     /// Ends the run in the slot.
     cancel: CancellationToken,
 }
@@ -45,8 +46,8 @@ struct Borrowed {
 #[derive(Debug)]
 pub(crate) struct JobSlot {
     slots: Slots,
-    /// False if the node had more jobs than slots when this one began.
-    counted: bool,
+    /// `None` if the node had more jobs than slots when this one began.
+    pub(crate) index: Option<usize>,
 }
 
 /// Slot that a job has borrowed.
@@ -54,6 +55,7 @@ pub(crate) struct JobSlot {
 pub(crate) struct SpareSlot {
     slots: Slots,
     number: u64,
+    pub(crate) index: usize,
     cancel: CancellationToken,
 }
 
@@ -61,7 +63,7 @@ impl Slots {
     pub(crate) fn new(slots: usize) -> Self {
         Self {
             state: Arc::new(Mutex::new(State {
-                free: vec![Instant::now(); slots],
+                free: std::iter::repeat(Instant::now()).zip(0..slots).collect(),
                 borrowed: BTreeMap::new(),
                 next: 0,
             })),
@@ -76,16 +78,14 @@ impl Slots {
     /// Returns the slot of a new job. If none is free, the one that was borrowed last is taken back.
     pub(crate) fn take(&self) -> JobSlot {
         let mut state = self.state();
-        let counted = state.free.pop().is_some() || {
-            let last = state.borrowed.pop_last();
-            last.is_some_and(|(_, borrowed)| {
-                borrowed.cancel.cancel();
-                true
-            })
-        };
+        let index = state.free.pop().map(|(_, index)| index).or_else(|| {
+            let (_, borrowed) = state.borrowed.pop_last()?;
+            borrowed.cancel.cancel();
+            Some(borrowed.index)
+        });
         JobSlot {
             slots: self.clone(),
-            counted,
+            index,
         }
     }
 
@@ -118,7 +118,7 @@ impl Slots {
     /// first.
     fn try_borrow(&self, cancel: &CancellationToken) -> Result<SpareSlot, Option<Instant>> {
         let mut state = self.state();
-        let free_since = *state.free.first().ok_or(None)?;
+        let (free_since, index) = *state.free.first().ok_or(None)?;
         let settled = free_since + SETTLED;
         if Instant::now() < settled {
             return Err(Some(settled));
@@ -128,12 +128,14 @@ impl Slots {
         state.next += 1;
         let borrowed = Borrowed {
             free_since,
+            index,
             cancel: cancel.clone(),
         };
         state.borrowed.insert(number, borrowed);
         Ok(SpareSlot {
             slots: self.clone(),
             number,
+            index,
             cancel,
         })
     }
@@ -153,8 +155,8 @@ impl SpareSlot {
 
 impl Drop for JobSlot {
     fn drop(&mut self) {
-        if self.counted {
-            self.slots.state().free.push(Instant::now());
+        if let Some(index) = self.index {
+            self.slots.state().free.push((Instant::now(), index));
             self.slots.freed.notify_waiters();
         }
     }
@@ -164,8 +166,10 @@ impl Drop for SpareSlot {
     fn drop(&mut self) {
         let mut state = self.slots.state();
         if let Some(Borrowed { free_since, .. }) = state.borrowed.remove(&self.number) {
-            let behind = state.free.partition_point(|since| *since <= free_since);
-            state.free.insert(behind, free_since);
+            let behind = state
+                .free
+                .partition_point(|(since, _)| *since <= free_since);
+            state.free.insert(behind, (free_since, self.index));
             drop(state);
             self.slots.freed.notify_waiters();
         }

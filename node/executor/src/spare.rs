@@ -13,7 +13,6 @@ use crate::input::Input;
 use crate::job_run::{Helpers, JobRun, Shared};
 use crate::judging::cases::Cases;
 use crate::judging::judge::Judge;
-use crate::program::JobProgram;
 use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
 use crate::task::Task;
@@ -41,11 +40,7 @@ impl Executor {
                 () = cases.over().cancelled(), if runs.is_empty() => return,
                 Some(worked) = runs.next() => most = if worked { most } else { 0 },
                 slot = self.slots.borrow(cases.over()), if runs.len() < most && cases.has_next() => {
-                    let judge = checker.map(|checker| {
-                        let judge = Judge::new(&self.sandboxes, &task.spec, checker, true);
-                        judge.with_program(shared.checker.clone())
-                    });
-                    runs.push(self.help(task, cases, shared.program.clone(), judge, slot));
+                    runs.push(self.help(task, cases, &shared, checker, slot));
                 }
             }
         }
@@ -56,20 +51,25 @@ impl Executor {
         &self,
         task: &Task,
         cases: &Cases<'_>,
-        program: JobProgram<'_>,
-        judge: Option<Judge<'_>>,
+        shared: &Shared<'_>,
+        checker: Option<&Task>,
         slot: SpareSlot,
     ) -> bool {
-        let job_run = JobRun::new(task, program, cases, Helpers::Helper(&slot));
+        let executor = self.in_slot(Some(slot.index));
+        let judge = checker.map(|checker| {
+            Judge::new(&executor.sandboxes, &task.spec, checker, true)
+                .with_program(shared.checker.clone())
+        });
+        let job_run = JobRun::new(task, shared.program.clone(), cases, Helpers::Helper(&slot));
         if job_run.has_ended() {
             return true;
         }
-        let lease = match self.sandboxes.acquire(task, slot.cancel()).await {
+        let lease = match executor.sandboxes.acquire(task, slot.cancel()).await {
             Ok(lease) => lease,
             Err(run_result) => return matches!(run_result, RunResult::Finished(_)),
         };
         let (mut judge, mut input) = (judge, Input::none());
-        let run = self.run_in_sandboxes(lease, job_run, &mut judge, &mut input, slot.cancel());
+        let run = executor.run_in_sandboxes(lease, job_run, &mut judge, &mut input, slot.cancel());
         let run_result = run.await;
         if let Some(judge) = judge {
             judge.finish();

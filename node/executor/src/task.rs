@@ -4,8 +4,10 @@ use std::path::Path;
 
 use quorun_ledger::job::{self, JobId, JobSpec, Protocol};
 use quorun_ledger::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
-use quorun_ledger::{SourceFile, StoredContent};
-use quorun_warden::protocol::{Collect, Limits, Program, Run, Step, Template, Zygote};
+use quorun_ledger::{Content, SourceFile, StoredContent};
+use quorun_warden::protocol::{
+    Collect, Limits, Program, Run, Step, TEMPLATE_LEAST_KB, Template, Zygote, largest_stdin_file,
+};
 
 use crate::files::{JobFiles, announced};
 use crate::input;
@@ -24,6 +26,8 @@ pub struct Task {
     pub spec: JobSpec,
     /// Language of the checker, if that is a program.
     pub checker: Option<Language>,
+    /// Language of the grader, if there is one.
+    pub grader: Option<Box<Language>>,
     /// Stored files that the job can refer to.
     pub files: JobFiles,
     /// Network of the job's compiler and program, if they have one.
@@ -67,15 +71,21 @@ impl Task {
             args[2].push('/');
             outputs.push(format!("{CHECKER_FEEDBACK}/**"));
         }
-        Ok(Some(Self {
+        let mut task = self.of_judge(program, language);
+        (task.spec.args, task.spec.outputs) = (args, outputs);
+        Ok(Some(task))
+    }
+
+    /// Returns a program that judges this task as a task of its own.
+    pub(crate) fn of_judge(&self, program: &job::CheckerProgram, language: Language) -> Self {
+        Self {
             job: self.job,
             attempt: 0,
             spec: JobSpec {
                 language: program.language.clone(),
                 files: program.files.clone(),
                 entrypoint: program.entrypoint.clone(),
-                args,
-                outputs,
+                args: program.args.clone(),
                 limits: program.limits,
                 isolation_key: self.spec.isolation_key.clone(),
                 owner: self.spec.owner.clone(),
@@ -83,9 +93,10 @@ impl Task {
             },
             language,
             checker: None,
+            grader: None,
             files: self.files.clone(),
             network: None,
-        }))
+        }
     }
 
     /// Returns whether clients may follow the program's output while it runs. The output of test
@@ -122,6 +133,35 @@ pub(crate) fn compile_memory_kb(task: &Task) -> u64 {
         .limits
         .memory_kb
         .max(task.spec.limits.memory_kb)
+}
+
+/// Returns the memory of the program's sandbox in KiB: its limit, and room for a large input.
+pub(crate) fn sandbox_memory_kb(task: &Task) -> u64 {
+    /// The room grows in these steps, so that there are few kinds of sandboxes.
+    const STEP_KB: u64 = 32 << 10;
+    let memory_kb = task.spec.limits.memory_kb;
+    let inputs = task
+        .spec
+        .tests
+        .iter()
+        .map(|case| &case.stdin)
+        .chain([&task.spec.stdin]);
+    let files = inputs
+        .map(Content::size)
+        .filter(|size| *size <= largest_stdin_file(memory_kb));
+    let input_kb = files.max().unwrap_or(0).div_ceil(1024);
+    // Every sandbox has this much to spare.
+    let spare_kb = if memory_kb < TEMPLATE_LEAST_KB {
+        2 << 10
+    } else {
+        8 << 10
+    };
+    memory_kb
+        + if input_kb > spare_kb {
+            input_kb.next_multiple_of(STEP_KB)
+        } else {
+            0
+        }
 }
 
 /// Factor by which a program may exceed the output that is kept before it is ended.
@@ -264,11 +304,7 @@ pub(crate) fn request(task: &Task, limits: &job::Limits, program: Program) -> Ru
 /// this job before it waits.
 pub(crate) fn zygote(task: &Task, run: &Step) -> Option<Zygote> {
     let Task { language, .. } = task;
-    if language.zygote.is_empty()
-        || language.compile.is_some()
-        || task.network.is_some()
-        || has_hidden_files(task)
-    {
+    if language.zygote.is_empty() || task.network.is_some() || has_hidden_files(task) {
         return None;
     }
     let allowance = allowance(task, &run.limits);
@@ -292,6 +328,7 @@ pub(crate) fn template(task: &Task, limits: &Limits) -> Option<Template> {
     let (program, command) = language.run.split_last()?;
     let interpreter = command.first()?;
     if language.preload.is_empty()
+        || language.zygote.is_empty()
         || program != SOURCE_PLACEHOLDER
         // A relative path leads to a file of the job.
         || (interpreter.contains('/') && !interpreter.starts_with('/'))
@@ -429,6 +466,7 @@ pub(crate) mod tests {
                 ..JobSpec::default()
             },
             checker: None,
+            grader: None,
             files: JobFiles::default(),
             network: None,
         }

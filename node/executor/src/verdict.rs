@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorun_ledger::job::{
     Cause, Compile, JobResult, Limits, Outcome, Output, OutputFile, Party, Reason, Verdict,
 };
-use quorun_warden::protocol::network::MAX_SOCKETS;
+use quorun_warden::protocol::network::most_sockets;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
 use crate::input::Input;
@@ -179,7 +179,10 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
         ),
         Some(LimitHit::Sockets) => failed(
             Reason::Sockets,
-            format!("more than {MAX_SOCKETS} internet sockets"),
+            format!(
+                "more than {} internet sockets",
+                most_sockets(limits.memory_kb)
+            ),
         ),
         Some(LimitHit::Cancelled) => Outcome::without_run(Verdict::Cancelled, "cancelled"),
         None => match (report.exit_code, report.signal) {

@@ -4,6 +4,7 @@ mod network;
 mod output_files;
 mod progress;
 
+use std::os::fd::{AsFd, OwnedFd};
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -61,6 +62,8 @@ pub(crate) struct Link {
     /// Rest of a frame that was only partly written when its run ended. It must be sent first, or
     /// the warden would take the next request for the rest of that frame.
     unsent: Vec<u8>,
+    /// The connection, if it is a socket, which can carry descriptors.
+    socket: Option<OwnedFd>,
     /// Network of the programs, if they have one.
     pub(crate) network: Option<Network>,
 }
@@ -90,8 +93,35 @@ impl Link {
             decoder: Decoder::default(),
             buffer: vec![0; READ_BUFFER_BYTES],
             unsent: Vec::new(),
+            socket: None,
             network: None,
         }
+    }
+
+    pub(crate) fn of_socket(stream: tokio::net::UnixStream) -> Self {
+        let socket = stream.as_fd().try_clone_to_owned().ok();
+        let (reader, writer) = stream.into_split();
+        Self {
+            socket,
+            ..Self::new(reader, writer)
+        }
+    }
+
+    /// Returns whether [`send_pipes`](Self::send_pipes) is possible.
+    pub(crate) fn takes_pipes(&self) -> bool {
+        self.socket.is_some() && self.unsent.is_empty()
+    }
+
+    /// Gives the program of the next run its stdin and stdout.
+    pub(crate) fn send_pipes(&self, pipes: &[OwnedFd; 2]) -> Result<(), SandboxError> {
+        let socket = self.socket.as_ref().ok_or(SandboxError::Ended)?;
+        let mut frame = Vec::new();
+        protocol::encode(&Request::Pipes, &mut frame)?;
+        Ok(protocol::handover::write(
+            socket,
+            &frame,
+            &pipes.each_ref().map(AsFd::as_fd),
+        )?)
     }
 
     /// Takes the streams of a machine's warden, which speaks another protocol once it is ready.
@@ -101,7 +131,7 @@ impl Link {
         impl AsyncRead + Send + Unpin + use<>,
         impl AsyncWrite + Send + Unpin + use<>,
     ) {
-        self.buffer = Vec::new();
+        (self.buffer, self.socket) = (Vec::new(), None);
         (
             std::mem::replace(&mut self.reader, Box::pin(tokio::io::empty())),
             std::mem::replace(&mut self.writer, Box::pin(tokio::io::sink())),
@@ -192,6 +222,9 @@ impl Link {
     ) -> Result<End, SandboxError> {
         let mut waiting = std::mem::take(&mut self.unsent);
         protocol::encode(&Request::Run(Box::new(run)), &mut waiting)?;
+        if input.busy.is_some() {
+            protocol::encode(&Request::ReportBusy, &mut waiting)?;
+        }
         let mut written = 0;
         let interactive = input.is_open();
         let mut network = self.network.clone().map(Connections::new);
@@ -215,8 +248,8 @@ impl Link {
                 }
                 () = output.release_incomplete(), if interactive => {}
                 request = input.next(), if waiting.is_empty() => {
-                    if matches!(request, Request::Part { .. }) {
-                        // The steps begin when the warden has all files.
+                    if matches!(request, Request::Part { .. } | Request::Excuse { .. }) {
+                        // The steps begin when the warden has all files, and excused time lengthens them.
                         deadline = Instant::now() + timeout;
                         step.renew();
                     }
@@ -239,6 +272,7 @@ impl Link {
                 event = next(&mut self.reader, &mut self.decoder, &mut self.buffer) => {
                     match event? {
                         Event::Fed { bytes } => input.fed(bytes),
+                        Event::Busy { us } => input.was_busy(us),
                         event @ Event::Network(_) => match (event, &mut network) {
                             (Event::Network(traffic), Some(network)) => network.receive(traffic)?,
                             (event, _) => return Err(unexpected(&event)),
@@ -371,6 +405,7 @@ fn unexpected(event: &Event) -> SandboxError {
         Event::Done(_) => "Done",
         Event::Clean { .. } => "Clean",
         Event::Network(_) => "Network",
+        Event::Busy { .. } => "Busy",
     };
     SandboxError::Unexpected(format!("{kind} at the wrong time"))
 }

@@ -13,7 +13,7 @@ use quorun_cli::{
 use quorun_client::error::is_usage;
 
 use crate::usage::{json_is_asked, of_clap, tell};
-use crate::{dev, restore, serve, settings, token};
+use crate::{dev, doctor, restore, serve, settings, token};
 
 /// Exit code for a mistake in the command line or in the configuration.
 const USAGE: u8 = 2;
@@ -70,6 +70,8 @@ enum Command {
     Bench(Box<quorun_bench::BenchArgs>),
     /// Check a node: exits with 0 if it serves requests and executes jobs, otherwise with 1
     Health(health::HealthArgs),
+    /// Say what makes the times of programs vary on this machine, and how to change it
+    Doctor(doctor::DoctorArgs),
     /// Print the OpenAPI 3.1 description of the HTTP API
     Openapi,
     /// Generate shell completions
@@ -131,6 +133,7 @@ pub fn main() -> ExitCode {
             Command::Token(command) => token::token(command),
             Command::Bench(args) => quorun_bench::bench(*args).await,
             Command::Health(args) => health::health(args).await,
+            Command::Doctor(args) => doctor::doctor(&args),
             Command::Openapi => {
                 let document = quorun_http::openapi_json().context("make the document")?;
                 out::write(document.as_bytes())?;

@@ -122,7 +122,12 @@ impl Config {
         let peer_settings = PeerSettings::new(&settings)?;
         let (own_host, _) = split_host_port(&peer_settings.advertise_peer)?;
         let own_host = own_host.to_owned();
-        let slots = settings.slots.unwrap_or_else(|| {
+        let pinned = settings
+            .cores
+            .as_ref()
+            .map(|cores| cores.slots(settings.slots, settings.executor))
+            .transpose()?;
+        let slots = pinned.or(settings.slots).unwrap_or_else(|| {
             let cores = std::thread::available_parallelism().map_or(2, usize::from);
             let cores = u32::try_from(cores).unwrap_or(u32::MAX);
             default_slots(cores, settings.machine_nodes, settings.id.unwrap_or(1)).min(1024)

@@ -5,7 +5,9 @@
 
 mod command;
 mod config;
+mod cores;
 mod dev;
+mod doctor;
 mod file_store;
 mod identity;
 mod join;

@@ -80,6 +80,9 @@ pub struct Settings {
     /// least 2]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1024))]
     pub slots: Option<u32>,
+    /// Cores for programs, such as 2-5,8. Each is a slot, whose programs run on no other [default: all share all]
+    #[arg(long, value_name = "LIST")]
+    pub cores: Option<crate::cores::Cores>,
     /// Label that jobs can require, such as gpu or memory=64g; repeatable, or several with commas
     #[arg(long, value_name = "NAME[=VALUE]", value_delimiter = ',')]
     pub label: Vec<String>,
@@ -125,14 +128,12 @@ pub struct Settings {
     /// By default, sandboxes are also replaced after 100 jobs while the node is idle.
     #[arg(long, value_name = "N")]
     pub max_jobs_per_sandbox: Option<u32>,
-    /// Start interpreters before their job arrives
-    ///
-    /// Applies to languages that define `zygote`, with --executor docker.
+    /// Start interpreters before their job arrives even with --fresh-interpreters
     #[arg(long)]
     pub zygotes: bool,
-    /// Start an interpreter for every program, instead of forking it from one that waits in the sandbox
+    /// Start an interpreter and a compiler for every program, when its job has arrived
     ///
-    /// Applies to languages that define `preload`, with --executor docker.
+    /// By default, with --executor docker, interpreters wait in their sandboxes, and a Java compiler keeps running.
     #[arg(long)]
     pub fresh_interpreters: bool,
     /// Interactive jobs on this node that can wait for input without a slot

@@ -55,6 +55,9 @@ pub type PeerTransport = InterceptedService<Channel, Identity>;
 pub type PeerClient = v1::peer_client::PeerClient<PeerTransport>;
 /// Client for the Files service of a node.
 pub type FilesClient = v1::files_client::FilesClient<PeerTransport>;
+
+/// Client of the Compilations service.
+pub type CompilationsClient = v1::compilations_client::CompilationsClient<PeerTransport>;
 pub(crate) type ConsensusClient = v1::consensus_client::ConsensusClient<PeerTransport>;
 
 /// Purpose of a connection. Other traffic between the nodes must not delay Raft, and streams that
@@ -165,6 +168,15 @@ impl Peers {
         Ok(PeerClient::new(transport)
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))
+    }
+
+    pub(crate) fn compilations(
+        &self,
+        target: NodeId,
+        address: &str,
+    ) -> Result<CompilationsClient, Error> {
+        self.transport(Purpose::Files, target, address)
+            .map(CompilationsClient::new)
     }
 
     pub(crate) fn files(&self, target: NodeId, address: &str) -> Result<FilesClient, Error> {

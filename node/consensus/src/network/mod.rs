@@ -11,8 +11,8 @@ mod server;
 mod tests;
 
 pub use self::check::Identity;
+pub use self::client::{CompilationsClient, FilesClient, PeerClient, PeerTransport};
 pub(crate) use self::client::{Connections, ConsensusClient, Peers, never_sent};
-pub use self::client::{FilesClient, PeerClient, PeerTransport};
 pub(crate) use self::exchange::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply};
 pub(crate) use self::server::PeerServer;
 #[cfg(test)]

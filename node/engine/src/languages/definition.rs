@@ -122,10 +122,10 @@ pub fn define(
             }
         }
     }
-    if !entry.zygote.is_empty() && entry.compile.is_some() {
+    if !entry.preload.is_empty() && entry.compile.is_some() {
         return Err(DefinitionError::new(
-            "zygote",
-            "zygote is for languages without a compile step",
+            "preload",
+            "preload is for languages without a compile step",
         ));
     }
     if let Some(variable) = entry

@@ -219,7 +219,7 @@ pub(crate) mod tests {
                 .contains("run is empty")
         );
         let compiled = format!(
-            "{head}[[language]]\nname='a'\nsource='a'\ncompile=['c']\nrun=['a']\nzygote={{A='1'}}\n"
+            "{head}[[language]]\nname='a'\nsource='a'\ncompile=['c']\nrun=['a']\npreload=['m']\nzygote={{A='1'}}\n"
         );
         assert!(
             parse(&compiled)

@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::sync::PoisonError;
 
 use bollard::models::{
-    ContainerCreateBody, HealthConfig, HostConfig, HostConfigLogConfig, RestartPolicy,
-    RestartPolicyNameEnum,
+    ContainerCreateBody, ContainerUpdateBody, HealthConfig, HostConfig, HostConfigLogConfig,
+    RestartPolicy, RestartPolicyNameEnum,
 };
 use quorun_warden::protocol::{self, network::NETWORK_OPTION};
 
 use super::volume::{Volume, WARDEN_NAME};
-use super::{Docker, LABEL_CLUSTER, LABEL_INCARNATION, LABEL_NODE, WARDEN_FOLDER};
+use super::{Docker, LABEL_CLUSTER, LABEL_INCARNATION, LABEL_NODE, WARDEN_FOLDER, describe};
 use crate::backend_types::SandboxKey;
 use crate::task;
 
@@ -39,12 +39,17 @@ const CONNECTIONS_MEMORY_KB: u64 = 8 << 10;
 /// Sizes of the buffers of an internet socket: least, default and most, in bytes.
 const SOCKET_BUFFER: &str = "4096 65536 131072";
 
-/// Returns the kernel's settings for the sockets of a container with a network. With version 1 of
-/// control groups, no memory limit counts their buffers. The warden limits their number.
-fn socket_buffers() -> HashMap<String, String> {
-    ["net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"]
-        .map(|name| (name.to_owned(), SOCKET_BUFFER.to_owned()))
-        .into()
+/// Returns the kernel's settings for the sockets of a container. With version 1 of control groups, no
+/// memory limit counts their buffers. The warden limits their number.
+fn socket_settings() -> HashMap<String, String> {
+    [
+        ("net.ipv4.tcp_rmem", SOCKET_BUFFER),
+        ("net.ipv4.tcp_wmem", SOCKET_BUFFER),
+        // A closed connection would keep its port from the next job for a minute.
+        ("net.ipv4.tcp_max_tw_buckets", "0"),
+    ]
+    .map(|(name, value)| (name.to_owned(), value.to_owned()))
+    .into()
 }
 
 impl Docker {
@@ -86,7 +91,7 @@ impl Docker {
             memory: Some(memory),
             memory_swap: Some(memory),
             pids_limit: Some(PIDS),
-            sysctls: key.network.then(socket_buffers),
+            sysctls: Some(socket_settings()),
             nano_cpus: cpus,
             cpu_shares: Some(CPU_SHARES),
             tmpfs: Some(HashMap::from([
@@ -140,6 +145,21 @@ impl Docker {
             host_config: Some(host),
             ..ContainerCreateBody::default()
         }
+    }
+
+    /// Restricts a container to a list of cores.
+    pub(crate) async fn pin(&self, id: &str, cores: &str) -> Result<(), String> {
+        let update = ContainerUpdateBody {
+            cpuset_cpus: Some(cores.to_owned()),
+            ..ContainerUpdateBody::default()
+        };
+        let updated = async { self.client().await?.update_container(id, update).await };
+        updated.await.map_err(|error| {
+            format!(
+                "--cores: a sandbox cannot be given {cores}: {}",
+                describe(&error)
+            )
+        })
     }
 
     pub(super) fn container_labels(&self) -> HashMap<String, String> {

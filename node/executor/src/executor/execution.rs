@@ -12,6 +12,7 @@ use crate::input::{Input, Interaction};
 use crate::job_run::{self, Helpers, JobRun, NextStep};
 use crate::judging::calls::harness;
 use crate::judging::cases::Cases;
+use crate::judging::grader;
 use crate::judging::judge::Judge;
 use crate::judging::unit_tests::Grading;
 use crate::output_log::OutputLog;
@@ -67,8 +68,11 @@ impl Executor {
             let mut task = task;
             let added = task.files.add_small_sources(&mut task.spec).await;
             added.map_err(|reason| Unavailable { reason })?;
+            // An interactive job gives its slot up while it waits for a person.
+            let slot = (!task.spec.interactive).then(|| self.slots.take());
+            let executor = self.in_slot(slot.as_ref().and_then(|slot| slot.index));
             if let Some(tests) = task.spec.checker.unit_tests() {
-                return Box::pin(self.run_unit_tests(&task, tests, io)).await;
+                return Box::pin(executor.run_unit_tests(&task, tests, io)).await;
             }
             if let Err(message) = harness::install(&mut task) {
                 let outcome = Outcome::failed(Party::Program.failed(Reason::NotStarted), message);
@@ -76,13 +80,19 @@ impl Executor {
                 return Ok(job_run::with_summary(&task, JobResult { outcome, output }));
             }
             let task = &*java::arranged(&task);
-            let _slot = self.slots.take();
             let _room = task
                 .spec
                 .interactive
                 .then(|| self.sandboxes.pool.extra_room());
-            let result = self.run_with_retries(task, &mut io).await?;
-            Ok(job_run::with_summary(task, result))
+            let result = executor.run_with_retries(task, &mut io).await?;
+            let mut result = job_run::with_summary(task, result);
+            if let Some(grader) = grader::prepare(task, &mut result) {
+                // Nobody may follow this run.
+                io.output = OutputLog::default();
+                let run = Box::pin(self.run_with_retries(&grader, &mut io)).await?;
+                grader::apply(task, &run, &mut result);
+            }
+            Ok(result)
         })
     }
 
@@ -92,7 +102,7 @@ impl Executor {
         tests: &UnitTests,
         mut io: JobIo<'_>,
     ) -> Result<JobResult, Unavailable> {
-        let (_slot, mut grading) = (self.slots.take(), Grading::new(tests));
+        let mut grading = Grading::new(tests);
         for hidden in [false, true] {
             // Nobody may follow these runs.
             io.output = OutputLog::default();
@@ -249,7 +259,10 @@ impl Executor {
             let Some(link) = lease.link() else {
                 return RunResult::Retry("the sandbox has gone".into());
             };
-            match job_run.run_remaining(link, judge, input, cancel).await {
+            match job_run
+                .run_remaining(link, judge, &self.sandboxes.quiet, input, cancel)
+                .await
+            {
                 Ok(NextStep::Finished(result)) => {
                     self.sandboxes.release(lease, job_run.program());
                     return RunResult::Finished(result);

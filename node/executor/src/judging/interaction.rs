@@ -1,14 +1,24 @@
 //! Interactive problems: the tested program and the interactor run at the same time, each in its own
 //! sandbox, and the stdout of each is the stdin of the other.
+//!
+//! They have [pipes](super::pipes) of their own if the node can give descriptors to both wardens.
+//! Otherwise it relays their output. The time in which the interactor is busy is excused to the program.
+
+use std::sync::OnceLock;
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use quorun_ledger::Content;
-use quorun_ledger::job::{Outcome, Verdict};
+use quorun_ledger::job::{Outcome, Party, Verdict};
 use quorun_warden::protocol::End;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::cases::MAX_CASE_OUTPUT;
 use super::judge::{CheckResult, Judge, Pass};
+use super::pipes::{Kept, Tap, kept_pipe};
 use crate::input::Input;
 use crate::output_log::{LogChunk, OutputLog};
 use crate::program::{JobProgram, RunParams};
@@ -19,14 +29,20 @@ use crate::warden_client::{Interrupted, Link, Transcript};
 /// in its output log, whose size its output limit bounds.
 const CHUNKS: usize = 4;
 
-/// Maximum output of an interactor, in bytes.
+/// Number of reports on the interactor's time that can be on their way.
+const REPORTS: usize = 256;
+
+/// Time in which the streams end after both programs, unless a sandbox hangs.
+const STREAMS_END: Duration = Duration::from_secs(2);
+
+/// Maximum output of an interactor that is relayed, in bytes.
 const MAX_INTERACTOR_OUTPUT: u64 = 16 << 20;
 
 /// Result of the interactor for one run of the program.
 #[derive(Debug)]
 pub(crate) struct Dialogue {
     judged: Result<CheckResult, RunResult>,
-    /// The interactor ended before the program.
+    /// The interactor or its output ended before the program and its output.
     interactor_first: bool,
 }
 
@@ -37,10 +53,89 @@ impl Dialogue {
     /// whatever happens to the program after that.
     pub(crate) fn verdict(self, outcome: &Outcome) -> Result<Option<CheckResult>, RunResult> {
         let judged = self.judged?;
-        let ended = self.interactor_first && judged.verdict != Verdict::Accepted;
-        let decides = ended || outcome.verdict == Verdict::Accepted;
+        let is_undecided = |verdict| matches!(verdict, Verdict::Accepted | Verdict::Cancelled);
+        let rejects = !is_undecided(judged.verdict);
+        let is_first = self.interactor_first || outcome.verdict == Verdict::Cancelled;
+        let decides = (rejects && is_first) || outcome.verdict == Verdict::Accepted;
         Ok(decides.then_some(judged))
     }
+}
+
+/// Ends of the two runs.
+#[derive(Default)]
+struct Ends {
+    program: CancellationToken,
+    interactor: CancellationToken,
+    first: OnceLock<Party>,
+}
+
+impl Ends {
+    /// Passes the end of a stream on when its writer has closed it or has ended, and reads it when
+    /// its reader has ended.
+    async fn attend(&self, Kept { reader, writer }: Kept, from: Party) {
+        let (written, read) = match from {
+            Party::Program => (&self.program, &self.interactor),
+            _ => (&self.interactor, &self.program),
+        };
+        let close = async move {
+            written.run_until_cancelled(writer.closed()).await;
+            self.first.get_or_init(|| from);
+        };
+        let discard = async {
+            read.cancelled().await;
+            // After an error the writer finds the pipe broken.
+            let _ = reader.discard().await;
+        };
+        tokio::join!(close, discard);
+    }
+}
+
+/// Inputs of the program and of the interactor, and the node's work between them.
+type Connection<'a> = (Input, Input, BoxFuture<'a, ()>);
+
+/// Connects the two by pipes. Some bytes of the program's output may be `shown` in its log.
+fn direct<'a>(
+    ends: &'a Ends,
+    output: &'a OutputLog,
+    shown: Option<u64>,
+) -> std::io::Result<Connection<'a>> {
+    let (from_program, mut to_interactor, questions) = kept_pipe()?;
+    let (from_interactor, to_program, replies) = kept_pipe()?;
+    let tap = shown.map(|_| Tap::before(&mut to_interactor)).transpose()?;
+    let work = async move {
+        let tapped = async {
+            if let Some((tap, kept)) = tap.zip(shown)
+                && let Err(error) = tap.run(output, kept).await
+            {
+                tracing::warn!(%error, "a dialogue was interrupted");
+            }
+        };
+        tokio::join!(
+            tapped,
+            ends.attend(questions, Party::Program),
+            ends.attend(replies, Party::Interactor)
+        );
+    };
+    Ok((
+        Input::direct([from_interactor, to_interactor]),
+        Input::direct([from_program, to_program]),
+        work.boxed(),
+    ))
+}
+
+/// Connects the two through their output logs.
+fn relayed<'a>(ends: &'a Ends, output: &'a OutputLog, replies: &'a OutputLog) -> Connection<'a> {
+    let (to_program, from_interactor) = mpsc::channel(CHUNKS);
+    let (to_interactor, from_program) = mpsc::channel(CHUNKS);
+    let work = futures::future::join(
+        forward(output, &ends.program, to_interactor),
+        forward(replies, &ends.interactor, to_program),
+    );
+    (
+        Input::piped(from_interactor),
+        Input::piped(from_program),
+        work.map(drop).boxed(),
+    )
 }
 
 /// Runs a program with the interactor of its job. Returns the program's input as well.
@@ -64,13 +159,22 @@ pub(crate) async fn run(
     };
     judging.limits.wall_ms += params.limits.wall_ms + compiling;
     judging.compared = Some(MAX_INTERACTOR_OUTPUT);
-    let replies = OutputLog::default();
-    let (to_program, from_interactor) = mpsc::channel(CHUNKS);
-    let (to_interactor, from_program) = mpsc::channel(CHUNKS);
-    let (program_ended, interactor_ended) = (CancellationToken::new(), CancellationToken::new());
+    let (replies, ends) = (OutputLog::default(), Ends::default());
+    let is_direct = link.takes_pipes() && judge.takes_pipes();
+    let kept = (params.limits.output_kb * 1024).max(MAX_CASE_OUTPUT as u64);
+    let (mut input, mut heard, between) = match is_direct {
+        true => direct(&ends, output, (!pass.case.hidden).then_some(kept)).map_err(|error| {
+            Interrupted {
+                cause: error.into(),
+                started: false,
+            }
+        })?,
+        false => relayed(&ends, output, &replies),
+    };
+    let (busy, excused) = mpsc::channel(REPORTS);
+    (heard.busy, input.excused) = (Some(busy), Some(excused));
     let (stop_program, stop_interactor) = (cancel.child_token(), cancel.child_token());
     let run_program = async {
-        let mut input = Input::piped(from_interactor);
         let ran = program.run(params, link, output, &mut input, &stop_program);
         let ran = ran.await;
         // The input outlives the run. Its channel must not, or `forward` would wait for a reader.
@@ -84,33 +188,44 @@ pub(crate) async fn run(
             // The program has its verdict.
             stop_interactor.cancel();
         }
-        output.finish();
-        program_ended.cancel();
-        (ran, input)
+        if !is_direct {
+            output.finish();
+        }
+        ends.first.get_or_init(|| Party::Program);
+        ends.program.cancel();
+        ran
     };
     let run_interactor = async {
-        let input = Input::piped(from_program);
-        let judged = judge.run(judging, &replies, input, &stop_interactor).await;
-        let interactor_first = !program_ended.is_cancelled();
+        let judged = judge.run(judging, &replies, heard, &stop_interactor).await;
+        let interactor_first = *ends.first.get_or_init(|| Party::Interactor) == Party::Interactor;
         let is_accepted = matches!(&judged, Ok(judged) if judged.verdict == Verdict::Accepted);
         // A compiler is not stopped: the job would end as cancelled, whatever the interactor says.
         if !is_accepted && !is_source {
             stop_program.cancel();
         }
         replies.finish();
-        interactor_ended.cancel();
+        ends.interactor.cancel();
         Dialogue {
             judged,
             interactor_first,
         }
     };
-    let ((ran, input), dialogue, (), ()) = tokio::join!(
-        run_program,
-        run_interactor,
-        forward(output, &program_ended, to_interactor),
-        forward(&replies, &interactor_ended, to_program),
-    );
-    Ok((ran?, dialogue, input))
+    let overdue = async {
+        tokio::join!(ends.program.cancelled(), ends.interactor.cancelled());
+        tokio::time::sleep(STREAMS_END).await;
+    };
+    let between = async {
+        tokio::select! {
+            () = between => {}
+            () = overdue, if is_direct => {}
+        }
+    };
+    let (ran, dialogue, ()) = tokio::join!(run_program, run_interactor, between);
+    let mut transcript = ran?;
+    if let End::Ran(report) = &mut transcript.end {
+        report.stdout_truncated |= is_direct && pass.case.hidden;
+    }
+    Ok((transcript, dialogue, input))
 }
 
 fn has_succeeded(transcript: &Transcript) -> bool {

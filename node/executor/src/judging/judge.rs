@@ -117,6 +117,14 @@ impl<'a> Judge<'a> {
         Some(program)
     }
 
+    /// Returns whether the sandbox of the next run can be given pipes.
+    pub(crate) fn takes_pipes(&mut self) -> bool {
+        self.lease
+            .as_mut()
+            .and_then(Lease::link)
+            .is_some_and(|link| link.takes_pipes())
+    }
+
     pub(crate) fn is_interactor(&self) -> bool {
         self.party == Party::Interactor
     }

@@ -16,11 +16,12 @@
 //!    program with its input and limits.
 //! 3. **Classify.** [`verdict`](crate::verdict) turns the warden's report into an outcome. A program
 //!    that has exceeded a limit or failed has its verdict now, and its output is not checked.
+//!    The case of a problem that has barely missed its time runs again ([`timing`]).
 //! 4. **Check,** in one of four ways:
 //!    - A [`built_in`] checker compares the output with the expected one, in the node's own process.
 //!    - A checker that is a program runs afterwards in a sandbox of its own. [`judge`] runs it, and
 //!      reads its exit code and files by the protocol of testlib or Kattis.
-//!    - An interactor runs in its own sandbox at the same time, and [`interaction`] relays between
+//!    - An interactor runs in its own sandbox at the same time, and [`interaction`] connects
 //!      the two.
 //!    - With [`calls`], a harness reports what a function has returned, and the node compares that.
 //!
@@ -31,7 +32,7 @@
 //!
 //! The job then takes the outcome of its first failed case, and the highest times and memory of all.
 //! [`Judged::of`](quorun_ledger::Judged::of) adds up scores and points, in integers, so that every
-//! machine computes the same.
+//! machine computes the same. A problem's [`grader`] replaces these points.
 //!
 //! [`unit_tests`] take another way: they run as a plain program, whose report becomes the cases.
 //!
@@ -59,7 +60,10 @@
 pub(crate) mod built_in;
 pub(crate) mod calls;
 pub(crate) mod cases;
+pub(crate) mod grader;
 pub(crate) mod interaction;
 pub(crate) mod judge;
 pub(crate) mod passes;
+mod pipes;
+pub(crate) mod timing;
 pub(crate) mod unit_tests;

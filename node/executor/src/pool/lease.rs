@@ -5,6 +5,7 @@ use std::time::Instant;
 use super::Pool;
 use super::discard::DiscardReason;
 use super::sandbox::Sandbox;
+use crate::backend::Backend;
 use crate::backend_types::SandboxKey;
 use crate::warden_client::Link;
 
@@ -40,6 +41,17 @@ impl Lease {
         if let Some(sandbox) = &mut self.sandbox {
             sandbox.count_as_demand();
         }
+    }
+
+    /// Restricts the sandbox to a list of cores.
+    pub(crate) async fn pin(&mut self, cores: &str) -> Result<(), String> {
+        if let (Some(sandbox), Backend::Docker(docker)) = (&mut self.sandbox, self.pool.backend())
+            && sandbox.cores.as_deref() != Some(cores)
+        {
+            docker.pin(&sandbox.handle.id, cores).await?;
+            sandbox.cores = Some(cores.to_owned());
+        }
+        Ok(())
     }
 
     /// Records that a job is about to run in the sandbox.

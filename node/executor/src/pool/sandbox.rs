@@ -41,6 +41,8 @@ pub(crate) struct Sandbox {
     /// The sandbox's job counts as demand for sandboxes that are available to everybody.
     pub(super) counted: bool,
     pub(super) idle_since: Instant,
+    /// Cores to which it is restricted.
+    pub(super) cores: Option<String>,
 }
 
 impl Sandbox {
@@ -54,6 +56,7 @@ impl Sandbox {
             leaving: false,
             counted: false,
             idle_since: now,
+            cores: None,
         }
     }
 

@@ -108,6 +108,7 @@ impl RunProgress {
             | Event::Clean { .. }
             | Event::Fed { .. }
             | Event::Wanted
+            | Event::Busy { .. }
             | Event::Network(_)
             | Event::Archive { .. }) => return Err(unexpected(&event)),
         }

@@ -10,6 +10,7 @@ use quorun_cli::local::ExecutorKind;
 use quorun_consensus::{Handle, Member, Notice};
 use quorun_engine::admission::disk_space::{self, DiskSpace};
 use quorun_engine::cluster::liveness::Liveness;
+use quorun_engine::compilations;
 use quorun_engine::files::FilesService;
 use quorun_engine::jobs::watchers::Watchers;
 use quorun_engine::languages::images::ImageManager;
@@ -81,7 +82,15 @@ impl Base {
         let peers = PeerState::new(config.node_timeout());
         let routes = {
             let (id, process, peers) = (config.id, process.clone(), peers.clone());
-            move |consensus: &Handle| peers.service(id, process, consensus.clone()).routes()
+            let compiled = executor.compilations().clone();
+            move |consensus: &Handle| {
+                let shared =
+                    compilations::share(id, compiled, consensus.clone(), peers.liveness.clone());
+                peers
+                    .service(id, process, consensus.clone())
+                    .routes()
+                    .add_service(shared)
+            }
         };
         let (eligible, eligible_now) = watch::channel(BTreeSet::new());
         let (consensus, notices) = quorun_consensus::start(options, listener, routes, eligible_now)
@@ -203,7 +212,8 @@ fn start_executor(
         config.settings.data.clone(),
     );
     options.max_jobs_per_sandbox = config.settings.max_jobs_per_sandbox.map(|jobs| jobs.max(1));
-    options.zygotes = config.settings.zygotes;
+    options.zygotes = config.settings.zygotes || !config.settings.fresh_interpreters;
+    options.cores = config.settings.cores.clone().unwrap_or_default().0;
     options.templates = !config.settings.fresh_interpreters;
     options.session_image_bytes = config.settings.session_image_cache_mb << 20;
     options.artefact_bytes = config.settings.artefact_cache_mb.saturating_mul(1 << 20);

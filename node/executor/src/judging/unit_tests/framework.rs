@@ -64,6 +64,13 @@ fn words(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
+/// Returns the edition that the compile command of a language names.
+fn rust_edition(language: &Language) -> &str {
+    let compile = language.compile.iter().flatten();
+    let mut rest = compile.skip_while(|word| *word != "--edition");
+    rest.nth(1).map_or("2021", String::as_str)
+}
+
 impl Framework {
     /// Returns the framework of unit tests, and the extensions of its sources.
     fn of(
@@ -220,10 +227,12 @@ pub(super) fn reporting(
             spec.compile_args = named;
         }
         Framework::Cargo => {
+            let edition = rust_edition(language).to_owned();
             (language.compile, language.run) = (
                 Some(script(&[
                     "build_cargo",
                     SOURCE_PLACEHOLDER,
+                    &edition,
                     COMPILE_ARGS_PLACEHOLDER,
                 ])),
                 script(&["run_cargo"]),

@@ -44,7 +44,7 @@ pub struct DefinitionRequest {
     #[serde(default)]
     #[schema(schema_with = submission::env)]
     env: BTreeMap<String, String>,
-    /// Environment variables of the interpreter that is started ahead on nodes with `--zygotes`.
+    /// Environment variables of the interpreter that is started ahead of its program.
     #[serde(default)]
     #[schema(schema_with = submission::env)]
     zygote: BTreeMap<String, String>,

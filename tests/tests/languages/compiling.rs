@@ -1,0 +1,141 @@
+//! Compilations that jobs share, and the Java compiler that keeps running.
+
+use futures::future::join_all;
+use quorun_tests::{Cluster, SharedCluster};
+use serde_json::{Value, json};
+
+#[test]
+async fn source_is_compiled_once_in_the_cluster() {
+    let cluster = Cluster::start(super::with_containers().await).await;
+    cluster.all_work().await;
+    let clients = cluster.clients();
+    for (source, verdict, count) in [
+        ("int main(void) { return 0; }", "accepted", 50),
+        ("int main(", "compile_error", 6),
+    ] {
+        let job = json!({ "language": "c", "source": source });
+        let done = join_all(
+            clients
+                .iter()
+                .cycle()
+                .take(count)
+                .map(|client| client.run(&job)),
+        )
+        .await;
+        assert!(
+            done.iter()
+                .all(|job| job["verdict"] == verdict && job["message"] == done[0]["message"]),
+            "{done:?}"
+        );
+        assert!(
+            done.iter().any(|job| job["node"] != done[0]["node"]),
+            "{done:?}"
+        );
+        assert_eq!(
+            done.iter()
+                .filter(|job| job["compile"]["cached"] == false)
+                .count(),
+            1,
+            "{source}"
+        );
+    }
+}
+
+/// Prints the names and hashes of all files that the compiler has left.
+const LISTING: &str = r#"
+    try (var all = java.nio.file.Files.walk(java.nio.file.Path.of("."))) {
+        for (var path : all.filter(java.nio.file.Files::isRegularFile).sorted().toList())
+            System.out.println(path + " " + java.util.Arrays.hashCode(java.nio.file.Files.readAllBytes(path)));
+    }"#;
+
+#[test]
+async fn running_javac_equals_a_new_one() {
+    let plan = super::with_containers()
+        .await
+        .nodes(1)
+        .arg("--artefact-cache-mb=0");
+    let cluster = Cluster::start(plan).await;
+    let secret = "package kept; public class Secret { public static final int N = 1; }";
+    let processor = "public class Evil { static { System.exit(9); } }";
+    let mut served = 0;
+    for (statement, other, verdict) in [
+        (
+            "System.out.println(kept.Secret.N);",
+            Some(("kept/Secret.java", secret)),
+            "accepted",
+        ),
+        // Neither the job before nor the compiler's own class can be named.
+        ("System.out.println(kept.Secret.N);", None, "compile_error"),
+        ("Compiler.main(null);", None, "compile_error"),
+        (
+            "System.out.println(kept.Secret.N);",
+            Some(("kept/Secret.java", &secret.replace('1', "2"))),
+            "accepted",
+        ),
+        (
+            "Class<?> evil = Evil.class;",
+            Some(("Evil.java", processor)),
+            "accepted",
+        ),
+        (
+            "record Größe(int ä) {} new java.util.ArrayList().add(new Größe(1));",
+            None,
+            "accepted",
+        ),
+        ("int zähler = \"→\";", None, "compile_error"),
+    ] {
+        let main = format!(
+            "public class Main {{ public static void main(String[] a) throws Exception {{ {statement}{LISTING} }} }}"
+        );
+        let files = [("Main.java", &main[..])].into_iter().chain(other);
+        let files: Vec<_> = files
+            .map(|(name, content)| json!({ "name": name, "content": content }))
+            .collect();
+        let run = async |fresh| {
+            let limits = json!({ "wall_ms": 60_000 });
+            cluster.any().run(&json!({ "language": "java", "files": files, "fresh_interpreter": fresh, "limits": limits })).await
+        };
+        let (kept, new) = (run(false).await, run(true).await);
+        let seen = |job: &Value| {
+            [
+                "/verdict",
+                "/message",
+                "/stdout",
+                "/compile/stdout",
+                "/compile/stderr",
+                "/compile/exit_code",
+            ]
+            .map(|path| job.pointer(path).cloned())
+        };
+        assert_eq!(new["verdict"], verdict, "{new}");
+        assert_eq!(seen(&kept), seen(&new));
+        // It reports only its heap, which is a small part of a process.
+        served += usize::from(
+            kept["compile"]["memory_kb"].as_u64().map(|kb| 2 * kb)
+                < new["compile"]["memory_kb"].as_u64(),
+        );
+    }
+    assert!(served > 0, "no compiler was kept running");
+}
+
+#[test]
+async fn benchmark_compares_with_the_plain_toolchain() {
+    let cluster = SharedCluster::with_containers().await;
+    let mut command = tokio::process::Command::from(quorun_tests::program::command());
+    command.args([
+        "bench",
+        "languages",
+        "--rounds=1",
+        "--only=c,perl",
+        "--url",
+        cluster.any().url(),
+    ]);
+    let output = command.output().await.expect("quorun bench");
+    let table = String::from_utf8_lossy(&output.stdout);
+    let rows: Vec<_> = table
+        .lines()
+        .skip(2)
+        .filter_map(|row| row.split('|').nth(1))
+        .collect();
+    assert_eq!(rows, [" perl ", " c ", " geometric mean "], "{output:?}");
+}
