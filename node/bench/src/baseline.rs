@@ -221,7 +221,7 @@ async fn all_rounds(
 }
 
 /// Returns the Python image that the cluster uses.
-async fn image_of(nodes: &Nodes) -> anyhow::Result<String> {
+pub async fn image_of(nodes: &Nodes) -> anyhow::Result<String> {
     let list: LanguageList = nodes.get("/v1/languages").await?;
     let mut languages = list.languages.into_iter();
     let python = languages.find(|language| language.name == "python");

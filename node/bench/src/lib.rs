@@ -19,6 +19,7 @@ mod failover;
 mod figures;
 mod histogram;
 mod job;
+mod languages;
 mod load_generator;
 mod noop;
 mod progress;
@@ -80,6 +81,7 @@ enum Mode {
     Noop(Box<noop::NoopArgs>),
     Failover(Box<failover::FailoverArgs>),
     Baseline(Box<baseline::BaselineArgs>),
+    Languages(languages::LanguagesArgs),
 }
 
 /// Nodes under load.
@@ -263,6 +265,15 @@ pub fn bench(args: BenchArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode
                 args.out.clone(),
                 Box::pin(failover::failover(*args, &interrupt)).await?,
             ),
+            Some(Mode::Languages(args)) => {
+                let compared = interrupt
+                    .stop
+                    .run_until_cancelled(Box::pin(languages::languages(&args)));
+                return compared
+                    .await
+                    .context("interrupted")?
+                    .map(|()| ExitCode::SUCCESS);
+            }
             Some(Mode::Baseline(args)) => (
                 args.out.clone(),
                 Box::pin(baseline::baseline(*args, &interrupt)).await?,
