@@ -147,16 +147,25 @@ pull_released() { # NAME:TAG LOCAL_NAME
     docker tag "$image" "$2"
 }
 
-prepare_sandbox() { build_image "$SANDBOX_IMAGE" sandbox/image ", with twelve languages: this takes some minutes"; }
+# Copies the context of a sandbox image, and adds this machine's certificates. Some packages come from conda-forge, npm and PyPI,
+# and a proxy on the way may have a certificate that only this machine trusts.
+copy_context() { # FOLDER COPY
+    local certificates=${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}
+    mkdir -p "$2"
+    cp -R "$1/." "$2"
+    [[ ! -r $certificates ]] || cat "$certificates" > "$2/certificates.crt"
+}
 
-# Builds images of more languages, on top of the standard one. Some packages come from npm and PyPI, and a proxy on the way may
-# have a certificate that only this machine trusts.
+prepare_sandbox() {
+    copy_context sandbox/image "$WORK/sandbox-image"
+    build_image "$SANDBOX_IMAGE" "$WORK/sandbox-image" ", with the standard languages: this takes some minutes"
+}
+
+# Builds images of more languages, on top of the standard one.
 prepare_extra() { # NAME...
-    local name certificates=${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}
+    local name
     for name in "$@"; do
-        mkdir -p "$WORK/extra"
-        cp -R "sandbox/extra/$name" "$WORK/extra/"
-        [[ ! -r $certificates ]] || cp "$certificates" "$WORK/extra/$name/certificates.crt"
+        copy_context "sandbox/extra/$name" "$WORK/extra/$name"
         build_image "${SANDBOX_IMAGE/:/-$name:}" "$WORK/extra/$name" ": this takes some minutes" "$SANDBOX_IMAGE"
         # what it needed only while it was built
         docker image prune -f --filter label=quorun.stage=packages > /dev/null

@@ -56,8 +56,8 @@ stop() {
     exit 1
 }
 
-build_cargo() { # ENTRYPOINT
-    [[ -e Cargo.toml ]] || printf '[package]\nname = "solution"\nedition = "2021"\n' > Cargo.toml
+build_cargo() { # ENTRYPOINT EDITION
+    [[ -e Cargo.toml ]] || printf '[package]\nname = "solution"\nedition = "%s"\n' "$2" > Cargo.toml
     if [[ ! -e src/lib.rs && ! -e src/main.rs ]]; then
         mkdir -p src
         [[ -e lib.rs ]] || mv "$1" lib.rs

@@ -1,17 +1,21 @@
 //! Every language runs its example through every node.
 
+mod compiling;
 mod contest;
 mod extra;
 mod programs;
 mod set;
+mod surroundings;
+mod timing;
+mod toolchains;
 
 use std::path::{Path, PathBuf};
 
 use quorun_harness::ignore;
-use quorun_tests::{Client, SharedCluster, node};
+use quorun_tests::{Client, Engine, Executor, Plan, SharedCluster, node};
 use serde_json::{Value, json};
 
-const LANGUAGES: [&str; 12] = [
+const LANGUAGES: [&str; 17] = [
     "python",
     "javascript",
     "typescript",
@@ -24,10 +28,21 @@ const LANGUAGES: [&str; 12] = [
     "go",
     "rust",
     "bash",
+    "c23",
+    "cpp17",
+    "cpp23",
+    "rust2024",
+    "pypy",
 ];
 
 /// Languages available on every machine that can build Quorun.
 const EVERYWHERE: [&str; 4] = ["python", "perl", "c", "bash"];
+
+/// Returns the plan of a cluster that no other test uses.
+async fn with_containers() -> Plan {
+    Engine::find().await;
+    Plan::new(Executor::Docker)
+}
 
 /// Returns the tools that a language needs, according to its entry in the language file.
 fn tools(language: &str) -> Vec<String> {
@@ -133,10 +148,12 @@ macro_rules! each_language {
 }
 
 each_language!(
-    as_a_process: python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash
+    as_a_process: python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
+    c23, cpp17, cpp23, rust2024, pypy
 );
 each_language!(
-    in_a_container: python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash
+    in_a_container: python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
+    c23, cpp17, cpp23, rust2024, pypy
 );
 
 /// Programs of several files. The entrypoint is not the first file, has a name of its own, and

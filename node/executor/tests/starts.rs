@@ -14,8 +14,8 @@ use common::docker::with_options;
 use quorun_executor::{Executor, Task};
 use quorun_ledger::job::{JobResult, SourceFile, Verdict};
 
-/// Node as Debian builds it.
-const PLAIN_NODE: &str = "/usr/local/lib/quorun/plain/node";
+/// Node as conda-forge builds it.
+const PLAIN_NODE: &str = "/opt/node/bin/node";
 
 /// Returns the files in a folder, in the order of their names.
 fn files(folder: &Path) -> Vec<PathBuf> {
@@ -81,7 +81,7 @@ fn visible(result: &JobResult) -> String {
     };
     parts
         .fold(first, |text, part| text + "(node:" + &digits(part))
-        .replace(PLAIN_NODE, "/usr/bin/node")
+        .replace(PLAIN_NODE, "/usr/local/bin/node")
 }
 
 /// Runs the programs of a folder with both interpreters, and compares what users see.
@@ -106,8 +106,10 @@ fn node_runs_programs_as_after_plain_start() {
     with_options(
         |_| {},
         move |executor| async move {
-            let quick = [&["node"], &limits[..]].concat();
-            let plain = [&[PLAIN_NODE], &limits[..]].concat();
+            // With any snapshot, Node names some of its own functions differently in stack traces.
+            let snapshot = "NODE_OPTIONS=--snapshot-blob=/opt/node/job.snapshot";
+            let quick = [&["env", "NODE_OPTIONS=", "node"], &limits[..]].concat();
+            let plain = [&["env", snapshot, PLAIN_NODE], &limits[..]].concat();
             compare(executor, "node", &quick, &plain).await;
         },
     );

@@ -54,7 +54,11 @@ async fn exercises_are_solved_in_every_language() {
     for exercise in exercises.iter().step_by(by_profile(4, 1)) {
         let text = |key| exercise.get(key).and_then(toml::Value::as_str);
         for language in super::LANGUAGES {
-            let program = exercise["source"][language].as_str().expect("a source");
+            let family = match language {
+                "pypy" => "python",
+                name => name.trim_end_matches(|c: char| c.is_ascii_digit()),
+            };
+            let program = exercise["source"][family].as_str().expect("a source");
             let mut job = source(language, program);
             job["stdin"] = text("stdin").unwrap_or_default().into();
             programs.push((job, "accepted", text("stdout").expect("stdout")));
