@@ -53,6 +53,10 @@ pub struct ProblemRequest {
     /// Program that talks to the submission in each test case, in place of a checker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interactor: Option<Box<InteractorRequest>>,
+    /// Program that computes the points from the results of all test cases. It has the fields of an
+    /// interactor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grader: Option<Box<InteractorRequest>>,
     /// Test groups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<GroupRequest>>, max_items = 1000)]

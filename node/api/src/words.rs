@@ -55,7 +55,7 @@ words! {
 words! {
     /// Participant in a job. The `compiler` is the program's compile step, and the `cluster` is Quorun
     /// with its machines and images.
-    Party { Program, Compiler, Checker, Interactor, Cluster }
+    Party { Program, Compiler, Checker, Interactor, Grader, Cluster }
 }
 
 words! {

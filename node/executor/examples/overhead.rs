@@ -462,6 +462,7 @@ fn task(image: &str, program: Sample<'_>) -> Task {
             ..JobSpec::default()
         },
         checker: None,
+        grader: None,
         files: JobFiles::default(),
         network: None,
     }

@@ -195,6 +195,7 @@ impl JobSpec {
             stop_on_failure: _,
             checker,
             groups,
+            grader,
             passes,
             parallel,
             outputs: _,
@@ -245,6 +246,7 @@ impl JobSpec {
             if_used(!network.is_empty(), RULES_FILES),
             if_used(trace.is_some(), RULES_FILES),
             if_used(*buffered, RULES_KEEPING),
+            if_used(grader.is_some(), RULES_KEEPING),
         ])
     }
 }
@@ -532,7 +534,12 @@ impl Gated for Cause {
     fn rules(&self) -> u32 {
         let Self {
             party:
-                Party::Program | Party::Compiler | Party::Checker | Party::Interactor | Party::Cluster,
+                Party::Program
+                | Party::Compiler
+                | Party::Checker
+                | Party::Interactor
+                | Party::Grader
+                | Party::Cluster,
             reason:
                 Reason::CpuTime
                 | Reason::WallTime

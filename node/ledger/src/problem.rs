@@ -125,6 +125,7 @@ impl Manifest {
         spec.tests.clone_from(&judging.tests);
         spec.groups.clone_from(&judging.groups);
         spec.checker.clone_from(&judging.checker);
+        spec.grader.clone_from(&judging.grader);
         spec.passes = judging.passes;
         spec.parallel = judging.parallel;
         spec.stop_on_failure |= judging.stop_on_failure;
@@ -139,7 +140,8 @@ impl Manifest {
         if let Some(driver) = own
             .into_iter()
             .flatten()
-            .find(|file| self.drivers && is_driver(&file.name, &spec.entrypoint))
+            .filter(|file| self.drivers && is_driver(&file.name, &spec.entrypoint))
+            .min_by_key(|file| file.name.matches('/').count())
         {
             spec.entrypoint.clone_from(&driver.name);
         }
@@ -147,12 +149,15 @@ impl Manifest {
 }
 
 /// Returns whether an included file starts a program in place of its entrypoint: it is called `main`, has
-/// the same extension, and is in the same folder.
+/// the same extension, and is in the same folder or below it.
 fn is_driver(name: &str, entrypoint: &str) -> bool {
     let (path, entrypoint) = (Path::new(name), Path::new(entrypoint));
     let stem = path.file_stem().unwrap_or_default();
     (stem.eq_ignore_ascii_case("main") || stem == "__main__")
-        && (path.parent(), path.extension()) == (entrypoint.parent(), entrypoint.extension())
+        && path.extension() == entrypoint.extension()
+        && entrypoint
+            .parent()
+            .is_some_and(|folder| path.starts_with(folder))
 }
 
 /// Limits of a problem.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, bail, ensure};
 
 use crate::files::{Files, PackageFile, VALID_NAMES, is_valid};
-use crate::grader::Grader;
+use crate::grader::{Grader, GradingPlan};
 use crate::grading::{self, Grading, Scoring};
 use crate::group::{Aggregation, Group, Test};
 use crate::settings::ProblemSettings;
@@ -112,11 +112,11 @@ pub struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Returns the groups `sample` and `secret`, as far as they have cases.
+    /// Returns the groups `sample` and `secret`, as far as they have cases, and the plan of a grader.
     ///
     /// # Errors
     /// Returns an error that names the file if a case is incomplete or a setting is wrong.
-    pub fn read(mut self) -> anyhow::Result<Vec<Group>> {
+    pub fn read(mut self) -> anyhow::Result<(Vec<Group>, Option<GradingPlan>)> {
         let mut data = Folder::default();
         let (mut older, mut newer) = (false, false);
         for (path, file) in self.files.folder("data") {
@@ -140,7 +140,7 @@ impl Reader<'_> {
             validator_args: self.settings.validator_args.clone(),
             is_public: false,
             input_args: BTreeMap::new(),
-            grading: self.settings.grading,
+            grading: self.settings.grading.clone(),
         };
         if let Some(file) = &data.settings {
             let keys = self.keys(file)?;
@@ -166,19 +166,30 @@ impl Reader<'_> {
                     .to_owned(),
             );
         }
-        if self.has_graders && self.settings.scoring {
+        let mut plan = None;
+        if self.has_graders {
             let mut grader = Grader {
                 scoring: self.scoring,
                 must_score: self.settings.validator_scores,
                 may_score: self.has_validator
                     && (!self.settings.is_legacy || self.scoring == Scoring::Domjudge),
-                warnings: self.warnings,
+                is_inexact: false,
+                warnings: Vec::new(),
+                settings: self.settings,
             };
-            grader.grade_all(&mut groups, inherited.grading)?;
-        } else if groups[0].name == "sample" {
+            let mut data = Group {
+                groups,
+                grading: inherited.grading,
+                ..Group::new("")
+            };
+            plan = grader.apply(&mut data);
+            self.warnings.append(&mut grader.warnings);
+            groups = data.groups;
+        }
+        if !(self.has_graders && self.settings.scoring) && groups[0].name == "sample" {
             groups[0].scale(0.0);
         }
-        Ok(groups)
+        Ok((groups, plan))
     }
 
     /// Removes the groups without cases, and the conditions that name them.
@@ -236,7 +247,7 @@ impl Reader<'_> {
             let keys = self.keys(file)?;
             self.inherit(keys, &mut inherited, Some(&mut group))?;
         }
-        group.grading = inherited.grading;
+        group.grading = inherited.grading.clone();
         self.fill(&mut group, folder, &inherited)?;
         group.tests.sort_by(|one, other| one.name.cmp(&other.name));
         if self.settings.scoring && !self.has_graders {
@@ -352,9 +363,7 @@ impl Reader<'_> {
         keys.skip(&OTHER_PROGRAMS);
         match group {
             Some(_) if self.has_graders => {
-                inherited
-                    .grading
-                    .take(&mut keys, self.settings.scoring, self.warnings)?;
+                inherited.grading.take(&mut keys, self.warnings)?;
             }
             Some(group) if !group.name.is_empty() => {
                 let mut draft = keys.keys("scoring")?;

@@ -1,15 +1,28 @@
 //! Scores in the older form, in which a grader combines the results of each group.
 //!
-//! A cluster has no graders. It adds points or takes the least, and skips groups by conditions. So:
+//! Most settings become test groups, which add points or take the least, and have conditions:
 //!
 //! - A group has cases or groups. If a folder has both, each case becomes a group.
 //! - `on_reject: break` makes each group require the one before it.
 //! - A mean is a sum of parts that are worth less.
+//!
+//! Where that would give other results than problemtools, the problem gets a grader program, which
+//! follows a [`GradingPlan`].
 
-use anyhow::ensure;
+use serde_json::{Value, json};
 
 use crate::grading::{Flags, Grading, Mode, Passes, Scoring};
 use crate::group::{Aggregation, Group};
+use crate::settings::ProblemSettings;
+
+/// Settings for a grader program.
+#[derive(Clone, Debug)]
+pub struct GradingPlan {
+    /// Settings of `data`, with its cases and groups as `parts`.
+    pub tree: Value,
+    /// Name of the first group that needs the package's own grader.
+    pub custom: Option<String>,
+}
 
 /// Translates the settings of groups into points and conditions.
 pub struct Grader<'a> {
@@ -18,12 +31,68 @@ pub struct Grader<'a> {
     pub must_score: bool,
     /// The validator is allowed to give scores.
     pub may_score: bool,
-    pub warnings: &'a mut Vec<String>,
+    /// The translation gives other results than the package's judge.
+    pub is_inexact: bool,
+    pub warnings: Vec<String>,
+    pub settings: &'a ProblemSettings,
 }
 
 impl Grader<'_> {
+    /// Applies the settings of `data` and its groups. Returns a plan if they need a grader program.
+    pub fn apply(&mut self, data: &mut Group) -> Option<GradingPlan> {
+        let mut translated = data.groups.clone();
+        if self.settings.scoring {
+            self.grade_all(&mut translated, &data.grading);
+        }
+        let needing = data.find(&|own| own.needs_program(self.settings.scoring));
+        if !self.is_inexact && !self.settings.minimizes && needing.is_none() {
+            data.groups = translated;
+            return None;
+        }
+        self.warnings.clear();
+        if let Some(name) = data.find(&Grading::is_negative) {
+            self.warnings.push(format!(
+                "data/{name}: negative scores count, but points below 0 are shown as 0"
+            ));
+        }
+        Some(GradingPlan {
+            tree: self.plan(data),
+            custom: data.find(&|own| own.is_custom),
+        })
+    }
+
+    /// Returns the settings of a group for the program, and leaves all points to it.
+    fn plan(&self, group: &mut Group) -> Value {
+        let mut own = group.grading.clone();
+        if self.scoring == Scoring::Domjudge && !own.is_custom {
+            if group.name.is_empty() {
+                own.args.push("ignore_sample".to_owned());
+            } else if group.groups.is_empty() && own.accept_score.is_some() && !self.must_score {
+                own.args.push("min".to_owned());
+            }
+            own.accept_score.get_or_insert(0.0);
+        }
+        (group.aggregation, group.max_score) = (Aggregation::Sum, None);
+        group.stops = !own.continues && group.groups.is_empty();
+        let cases = group.tests.iter().map(|test| json!({ "name": test.name }));
+        let mut parts: Vec<Value> = cases
+            .chain(group.groups.iter_mut().map(|inner| self.plan(inner)))
+            .collect();
+        parts.sort_by(|one, other| one["name"].as_str().cmp(&other["name"].as_str()));
+        json!({
+            "name": group.name,
+            "custom": own.is_custom,
+            "flags": own.args,
+            "continues": own.continues,
+            "accept_score": own.accept_score.unwrap_or(1.0),
+            "reject_score": own.reject_score,
+            "range": [own.min_score, own.max_score],
+            "parts": parts,
+        })
+    }
+
     /// Grades the groups `sample` and `secret` by the settings of `data`.
-    pub fn grade_all(&mut self, groups: &mut [Group], top: Grading) -> anyhow::Result<()> {
+    fn grade_all(&mut self, groups: &mut [Group], top: &Grading) {
         for group in &mut *groups {
             if group.name == "sample"
                 && (top.flags.ignores_sample || self.scoring == Scoring::Domjudge)
@@ -32,16 +101,11 @@ impl Grader<'_> {
                 (group.stops, group.passes) =
                     (!group.grading.continues, group.grading.flags.passes);
             } else {
-                self.grade(group)?;
+                self.grade(group);
             }
         }
         if let [sample, secret] = groups {
-            if top.flags.mode != Mode::Sum && !top.flags.ignores_sample {
-                self.warnings.push(
-                    "data: the points of sample and secret are added, whatever grader_flags says"
-                        .to_owned(),
-                );
-            }
+            self.is_inexact |= top.flags.mode != Mode::Sum && !top.flags.ignores_sample;
             if top.max_score.is_some()
                 && secret.most() >= top.max_score
                 && sample.most() != Some(0.0)
@@ -64,10 +128,9 @@ impl Grader<'_> {
         if !top.continues {
             self.chain(groups);
         }
-        Ok(())
     }
 
-    fn grade(&mut self, group: &mut Group) -> anyhow::Result<()> {
+    fn grade(&mut self, group: &mut Group) {
         let Grading {
             flags,
             max_score,
@@ -83,30 +146,20 @@ impl Grader<'_> {
         if group.groups.is_empty() {
             self.grade_cases(group);
         } else {
-            self.grade_groups(group)?;
+            self.grade_groups(group);
         }
-        let (name, parts) = (&group.name, group.tests.len() + group.groups.len());
+        let parts = group.tests.len() + group.groups.len();
         if parts == 1 || group.aggregation != Aggregation::Sum || group.most() == Some(0.0) {
-            return Ok(());
+            return;
         }
-        ensure!(
-            flags.mode != Mode::Max,
-            "data/{name}: grader_flags max is not supported"
-        );
+        self.is_inexact |= flags.mode == Mode::Max;
         if flags.mode == Mode::Mean {
-            ensure!(
-                !self.must_score && group.all_tests().iter().all(|test| test.points.is_some()),
-                "data/{name}: grader_flags avg is not supported if the validator gives the scores"
-            );
-            if !continues {
-                self.warnings.push(format!(
-                    "data/{name}: what on_reject: break skips counts as 0 in the mean"
-                ));
-            }
+            self.is_inexact |= self.must_score
+                || !continues
+                || group.all_tests().iter().any(|test| test.points.is_none());
             group.scale(1.0 / parts as f64);
             group.max_score = max_score;
         }
-        Ok(())
     }
 
     fn grade_cases(&mut self, group: &mut Group) {
@@ -140,21 +193,18 @@ impl Grader<'_> {
         }
     }
 
-    fn grade_groups(&mut self, group: &mut Group) -> anyhow::Result<()> {
+    fn grade_groups(&mut self, group: &mut Group) {
         for test in std::mem::take(&mut group.tests) {
             let mut own = Group::new(&format!("{}.in", test.name));
             own.grading = Grading {
                 flags: Flags::default(),
-                ..group.grading
+                ..group.grading.clone()
             };
             own.tests.push(test);
             group.groups.push(own);
         }
         group.groups.sort_by(|one, other| one.name.cmp(&other.name));
-        group
-            .groups
-            .iter_mut()
-            .try_for_each(|inner| self.grade(inner))?;
+        group.groups.iter_mut().for_each(|inner| self.grade(inner));
         if group
             .groups
             .iter()
@@ -165,7 +215,6 @@ impl Grader<'_> {
         if !group.grading.continues {
             self.chain(&mut group.groups);
         }
-        Ok(())
     }
 
     /// Makes each group require the last one before it that can be rejected.
@@ -175,9 +224,7 @@ impl Grader<'_> {
             let name = &groups[next - 1].name;
             match groups[next - 1].passes {
                 Passes::Fully => required = Some(name.clone()),
-                Passes::Partly => self.warnings.push(format!(
-                    "on_reject: break does not apply after data/{name}, which can be accepted with failed cases"
-                )),
+                Passes::Partly => self.is_inexact = true,
                 Passes::Always => {}
             }
             groups[next].require_pass.extend(required.clone());

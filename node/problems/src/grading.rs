@@ -1,17 +1,20 @@
 //! Settings of a group in the older form of scores. [`grader`](crate::grader) applies them.
 
-use anyhow::{bail, ensure};
+use anyhow::bail;
 
 use crate::yaml::Keys;
 
 /// Keys by which the settings of a group show the older form.
-pub const KEYS: [&str; 5] = [
+pub const KEYS: [&str; 6] = [
     "accept_score",
     "grader_flags",
     "grading",
     "on_reject",
     "range",
+    "reject_score",
 ];
+
+const LEAST_SCORE: f64 = -1e9;
 
 /// Judge whose reading of `testdata.yaml` applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,8 +26,14 @@ pub enum Scoring {
 }
 
 /// Settings of a group.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Grading {
+    /// The package's own grader applies.
+    pub is_custom: bool,
+    /// Arguments of the grader.
+    pub args: Vec<String>,
+    pub reject_score: f64,
+    pub min_score: Option<f64>,
     pub flags: Flags,
     pub accept_score: Option<f64>,
     pub max_score: Option<f64>,
@@ -58,13 +67,25 @@ pub enum Passes {
 }
 
 impl Grading {
+    /// Returns whether these settings alone rule out the points and conditions of test groups.
+    pub fn needs_program(&self, scoring: bool) -> bool {
+        self.is_custom
+            || if scoring {
+                self.reject_score != 0.0 || self.is_negative()
+            } else {
+                self.flags.ignores_sample || self.flags.passes != Passes::Fully
+            }
+    }
+
+    pub fn is_negative(&self) -> bool {
+        [Some(self.reject_score), self.accept_score, self.max_score]
+            .iter()
+            .flatten()
+            .any(|score| *score < 0.0)
+    }
+
     /// Takes the settings that replace inherited ones.
-    pub fn take(
-        &mut self,
-        keys: &mut Keys,
-        scoring: bool,
-        warnings: &mut Vec<String>,
-    ) -> anyhow::Result<()> {
+    pub fn take(&mut self, keys: &mut Keys, warnings: &mut Vec<String>) -> anyhow::Result<()> {
         if let Some(reaction) = keys.text("on_reject")? {
             self.continues = match reaction.as_str() {
                 "break" | "first_error" => false,
@@ -74,16 +95,18 @@ impl Grading {
                 ))),
             };
         }
-        let grading = keys.text("grading")?;
-        ensure!(
-            grading.is_none_or(|grading| grading == "default"),
-            keys.error("grading custom is not supported: the package has a grader of its own")
-        );
+        if let Some(grading) = keys.text("grading")? {
+            self.is_custom = match grading.as_str() {
+                "default" => false,
+                "custom" => true,
+                _ => bail!(keys.error(format!("grading must be default or custom, not {grading}"))),
+            };
+        }
         if let Some(words) = keys.words("grader_flags")? {
             let mut flags = Flags::default();
             let mut warn =
                 |text: &str| warnings.push(keys.error(format!("grader_flags: {text}")).to_string());
-            for flag in words {
+            for flag in &words {
                 match flag.as_str() {
                     "sum" => flags.mode = Mode::Sum,
                     "avg" => flags.mode = Mode::Mean,
@@ -93,22 +116,20 @@ impl Grading {
                     "always_accept" => flags.passes = Passes::Always,
                     "accept_if_any_accepted" => flags.passes = flags.passes.max(Passes::Partly),
                     "worst_error" | "no_errors" | "first_error" => {}
+                    _ if self.is_custom => {}
                     _ => warn(&format!("{flag} is unknown")),
                 }
             }
-            if !scoring && (flags.ignores_sample || flags.passes != Passes::Fully) {
-                warn("without scores, a submission must pass every case");
-            }
-            self.flags = flags;
+            (self.flags, self.args) = (flags, words);
         }
-        self.accept_score = keys.number("accept_score", 0.0)?.or(self.accept_score);
-        let rejected = keys.number("reject_score", 0.0)?.unwrap_or(0.0);
-        ensure!(rejected == 0.0, keys.error("reject_score must be 0"));
-        if let Some((_, most)) = keys.range("range")? {
-            ensure!(
-                most >= 0.0,
-                keys.error("range: negative scores are not supported")
-            );
+        self.accept_score = keys
+            .number("accept_score", LEAST_SCORE)?
+            .or(self.accept_score);
+        self.reject_score = keys
+            .number("reject_score", LEAST_SCORE)?
+            .unwrap_or(self.reject_score);
+        if let Some((least, most)) = keys.range("range")? {
+            self.min_score = Some(least).filter(|least| least.is_finite());
             self.max_score = Some(most).filter(|most| most.is_finite());
         }
         Ok(())

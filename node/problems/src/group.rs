@@ -108,6 +108,14 @@ impl Group {
         }
     }
 
+    /// Returns the name of the first group, from this one down, whose settings meet a condition.
+    pub(crate) fn find(&self, meets: &dyn Fn(&Grading) -> bool) -> Option<String> {
+        if meets(&self.grading) {
+            return Some(self.name.clone());
+        }
+        self.groups.iter().find_map(|inner| inner.find(meets))
+    }
+
     /// Multiplies all points in the group. The factor 0 also ends unbounded ones.
     pub(crate) fn scale(&mut self, factor: f64) {
         let own = self.tests.iter_mut().map(|test| &mut test.points);

@@ -37,8 +37,9 @@ const MARKS: [&[&str]; 5] = [
     &["config.yaml"],
 ];
 /// Folders and files of a package of Kattis that the reader uses, without the validators.
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 10] = [
     "data",
+    "graders",
     "include",
     "problem.yaml",
     "problem.yml",

@@ -39,6 +39,7 @@ use std::path::{Path, PathBuf};
 use anyhow::ensure;
 
 pub use files::{Files, PackageFile};
+pub use grader::GradingPlan;
 pub use grading::Scoring;
 pub use group::{Aggregation, Group, Test};
 pub use layout::Layout;
@@ -72,6 +73,10 @@ pub struct Package {
     pub validators: Vec<PackageProgram>,
     /// Interactor of Polygon. The validator checks what it writes.
     pub interactor: Option<PackageProgram>,
+    /// Settings of the groups, if only a grader program can apply them.
+    pub plan: Option<GradingPlan>,
+    /// The package's own grader, if a group uses it.
+    pub grader: Option<PackageProgram>,
     /// Programs that must accept each input.
     pub input_validators: Vec<PackageProgram>,
     /// Files and folders that have no part in judging, such as the statement.
@@ -120,11 +125,12 @@ impl Package {
                 warnings: &mut own.warnings,
                 unused: &mut own.unused,
             };
-            own.groups = reader.read()?;
+            (own.groups, own.plan) = reader.read()?;
         } else {
             own.groups = plain::groups(&own.files, &own.settings, &mut own.warnings)?;
             own.unused = own.beside_cases();
         }
+        own.read_grader()?;
         own.bound_partial_solutions();
         Ok(own)
     }
@@ -143,6 +149,8 @@ impl Package {
             groups: Vec::new(),
             validators: Vec::new(),
             interactor: None,
+            plan: None,
+            grader: None,
             input_validators: Vec::new(),
             included: BTreeMap::new(),
             solutions: Vec::new(),
@@ -171,6 +179,24 @@ impl Package {
         }
         self.solutions = solutions::solutions(files, settings, warnings)?;
         self.included = programs::included(files, warnings);
+        Ok(())
+    }
+
+    fn read_grader(&mut self) -> anyhow::Result<()> {
+        let mut found = programs::programs(&self.files, "graders", &mut self.warnings)?;
+        if let Some(name) = self.plan.as_ref().and_then(|plan| plan.custom.as_ref()) {
+            let count = found.len();
+            ensure!(
+                count == 1,
+                "data/{name} has grading: custom, so graders must have one program, not {count}"
+            );
+            self.grader = found.pop();
+        }
+        self.warnings.extend(
+            found
+                .iter()
+                .map(|own| format!("{} is not used: no group has grading: custom", own.path)),
+        );
         Ok(())
     }
 
@@ -215,13 +241,24 @@ impl Package {
 
     /// Expects less than all points of the solutions that are partially accepted.
     fn bound_partial_solutions(&mut self) {
-        let most: Option<f64> = self.groups.iter().map(Group::most).sum();
+        let partial = match self.plan.as_ref().map(|plan| &plan.tree["range"]) {
+            Some(range) if self.settings.minimizes => range[0]
+                .as_f64()
+                .map(|least| (least + 0.001, f64::INFINITY)),
+            Some(range) => range[1].as_f64().map(|most| (0.0, most - 0.001)),
+            None => self
+                .groups
+                .iter()
+                .map(Group::most)
+                .sum::<Option<f64>>()
+                .map(|most| (0.0, most - 0.001)),
+        };
         for Solution { program, rules } in &mut self.solutions {
             if program.path.starts_with("submissions/partially_accepted/")
                 && let Some(rule) = rules.first_mut()
             {
                 if self.settings.scoring {
-                    rule.score = rule.score.or(most.map(|most| (0.0, most - 0.001)));
+                    rule.score = rule.score.or(partial);
                 } else if rule.permitted == rule::ALL {
                     rule.required
                         .retain(|outcome| *outcome != Outcome::Accepted);
@@ -231,7 +268,9 @@ impl Package {
     }
 
     /// Gives the programs in the language `code` another one, which submissions may then use too.
-    pub fn replace_language(&mut self, code: &str, language: &str) {
+    /// Returns whether there are such programs.
+    pub fn replace_language(&mut self, code: &str, language: &str) -> bool {
+        self.add_dialect(code, language);
         let solutions = self
             .solutions
             .iter_mut()
@@ -239,19 +278,23 @@ impl Package {
         let programs = solutions
             .chain(&mut self.validators)
             .chain(&mut self.interactor)
+            .chain(&mut self.grader)
             .chain(&mut self.input_validators);
         let mut own = programs
             .filter(|program| program.language.as_deref() == Some(code))
             .peekable();
-        if own.peek().is_none() {
-            self.warnings
-                .push(format!("no program of the package is in {code}"));
-        }
+        let found = own.peek().is_some();
         own.for_each(|program| program.language = Some(language.to_owned()));
+        found
+    }
+
+    /// Applies the permission and the included files of the language `code` to another one too.
+    pub fn add_dialect(&mut self, code: &str, language: &str) {
         if let Some(files) = self.included.get(code).cloned() {
             self.included.entry(language.to_owned()).or_insert(files);
         }
-        if self.settings.languages.iter().any(|own| own == code) {
+        let permits = |name| self.settings.languages.iter().any(|own| own == name);
+        if permits(code) && !permits(language) {
             self.settings.languages.push(language.to_owned());
         }
     }

@@ -22,10 +22,12 @@ pub struct PackageProgram {
 }
 
 /// Languages of the format that can be told by the extension.
-const LANGUAGES: [(&str, &str); 57] = [
+const LANGUAGES: [(&str, &str); 62] = [
     ("a68", "algol68"),
     ("adb", "ada"),
     ("apl", "apl"),
+    ("awk", "awk"),
+    ("bash", "bash"),
     ("c", "c"),
     ("c++", "cpp"),
     ("cc", "cpp"),
@@ -41,6 +43,7 @@ const LANGUAGES: [(&str, &str); 57] = [
     ("erl", "erlang"),
     ("ex", "elixir"),
     ("f90", "fortran"),
+    ("f95", "fortran"),
     ("forth", "forth"),
     ("frt", "forth"),
     ("fs", "fsharp"),
@@ -59,9 +62,11 @@ const LANGUAGES: [(&str, &str); 57] = [
     ("mod", "modula2"),
     ("nim", "nim"),
     ("odin", "odin"),
+    ("p", "pascal"),
     ("pas", "pascal"),
     ("php", "php"),
     ("pl", "prolog"),
+    ("plg", "prolog"),
     ("pm", "perl"),
     ("py", "python3"),
     ("py2", "python2"),
@@ -167,7 +172,9 @@ impl PackageProgram {
         let named = match language {
             "bash" | "python3" | "prolog" => {
                 let text = files.lossy_text(&own[&entrypoint].path)?;
-                interpreter(text.lines().next().unwrap_or_default())
+                // `.pl` is Prolog for Kattis and Perl for DOMjudge. A program in Prolog has a rule.
+                let is_perl = entrypoint.ends_with(".pl") && !text.contains(":-");
+                interpreter(text.lines().next().unwrap_or_default()).or(is_perl.then_some("perl"))
             }
             _ => None,
         };
@@ -309,12 +316,6 @@ pub fn included(
     let mut included: BTreeMap<String, BTreeMap<String, PackageFile>> = BTreeMap::new();
     for (path, file) in files.folder("include") {
         if let Some((language, name)) = path.split_once('/') {
-            if name.to_lowercase().contains("/main.") {
-                warnings.push(format!(
-                    "{} is not started as a driver: it is not in include/{language} itself",
-                    file.path
-                ));
-            }
             let own = included.entry(language.to_lowercase()).or_default();
             own.insert(name.to_owned(), file);
         } else {

@@ -20,6 +20,8 @@ pub struct ProblemSettings {
     pub uuid: Option<String>,
     /// Submissions get a score.
     pub scoring: bool,
+    /// Lower scores are better.
+    pub minimizes: bool,
     /// The validator gives the score of every accepted case.
     pub(crate) validator_scores: bool,
     /// Settings of all groups, which the oldest packages have in this file.
@@ -88,6 +90,7 @@ impl ProblemSettings {
             title: None,
             uuid: None,
             scoring: false,
+            minimizes: false,
             validator_scores: false,
             grading: Grading::default(),
             interactive: false,
@@ -139,14 +142,14 @@ impl ProblemSettings {
         } else {
             "scoring"
         })?;
-        let objective = grading.text("objective")?;
-        ensure!(
-            objective.is_none_or(|objective| objective == "max"),
-            grading.error("objective min is not supported: higher scores are better")
-        );
-        settings
-            .grading
-            .take(&mut grading, settings.scoring, warnings)?;
+        settings.minimizes = match grading.text("objective")?.as_deref() {
+            None | Some("max") => false,
+            Some("min") => settings.scoring,
+            Some(other) => {
+                bail!(grading.error(format!("objective must be min or max, not {other}")))
+            }
+        };
+        settings.grading.take(&mut grading, warnings)?;
         grading.skip(&DESCRIPTION);
         grading.finish(warnings);
         settings.limits = Limits::take(&mut limits, warnings)?;

@@ -280,7 +280,15 @@ pub fn solutions(
                 .any(|own| own.pattern == folder && !own.rules.is_empty());
             let source = &program.files[&program.entrypoint].path;
             let text = files.lossy_text(source)?;
-            let base = match annotated(&text) {
+            // DOMjudge looks into all files of a solution.
+            let in_others = || {
+                program
+                    .files
+                    .values()
+                    .filter(|file| file.path != *source)
+                    .find_map(|file| annotated(&files.lossy_text(&file.path).ok()?))
+            };
+            let base = match annotated(&text).or_else(in_others) {
                 None if replaced => None,
                 None => folder_rule(folder, is_legacy),
                 stated => stated,

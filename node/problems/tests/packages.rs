@@ -476,7 +476,7 @@ fn errors_name_the_file() {
         ),
         (
             new().with("data/secret/testdata.yaml", "grading: custom"),
-            "data/secret/testdata.yaml, line 1: grading custom is not supported: the package has a grader of its own",
+            "data/secret has grading: custom, so graders must have one program, not 0",
         ),
         (
             new()
@@ -701,16 +701,40 @@ fn ranges_bound_the_scores_of_a_validator() {
         scores(&draft.read().groups),
         "sample 0; secret 100; secret/a 40; secret/b 60; "
     );
+    assert!(draft.read().plan.is_none());
     for flag in ["avg", "max"] {
-        let error = draft
+        let package = draft
             .clone()
             .group("secret/b", &format!("grader_flags: {flag}"))
-            .error();
-        assert!(
-            error.starts_with(&format!("data/secret/b: grader_flags {flag} is not")),
-            "{error}"
+            .read();
+        assert_eq!(
+            package.plan.unwrap().tree["parts"][1]["parts"][1]["flags"][0],
+            flag
         );
     }
+}
+
+#[test]
+fn solutions_are_read_as_in_domjudge() {
+    let draft = scoring("")
+        .group("secret", "")
+        .with("submissions/accepted/a.bash", "")
+        .with("submissions/accepted/b.pl", "print 1;")
+        .with("submissions/accepted/c.pl", "main :- nl.")
+        .with("submissions/other/d/main.c", "")
+        .with(
+            "submissions/other/d/more.c",
+            "// @EXPECTED_RESULTS@: TIMELIMIT",
+        );
+    assert_eq!(
+        solutions(&draft.read()),
+        [
+            "accepted/a.bash bash a.bash: AC",
+            "accepted/b.pl perl b.pl: AC",
+            "accepted/c.pl prolog c.pl: AC",
+            "other/d c main.c: TLE"
+        ]
+    );
 }
 
 #[test]

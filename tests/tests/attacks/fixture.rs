@@ -50,6 +50,8 @@ pub(crate) struct Toolchain {
 }
 
 const PYTHON: Toolchain = interpreter("main.py", &["python3", "{source}"]);
+const RUBY: Toolchain = interpreter("main.rb", &["ruby", "{source}"]);
+const PHP: Toolchain = interpreter("main.php", &["php", "{source}"]);
 const PERL: Toolchain = interpreter("main.pl", &["perl", "{source}"]);
 const BASH: Toolchain = interpreter("main.sh", &["bash", "{source}"]);
 const DASH: Toolchain = interpreter("main.dash", &["dash", "{source}"]);
@@ -76,11 +78,19 @@ const SCRIPTS: Toolchain = Toolchain {
 impl Toolchain {
     /// Returns the environment that makes an interpreter wait, as a zygote or as a template.
     fn zygote(self) -> BTreeMap<String, String> {
-        let hook = ("PYTHONPATH", "/usr/local/lib/quorun/zygote/python");
-        let hook = (self.source == PYTHON.source).then_some(hook);
-        hook.map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .into_iter()
-            .collect()
+        let hook = |name: &str| format!("/usr/local/lib/quorun/zygote/{name}");
+        match self.run[0] {
+            "python3" => BTreeMap::from([("PYTHONPATH".into(), hook("python"))]),
+            "php" => BTreeMap::from([("LD_PRELOAD".into(), hook("php.so"))]),
+            "ruby" => BTreeMap::from([
+                ("LD_PRELOAD".into(), hook("ruby.so")),
+                (
+                    "QUORUN_STACK_KB".into(),
+                    Limits::default().stack_kb.to_string(),
+                ),
+            ]),
+            _ => BTreeMap::new(),
+        }
     }
 }
 
@@ -138,6 +148,16 @@ impl Job {
 
     pub(crate) fn python(source: impl Into<Bytes>) -> Self {
         Self::new(PYTHON, source)
+    }
+
+    #[allow(dead_code, reason = "only the attacks on templates use it")]
+    pub(crate) fn ruby(source: impl Into<Bytes>) -> Self {
+        Self::new(RUBY, source)
+    }
+
+    #[allow(dead_code, reason = "only the attacks on templates use it")]
+    pub(crate) fn php(code: &str) -> Self {
+        Self::new(PHP, format!("<?php {code}"))
     }
 
     pub(crate) fn perl(source: impl Into<Bytes>) -> Self {
@@ -257,10 +277,10 @@ impl Job {
             run: words(self.toolchain.run),
             env: BTreeMap::new(),
             zygote: self.toolchain.zygote(),
-            preload: if self.toolchain.source == PYTHON.source {
-                ["json", "random", "numpy"].map(str::to_owned).to_vec()
-            } else {
-                Vec::new()
+            preload: match self.toolchain.run[0] {
+                "python3" => ["json", "random", "numpy"].map(str::to_owned).to_vec(),
+                "ruby" | "php" => vec!["nothing".to_owned()],
+                _ => Vec::new(),
             },
             extensions: Vec::new(),
             limits,
@@ -297,6 +317,7 @@ impl Job {
             language,
             spec,
             checker: None,
+            grader: None,
             files: JobFiles::default(),
             network: None,
         }

@@ -33,6 +33,39 @@ fn submission(problem: &str, source: &str) -> Value {
 }
 
 #[test]
+async fn students_never_see_the_grader() {
+    let (_cluster, [teacher, student, _]) = class().await;
+    for (source, reason) in [
+        ("SECRET", "exit_code"),
+        (r#"echo '{"SECRET": 1}'"#, "invalid_result"),
+    ] {
+        let grader = json!({ "language": "bash", "source": source });
+        put(
+            &teacher,
+            "p",
+            &json!({ "shared_with": ["*"], "tests": [{}], "grader": grader }),
+        )
+        .await;
+        let mut request = submission("p", "true");
+        let job = student.run(&request).await;
+        assert_eq!(job["cause"], json!({ "party": "grader", "reason": reason }));
+        let again = format!(
+            "/v1/jobs/{}?include=submission",
+            job["id"].as_str().unwrap()
+        );
+        for path in [
+            again.as_str(),
+            "/v1/problems/p?owner=teacher&include=content",
+        ] {
+            let seen = student.get(path).await.expect(200).to_string();
+            assert!(!seen.contains("SECRET"), "{seen}");
+        }
+        request["problem"] = "p".into();
+        assert!(teacher.run(&request).await.to_string().contains("SECRET"));
+    }
+}
+
+#[test]
 async fn students_never_see_what_is_hidden() {
     let (_cluster, [teacher, student, other]) = class().await;
     let store = async |text: &'static str| {

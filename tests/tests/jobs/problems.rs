@@ -76,6 +76,14 @@ impl Workbench {
         std::fs::write(path, content).expect("a file");
     }
 
+    /// Pushes the package, and returns the job of a submission in Bash.
+    async fn judge(&self, source: &str) -> Value {
+        self.cluster.last_rules().await;
+        self.expect("push --time-limit 1", 0, &[]).await;
+        let job = json!({ "problem": "p", "language": "bash", "source": source });
+        self.cluster.any().run(&job).await
+    }
+
     /// Runs a command that must exit with `code`, and print each of the `texts`.
     async fn expect(&self, command: &str, code: i32, texts: &[&str]) {
         let mut args = vec!["problem"];
@@ -157,7 +165,7 @@ async fn verify_reports_inputs_margins_and_unjudged_solutions() {
         bench.write(&format!("submissions/{folder}/own.py"), source);
     }
     bench.write("submissions/accepted/latin.sh", b"cat # \xe9\xe8");
-    bench.write("submissions/accepted/other.jl", "1");
+    bench.write("submissions/accepted/other.dart", "1");
     bench.write("submissions/rejected/late.sh", "echo 0");
     bench.write(
         "submissions/submissions.yaml",
@@ -175,7 +183,7 @@ async fn verify_reports_inputs_margins_and_unjudged_solutions() {
     bench.expect("verify", 1, &texts).await;
     bench.expect("verify --only most", 1, &[]).await;
     bench
-        .expect("verify --only .jl", 1, &["no language julia"])
+        .expect("verify --only .dart", 1, &["no language dart"])
         .await;
     bench.expect("verify --only accepted/own", 0, &[]).await;
     bench
@@ -183,6 +191,92 @@ async fn verify_reports_inputs_margins_and_unjudged_solutions() {
         .await;
     let listed = bench.cluster.any().get("/v1/problems").await.expect(200);
     assert_eq!(listed["problems"].as_array().map(Vec::len), Some(1));
+}
+
+#[test]
+async fn legacy_settings_score_as_in_problemtools() {
+    let bench = Workbench::start().await;
+    bench.write("problem.yaml", "type: scoring");
+    for (settings, points) in [
+        ("grader_flags: max", 10.0),
+        ("grader_flags: avg", 5.0),
+        ("reject_score: 3", 13.0),
+        ("reject_score: -4", 6.0),
+        ("reject_score: -40", 0.0),
+    ] {
+        bench.write(
+            "data/secret/testdata.yaml",
+            format!("accept_score: 10\n{settings}"),
+        );
+        assert_eq!(bench.judge("echo 1").await["points"], points, "{settings}");
+    }
+    bench.write(
+        "problem.yaml",
+        "{type: scoring, validation: custom score, grading: {objective: min}}",
+    );
+    bench.write(
+        "output_validators/v.sh",
+        "grep . > $3/score.txt && exit 42; exit 43",
+    );
+    let (low, high) = (bench.judge("echo 3").await, bench.judge("echo 50").await);
+    assert_eq!([&low["points"], &high["points"]], [6.0, 100.0]);
+    assert!(low["score"].as_f64() > high["score"].as_f64());
+    assert_eq!(bench.judge("true").await["score"], 0.0);
+}
+
+#[test]
+async fn custom_grader_decides_points_and_verdict() {
+    let bench = Workbench::start().await;
+    bench.write("problem.yaml", "type: scoring");
+    bench.write(
+        "data/secret/testdata.yaml",
+        "{grading: custom, grader_flags: times 7, range: 0 14}",
+    );
+    bench.write("graders/g.sh", "echo AC $(($(grep -c AC) * $2))");
+    let job = bench.judge("echo 1").await;
+    assert_eq!(
+        [&job["points"], &job["groups"][0]["points"], &job["score"]],
+        [7.0, 7.0, 0.5],
+        "{job}"
+    );
+    bench.write("problem.yaml", "type: pass-fail");
+    assert_eq!(bench.judge("echo 1").await["verdict"], "accepted");
+    bench.write("graders/g.sh", "echo WA 0");
+    assert_eq!(bench.judge("cat").await["verdict"], "wrong_answer");
+    for broken in ["echo AC 1; exit 1", "echo AC", "echo JE 0"] {
+        bench.write("graders/g.sh", broken);
+        let job = bench.judge("cat").await;
+        assert_eq!(
+            [&job["verdict"], &job["cause"]["party"]],
+            ["internal_error", "grader"]
+        );
+        assert_eq!(job["score"], 0.0);
+    }
+}
+
+#[test]
+async fn packages_use_pypy_and_cpp23() {
+    let bench = Workbench::start().await;
+    bench.write("problem.yaml", "languages: python3 cpp");
+    bench.write(
+        "include/python3/below/main.py",
+        "import __pypy__\nprint(input())",
+    );
+    bench.write("submissions/accepted/a.py", "pass");
+    bench.write(
+        "include/cpp/main.cpp",
+        "#include <cstdio>\nint main() { putchar(getchar()); }",
+    );
+    bench.write(
+        "submissions/accepted/a.cpp",
+        "static_assert(__cplusplus > 202002);",
+    );
+    bench.cluster.last_rules().await;
+    bench.expect("push --time-limit 2", 0, &[]).await;
+    bench.expect("verify", 0, &["2 of 2 solutions"]).await;
+    bench
+        .expect("verify --only .py --language python3=python", 1, &["RTE"])
+        .await;
 }
 
 async fn put(client: &Client, name: &str, problem: &Value) -> Answer {

@@ -75,7 +75,7 @@ impl<'a> Judge<'a> {
         let difference = result
             .as_ref()
             .ok()
-            .and_then(|job| difference(solution, job));
+            .and_then(|job| difference(self.package, solution, job));
         Ok(Judged {
             solution,
             result,
@@ -154,13 +154,13 @@ pub fn failure(job: &Job) -> Option<String> {
 }
 
 /// Returns how the verdicts of a solution differ from what its package says.
-fn difference(solution: &Solution, job: &Job) -> Option<String> {
+fn difference(package: &Package, solution: &Solution, job: &Job) -> Option<String> {
     if let Some(failure) = failure(job) {
         let is_expected = job.verdict == Some(Verdict::CompileError)
             && solution.rules.iter().any(Rule::permits_compile_error);
         return (!is_expected).then_some(failure);
     }
-    let outcomes: Vec<TestOutcome<'_>> = job
+    let mut outcomes: Vec<TestOutcome<'_>> = job
         .tests
         .iter()
         .flatten()
@@ -179,6 +179,27 @@ fn difference(solution: &Solution, job: &Job) -> Option<String> {
             })
         })
         .collect();
+    if package.plan.is_some() {
+        // The verdict of a grader goes before those of the cases.
+        if job.verdict == Some(Verdict::Accepted) {
+            outcomes.retain(|test| test.outcome == Outcome::Accepted);
+        }
+        if outcomes
+            .iter()
+            .all(|test| test.outcome == Outcome::Accepted)
+        {
+            let outcome = if job.verdict == Some(Verdict::Accepted) {
+                Outcome::Accepted
+            } else {
+                Outcome::WrongAnswer
+            };
+            outcomes.push(TestOutcome {
+                name: "the grader",
+                outcome,
+                message: "",
+            });
+        }
+    }
     let groups = job
         .groups
         .iter()

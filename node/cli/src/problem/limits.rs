@@ -80,9 +80,14 @@ impl LimitOptions {
         if let Some(code_kb) = self.code.or(own.code_kb) {
             problem["source_kb"] = code_kb.into();
         }
+        if let Some(grader) = problem.get_mut("grader") {
+            grader["limits"] = self.of_validator(package)?;
+        }
         if let Some(validator) = validator(problem) {
             validator["limits"] = self.of_validator(package)?;
-        } else if self.validator_time.is_some() || self.validator_memory.is_some() {
+        } else if package.plan.is_none()
+            && (self.validator_time.is_some() || self.validator_memory.is_some())
+        {
             eprintln!("warning: the validator's limits are not used: the package has none");
         }
         Ok(())

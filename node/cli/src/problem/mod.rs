@@ -25,13 +25,21 @@ use quorun_api::problems::{Problem, ProblemList};
 use quorun_client::error::usage;
 use quorun_client::target::Target;
 use quorun_client::{Client, read};
-use quorun_problems::{Package, ReadOptions, Scoring};
+use quorun_problems::{Layout, Package, ReadOptions, Scoring};
 use serde_json::{Value, json};
 
 use self::push::PushOptions;
 use self::verify::VerifyOptions;
 use super::pages::all_pages;
 use super::table::{cell, table};
+
+/// Languages of packages, further dialects of them, and whether problemtools uses that dialect.
+const DIALECTS: [(&str, &str, bool); 4] = [
+    ("c", "c23", false),
+    ("cpp", "cpp17", false),
+    ("cpp", "cpp23", true),
+    ("python3", "pypy", true),
+];
 
 /// Keep problems on a cluster, which submissions then name.
 #[derive(Debug, Subcommand)]
@@ -104,7 +112,7 @@ pub struct PackageArgs {
     /// @EXPECTED_SCORE@]
     #[arg(long, value_name = "JUDGE", value_parser = ["kattis", "domjudge"])]
     scoring: Option<String>,
-    /// Run the package's programs in another language of the cluster, for example python3=pypy;
+    /// Run the package's programs in another language of the cluster, for example python3=python;
     /// repeatable
     #[arg(long, value_name = "CODE=LANGUAGE")]
     language: Vec<String>,
@@ -112,7 +120,7 @@ pub struct PackageArgs {
 
 impl PackageArgs {
     /// Reads the package and shows its warnings. Returns it with the name of the problem.
-    fn read(&self) -> anyhow::Result<(Arc<Package>, String)> {
+    async fn read(&self, target: &Target) -> anyhow::Result<(Arc<Package>, String)> {
         let options = ReadOptions {
             plain: self.plain,
             links_within: self.links_within.clone(),
@@ -126,13 +134,33 @@ impl PackageArgs {
         for word in &self.language {
             let wrong = || usage(&anyhow!("--language {word}: it should be CODE=LANGUAGE"));
             let (code, language) = word.split_once('=').ok_or_else(wrong)?;
-            package.replace_language(code, language);
+            if !package.replace_language(code, language) {
+                eprintln!("warning: no program of the package is in {code}");
+            }
         }
         for warning in &package.warnings {
             eprintln!("warning: {warning}");
         }
         let name = self.name.as_ref().unwrap_or(&package.files.name).clone();
         path(&name)?;
+        let known: Value = target
+            .client()?
+            .ask(Method::GET, "/v1/languages", None)
+            .await?;
+        let is_kattis = package.files.layout == Layout::Kattis;
+        for (code, dialect, is_usual) in DIALECTS {
+            let mut known = known["languages"].as_array().into_iter().flatten();
+            if known.any(|own| own["name"] == dialect && own["offered"] == true) {
+                package.add_dialect(code, dialect);
+                let is_chosen = self
+                    .language
+                    .iter()
+                    .any(|word| word.split('=').next() == Some(code));
+                if is_usual && is_kattis && !is_chosen {
+                    package.replace_language(code, dialect);
+                }
+            }
+        }
         Ok((Arc::new(package), name))
     }
 }
@@ -148,7 +176,7 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 options,
                 target,
             } => {
-                let (package, name) = package.read()?;
+                let (package, name) = package.read(&target).await?;
                 push::push(&package, &name, &options, &target).await
             }
             ProblemCommand::Verify {
@@ -156,7 +184,7 @@ pub fn problem(command: ProblemCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 options,
                 target,
             } => {
-                let (package, name) = package.read()?;
+                let (package, name) = package.read(&target).await?;
                 verify::verify(&package, &name, &options, &target).await
             }
             ProblemCommand::List { target } => list(&target).await,

@@ -12,6 +12,7 @@ use super::validators;
 /// `contents`.
 pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result<Value> {
     let own = &package.settings;
+    let has_groups = own.scoring || package.plan.is_some();
     let count = package.tests().count();
     ensure!(
         count <= MAX_TESTS,
@@ -29,7 +30,7 @@ pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result
             let name = test.name.rsplit('/').next();
             case.insert("args".to_owned(), json!([name]));
         }
-        if own.scoring {
+        if has_groups {
             case.insert("group".to_owned(), group.name.as_str().into());
             let differ = group.tests.iter().any(|other| other.points != test.points);
             if let Some(points) = test.points
@@ -51,12 +52,15 @@ pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result
     let cases: Vec<Value> = cases.collect::<anyhow::Result<_>>()?;
     let mut request = json!({
         "title": own.title,
-        "stop_on_failure": !own.scoring,
+        "stop_on_failure": !has_groups,
         "tests": cases,
     });
     request[role] = judge;
-    if own.scoring {
+    if has_groups {
         request["groups"] = groups.into_iter().map(group).collect();
+    }
+    if let Some(plan) = &package.plan {
+        request["grader"] = validators::grader(package, plan, contents)?;
     }
     if let Some(passes) = own.passes {
         request["passes"] = passes.into();

@@ -1,7 +1,7 @@
-//! Translation of the validators of a package into programs of the cluster.
+//! Translation of the validators and the grader of a package into programs of the cluster.
 
 use anyhow::{Context, bail, ensure};
-use quorun_problems::{Layout, Package, PackageProgram};
+use quorun_problems::{GradingPlan, Layout, Package, PackageProgram};
 use serde_json::{Value, json};
 
 use super::contents::Contents;
@@ -118,41 +118,65 @@ fn several(validators: &[PackageProgram], contents: &mut Contents<'_>) -> anyhow
     let mut script = SCRIPT.to_owned();
     let mut files = Vec::new();
     for (n, validator) in validators.iter().enumerate() {
-        let source = format!("validator{n}/{}", validator.entrypoint);
-        let compiler = match validator.language.as_deref() {
-            _ if validator.has_scripts() => None,
-            Some("cpp") => Some("g++ -std=gnu++20"),
-            Some("c") => Some("gcc"),
-            Some("python3" | "bash") => None,
-            other => bail!(
-                "{}: one of several validators must be in Python, C, C++ or Bash, not {}",
-                validator.path,
-                other.unwrap_or("another language")
-            ),
-        };
-        let plain = source
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"_./-".contains(&byte));
-        ensure!(
-            plain,
-            "{}: a name has characters of the shell",
-            validator.path
-        );
-        let command = match compiler {
-            Some(compiler) => {
-                script += &format!("{compiler} -o /tmp/validator{n} {source} -lm || exit 1\n");
-                format!("/tmp/validator{n}")
-            }
-            None if validator.has_scripts() => {
-                script += &build(validator, &format!("validator{n}"));
-                format!("validator{n}/run")
-            }
-            None if validator.language.as_deref() == Some("bash") => format!("bash {source}"),
-            None => format!("python3 {source}"),
-        };
+        let command = command(validator, &format!("validator{n}"), &mut script)?;
         script += &format!("validate {command} \"$@\"\n");
         files.extend(contents.sources(&format!("validator{n}/"), &validator.files)?);
     }
     script += "exit 42\n";
     Ok(started_by("bash", "validators.sh", &script, files))
+}
+
+/// Returns the command that starts a program in `folder`. Adds the lines that build it to `script`.
+fn command(program: &PackageProgram, folder: &str, script: &mut String) -> anyhow::Result<String> {
+    if program.has_scripts() {
+        *script += &build(program, folder);
+        return Ok(format!("{folder}/run"));
+    }
+    let source = format!("{folder}/{}", program.entrypoint);
+    let plain = source
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"_./-".contains(&byte));
+    ensure!(
+        plain,
+        "{}: a name has characters of the shell",
+        program.path
+    );
+    let compiler = match program.language.as_deref().unwrap_or_default() {
+        "bash" => return Ok(format!("bash {source}")),
+        "python3" | "python" | "pypy" => return Ok(format!("python3 {source}")),
+        "c" => "gcc",
+        "cpp" => "g++ -std=gnu++20",
+        "cpp17" => "g++ -std=gnu++17",
+        "cpp23" => "g++ -std=gnu++23",
+        other => bail!(
+            "{}: a grader or one of several validators must be in Python, C, C++ or Bash, not {other}",
+            program.path
+        ),
+    };
+    *script += &format!("{compiler} -o /tmp/{folder} {source} -lm || exit 1\n");
+    Ok(format!("/tmp/{folder}"))
+}
+
+/// Returns a grader that combines results as problemtools does, and calls the package's own.
+pub fn grader(
+    package: &Package,
+    plan: &GradingPlan,
+    contents: &mut Contents<'_>,
+) -> anyhow::Result<Value> {
+    let own = &package.settings;
+    let mut settings =
+        json!({ "data": plan.tree, "scoring": own.scoring, "minimizes": own.minimizes });
+    let (mut script, mut files) = (String::new(), Vec::new());
+    if let Some(custom) = &package.grader {
+        settings["command"] = command(custom, "custom", &mut script)?.into();
+        files = contents.sources("custom/", &custom.files)?;
+    }
+    settings["build"] = script.into();
+    files.push(json!({ "name": "plan.json", "content": settings.to_string() }));
+    Ok(started_by(
+        "python",
+        "grader.py",
+        include_str!("grader.py"),
+        files,
+    ))
 }

@@ -124,7 +124,27 @@ impl Rules<'_> {
         Ok(Checker::Interactor(Box::new(program)))
     }
 
-    /// Validates the program of a checker or an interactor, which is the field `field`.
+    /// Validates the grader of a problem with this many test cases.
+    pub(super) fn grader(
+        &self,
+        program: DraftJudge,
+        cases: usize,
+    ) -> Result<Box<CheckerProgram>, Invalid> {
+        if cases == 0 {
+            return Err(Invalid::new(
+                "grader",
+                "grader is about test cases, and there are no tests",
+            ));
+        }
+        let once = Runs {
+            cases: 1,
+            checker_wall_ms: u64::MAX,
+        };
+        self.judging_program("grader", program, Protocol::default(), once)
+            .map(Box::new)
+    }
+
+    /// Validates the program of a checker, an interactor or a grader, which is the field `field`.
     fn judging_program(
         &self,
         field: &str,

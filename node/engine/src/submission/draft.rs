@@ -251,7 +251,7 @@ pub struct DraftChecker {
     pub program: DraftJudge,
 }
 
-/// The program of a checker or an interactor.
+/// The program of a checker, an interactor or a grader.
 #[derive(Clone, Debug, Default)]
 pub struct DraftJudge {
     /// Name or alias of its language.
@@ -275,6 +275,8 @@ pub struct ProblemDraft {
     pub title: Option<String>,
     /// The task, as text.
     pub statement: Option<String>,
+    /// Program that computes the points.
+    pub grader: Option<Box<DraftJudge>>,
     /// Other owners who can submit to it.
     pub shared_with: BTreeSet<String>,
     /// Test cases, and how they are judged.

@@ -92,7 +92,11 @@ impl Rules<'_> {
                 Invalid::new("language", detail).with_value(language.name.as_str())
             })?;
         }
-        let requires = self.requirements(&draft.requires, language, judged_by)?;
+        let grader = named
+            .as_ref()
+            .and_then(|(_, manifest)| manifest.judging.grader.as_deref());
+        let requires =
+            self.requirements(&draft.requires, language, [judged_by.program(), grader])?;
         let network = self.network(&draft.network, language, is_problem)?;
         Ok(JobSpec {
             language: language.name.clone(),
@@ -106,6 +110,7 @@ impl Rules<'_> {
             groups,
             passes,
             parallel,
+            grader: None,
             outputs: draft.outputs,
             args: draft.args,
             compile_args: draft.compile_args,

@@ -104,6 +104,10 @@ impl Rules<'_> {
         let asked = draft.limits;
         Ok(Manifest {
             judging: JobSpec {
+                grader: draft
+                    .grader
+                    .map(|own| self.grader(*own, runs))
+                    .transpose()?,
                 tests,
                 checker,
                 groups,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorun_ledger::{Checker, Language, Requirement};
+use quorun_ledger::{CheckerProgram, Language, Requirement};
 
 use super::error::Invalid;
 use super::rules::Rules;
@@ -21,16 +21,16 @@ pub fn parse(requirements: &[String]) -> Result<BTreeSet<String>, Invalid> {
 }
 
 impl Rules<'_> {
-    /// Returns the requirements of a job: its own, and those of its language and of its checker's.
+    /// Returns the requirements of a job: its own, and those of the languages of all its programs.
     pub(super) fn requirements(
         &self,
         own: &[String],
         language: &Language,
-        checker: &Checker,
+        judges: [Option<&CheckerProgram>; 2],
     ) -> Result<Vec<String>, Invalid> {
         let mut all = parse(own)?;
         all.extend(language.requires.iter().cloned());
-        if let Some(program) = checker.program() {
+        for program in judges.into_iter().flatten() {
             let language = self.language(&program.language)?;
             all.extend(language.requires.iter().cloned());
         }

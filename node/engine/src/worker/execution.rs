@@ -6,7 +6,9 @@ use std::time::Instant;
 use futures::FutureExt;
 use quorun_executor::deadline::{self, Aborted};
 use quorun_executor::{JobFiles, JobStreams, Task};
-use quorun_ledger::{JobResult, JobSpec, Outcome, Output, Verdict, language::needed};
+use quorun_ledger::{
+    CheckerProgram, JobResult, JobSpec, Language, Outcome, Output, Verdict, language::needed,
+};
 use tracing::warn;
 
 use super::{Controls, Inner, NotRun, Report};
@@ -72,6 +74,29 @@ impl Inner {
         }
     }
 
+    /// Returns the language of a checker or grader, or the reason why it cannot run on this node.
+    async fn language_of(
+        &self,
+        role: &str,
+        program: Option<&CheckerProgram>,
+    ) -> Result<Option<Language>, String> {
+        let Some(program) = program else {
+            return Ok(None);
+        };
+        let (name, node, known) = (&program.language, self.node, self.registry.current());
+        let known = known
+            .find(name)
+            .ok_or_else(|| format!("node {node} does not know the {role}'s language {name}"))?;
+        if !self.images.has(&known.needs())
+            && let Some(reason) = self.images.is_missing(&known.language).await
+        {
+            return Err(format!(
+                "the {role}'s language {name} cannot run on node {node}: {reason}"
+            ));
+        }
+        Ok(Some(self.images.as_here(known.language.clone())))
+    }
+
     async fn execute(
         &self,
         (job, attempt): Attempt,
@@ -99,28 +124,12 @@ impl Inner {
                 self.node, spec.language
             ))));
         };
-        let checker = match spec.checker.program() {
-            Some(program) => {
-                let known = self.registry.current();
-                let Some(known) = known.find(&program.language) else {
-                    // The node was chosen for the language of the judged program. Another node may
-                    // know both languages.
-                    return Report::Release(format!(
-                        "node {} does not know the checker's language {}",
-                        self.node, program.language
-                    ));
-                };
-                if !self.images.has(&known.needs())
-                    && let Some(reason) = self.images.is_missing(&known.language).await
-                {
-                    return Report::Release(format!(
-                        "the checker's language {} cannot run on node {}: {reason}",
-                        program.language, self.node
-                    ));
-                }
-                Some(known.language.clone())
-            }
-            None => None,
+        let checker = self.language_of("checker", spec.checker.program()).await;
+        let grader = self.language_of("grader", spec.grader.as_deref()).await;
+        let (checker, grader) = match (checker, grader) {
+            (Ok(checker), Ok(grader)) => (checker, grader.map(Box::new)),
+            // The node was chosen for the language of the judged program. Another one may know all.
+            (Err(reason), _) | (_, Err(reason)) => return Report::Release(reason),
         };
         if let Some(definition) = &spec.definition {
             // The language may have been changed or removed since, and its image with it.
@@ -144,7 +153,8 @@ impl Inner {
             attempt,
             language: self.images.as_here(language),
             spec,
-            checker: checker.map(|language| self.images.as_here(language)),
+            checker,
+            grader,
             files: JobFiles::default(),
             network: None,
         };

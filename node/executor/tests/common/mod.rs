@@ -175,6 +175,7 @@ pub fn task(language: Language, source: impl Into<Bytes>) -> Task {
             ..JobSpec::default()
         },
         checker: None,
+        grader: None,
         files: JobFiles::default(),
         network: None,
         language,

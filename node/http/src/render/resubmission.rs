@@ -72,7 +72,7 @@ pub fn request(spec: &JobSpec) -> JobRequest {
         request.tests = Some(BoundedVec(tests.collect()));
         match &spec.checker {
             Checker::Interactor(program) => {
-                request.interactor = Some(Box::new(interactor(program)));
+                request.interactor = Some(Box::new(judge(program)));
             }
             // The cases keep the form with `stdin` and `expected`, in which no client rounds a number.
             Checker::Calls(calls) => {
@@ -169,7 +169,8 @@ fn group(group: &TestGroup, all: &[TestGroup]) -> GroupRequest {
     }
 }
 
-fn interactor(program: &CheckerProgram) -> InteractorRequest {
+/// Returns an interactor or a grader.
+pub fn judge(program: &CheckerProgram) -> InteractorRequest {
     InteractorRequest {
         language: program.language.clone(),
         source: None,

@@ -61,6 +61,7 @@ pub fn cause(outcome: &Outcome) -> Option<Cause> {
         Party::Compiler => words::Party::Compiler,
         Party::Checker => words::Party::Checker,
         Party::Interactor => words::Party::Interactor,
+        Party::Grader => words::Party::Grader,
         Party::Cluster => words::Party::Cluster,
     };
     let reason = match cause.reason {

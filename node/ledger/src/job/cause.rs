@@ -32,6 +32,8 @@ pub enum Party {
     Checker,
     /// The interactor.
     Interactor,
+    /// The grader of the problem.
+    Grader,
     /// Quorun, or a machine or an image that it runs on.
     Cluster,
 }
@@ -54,6 +56,7 @@ impl Party {
             Self::Compiler => "compiler",
             Self::Checker => "checker",
             Self::Interactor => "interactor",
+            Self::Grader => "grader",
             Self::Cluster => "cluster",
         }
     }
@@ -91,9 +94,9 @@ pub enum Reason {
     LongAnswer,
     /// The program ended without an error, but before its function or assertion did.
     EndedEarly,
-    /// The checker or interactor could not be compiled.
+    /// The checker, interactor or grader could not be compiled.
     NotCompiled,
-    /// The checker or interactor gave a result that its protocol does not allow.
+    /// The checker, interactor or grader gave a result that its protocol does not allow.
     InvalidResult,
     /// The cluster failed.
     Internal,

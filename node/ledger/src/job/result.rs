@@ -53,7 +53,9 @@ impl Verdict {
     pub const fn of(cause: Cause) -> Self {
         match cause.party {
             Party::Compiler => Self::CompileError,
-            Party::Checker | Party::Interactor | Party::Cluster => Self::InternalError,
+            Party::Checker | Party::Interactor | Party::Grader | Party::Cluster => {
+                Self::InternalError
+            }
             Party::Program => match cause.reason {
                 Reason::CpuTime | Reason::WallTime => Self::TimeLimit,
                 Reason::Memory => Self::MemoryLimit,

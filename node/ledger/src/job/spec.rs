@@ -57,6 +57,9 @@ pub struct JobSpec {
     /// Test groups.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<TestGroup>,
+    /// Program that computes the points from the results of all test cases. Only a problem has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grader: Option<Box<super::CheckerProgram>>,
     /// Maximum number of passes of a test case, if its checker can ask for further ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passes: Option<u32>,
@@ -172,15 +175,17 @@ impl JobSpec {
             stdin.chain(&test.expected).chain(files)
         });
         let files = self.files.iter().chain(self.checker.files());
+        let files = files.chain(self.grader.iter().flat_map(|grader| &grader.files));
         let files = files.map(|file| &file.content);
         let contents = std::iter::once(&self.stdin).chain(texts).chain(files);
         let manifest = self.problem.iter().map(|problem| &problem.manifest);
         contents.filter_map(Content::stored).chain(manifest)
     }
 
-    /// Returns the content of all source files, those of the checker included.
+    /// Returns the content of all source files, those of checker and grader included.
     pub fn sources_mut(&mut self) -> impl Iterator<Item = &mut Content> {
         let files = self.files.iter_mut().chain(self.checker.files_mut());
+        let files = files.chain(self.grader.iter_mut().flat_map(|grader| &mut grader.files));
         files.map(|file| &mut file.content)
     }
 
@@ -206,6 +211,14 @@ impl JobSpec {
             .map_or("checker", |_| "unit_tests");
         for (n, file) in self.checker.files_mut().iter_mut().enumerate() {
             contents.push((format!("{field}.files[{n}].sha256"), &mut file.content));
+        }
+        for (n, file) in self
+            .grader
+            .iter_mut()
+            .flat_map(|grader| &mut grader.files)
+            .enumerate()
+        {
+            contents.push((format!("grader.files[{n}].sha256"), &mut file.content));
         }
         let stored = |(field, content): (String, _)| Some((field, Content::stored_mut(content)?));
         contents.into_iter().filter_map(stored).collect()

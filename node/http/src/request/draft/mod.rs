@@ -39,7 +39,10 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         test_set: request.test_set,
         judging: DraftJudging {
             checker: request.checker.map(checker).transpose()?,
-            interactor: request.interactor.map(|own| interactor(*own)).transpose()?,
+            interactor: request
+                .interactor
+                .map(|own| judge("interactor.", *own))
+                .transpose()?,
             tests: request.tests.map(tests).transpose()?,
             groups: request.groups.map(|groups| groups.0),
             passes: request.passes,
@@ -87,10 +90,17 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
     Ok(ProblemDraft {
         title: request.title,
         statement: request.statement,
+        grader: request
+            .grader
+            .map(|own| judge("grader.", *own))
+            .transpose()?,
         shared_with: request.shared_with.0.into_iter().collect(),
         judging: DraftJudging {
             checker: request.checker.map(checker).transpose()?,
-            interactor: request.interactor.map(|own| interactor(*own)).transpose()?,
+            interactor: request
+                .interactor
+                .map(|own| judge("interactor.", *own))
+                .transpose()?,
             tests: Some(tests(request.tests)?)
                 .filter(|tests| !tests.is_empty() || request.unit_tests.is_none()),
             groups: request.groups.map(|groups| groups.0),
@@ -201,12 +211,12 @@ fn checker(request: CheckerRequest) -> Result<Box<DraftChecker>, Invalid> {
     }))
 }
 
-fn interactor(request: InteractorRequest) -> Result<Box<DraftJudge>, Invalid> {
+fn judge(prefix: &str, request: InteractorRequest) -> Result<Box<DraftJudge>, Invalid> {
     let files = request.files.map(files).transpose();
     Ok(Box::new(DraftJudge {
         language: Some(request.language),
         source: request.source,
-        files: files.map_err(|error| error.within("interactor."))?,
+        files: files.map_err(|error| error.within(prefix))?,
         entrypoint: request.entrypoint,
         limits: request.limits,
         args: request.args.0,

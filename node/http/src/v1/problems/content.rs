@@ -50,6 +50,12 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
     ProblemRequest {
         title,
         tests: tests.unwrap_or_default(),
+        grader: manifest
+            .judging
+            .grader
+            .as_deref()
+            .map(resubmission::judge)
+            .map(Box::new),
         stop_on_failure,
         checker,
         interactor,
@@ -97,6 +103,7 @@ mod tests {
         let program = json!({ "language": "python", "source": "print(1)" });
         let rich = json!({
             "title": "Sum",
+            "grader": program,
             "tests": [
                 { "name": "a", "stdin": "1", "expected": "1", "group": "s/1", "args": ["x"], "weight": 2 },
                 { "stdin_base64": "/w==", "hidden": true, "files": [{ "name": "f", "content": "g" }] },
