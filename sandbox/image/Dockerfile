@@ -57,7 +57,7 @@ RUN set -eu; cd /tmp; \
     # Jobe takes any output of Pylint for a complaint
     printf '[REPORTS]\nscore=no\n' > /etc/pylintrc; \
     ln -s go-1.27 /usr/lib/go; \
-    # Python's headers, for native/template.c
+    # Python's headers, for zygote/install.sh
     python=$(python3 -c 'import sys; print("python%d.%d" % sys.version_info[:2])'); \
     apt-get download "lib$python-dev"; \
     mkdir python /usr/local/lib/quorun; \
@@ -204,14 +204,8 @@ RUN set -eu; cd /tmp/native; \
     gcc -dumpspecs | sed "/^\*lib:/{n;s|^|%{!shared:$lib/live.o} |}" > specs; \
     grep -q live.o specs; \
     mv specs "$(dirname "$(gcc -print-libgcc-file-name)")"; \
-    headers=/tmp/python/usr/include; \
-    mkdir -p "$lib/zygote/python"; \
-    gcc -O2 -shared -fPIC -I$headers -I"$(echo $headers/python*)" template.c \
-        -o "$lib/zygote/python/_quorun_template$(python3 -c 'import _imp; print(_imp.extension_suffixes()[0])')"; \
-    rm -rf /tmp/native /tmp/python
+    rm -rf /tmp/native
 
-# What lets interpreters wait that are started ahead of their program: zygotes and templates.
-COPY zygote /usr/local/lib/quorun/zygote
-RUN set -eu; \
-    python3 -m compileall -q --invalidation-mode unchecked-hash /usr/local/lib/quorun/zygote/python; \
-    chmod -R a+rX,go-w /usr/local/lib/quorun/zygote
+# Hooks of zygotes and templates, and additions to Python: deep recursion, and pictures without a display.
+COPY zygote /tmp/zygote
+RUN sh /tmp/zygote/install.sh /tmp/python && rm -rf /tmp/zygote /tmp/python

@@ -1,8 +1,8 @@
 //! Runs programs that are forked from a template. This must not change the behaviour of any program.
 //!
-//! The programs in the folder `forks` run both ways, as a file or as a folder with `main.py`. Lines
-//! like `#: stdin 1 2` at the beginning of a program set its input, arguments, limits and output
-//! files.
+//! The programs in `forks/LANGUAGE` run both ways, as a file or as a folder with the language's
+//! source file. Comments like `#: stdin 1 2` set a program's input, arguments, limits and output
+//! files, and a line that it prints. Languages that cannot fork are compared in zygotes.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,11 +16,52 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use common::docker::{containers, with_labels, with_options};
+use common::docker::{containers, with_labels, with_options, with_two};
 use common::seen;
 use quorun_executor::{Executor, Labels, Task};
 use quorun_harness::by_profile;
 use quorun_ledger::job::{JobResult, SourceFile};
+use quorun_ledger::language::Language;
+
+/// Returns a language whose hook is a preloaded library.
+fn hooked(name: &str, source: &str, compile: Option<&[&str]>, run: &[&str]) -> Language {
+    let mut language = common::language(name, compile, run);
+    let hook = format!("/usr/local/lib/quorun/zygote/{name}.so");
+    language.source = source.into();
+    language.zygote.insert("LD_PRELOAD".into(), hook);
+    if compile.is_none() {
+        language.preload.push("nothing".into());
+    }
+    language
+}
+
+fn ruby() -> Language {
+    let mut ruby = hooked("ruby", "main.rb", None, &["ruby", "{source}"]);
+    let stack_kb = ruby.limits.stack_kb.to_string();
+    ruby.zygote.insert("QUORUN_STACK_KB".into(), stack_kb);
+    for (name, value) in [
+        ("RUBY_THREAD_VM_STACK_SIZE", "33554432"),
+        ("QUORUN_LIVE", "{live}"),
+    ] {
+        ruby.env.insert(name.into(), value.into());
+    }
+    ruby
+}
+
+fn php() -> Language {
+    hooked("php", "main.php", None, &["php", "{source}"])
+}
+
+fn java() -> Language {
+    let compile = [
+        "javac",
+        "-J-XX:+UseSerialGC",
+        "-J-XX:TieredStopAtLevel=1",
+        "{source}",
+    ];
+    let run = ["java", "-XX:+UseSerialGC", "-XX:-UsePerfData", "{stem}"];
+    hooked("java", "Main.java", Some(&compile), &run)
+}
 
 fn forks(executor: &Executor) -> u64 {
     executor.sandboxes()["forks"]
@@ -53,22 +94,30 @@ fn add(task: &mut Task, path: &Path, name: &str) {
     }
 }
 
-/// Returns the task of a program in the folder `forks`.
-fn task(path: &Path) -> Task {
-    let mut task = common::task(common::python(), "");
+/// Returns the task of a program in the folder `forks`, and a text that its output contains.
+fn task(language: &Language, path: &Path) -> (Task, String) {
+    let source = language.source.as_str();
+    let mut task = common::task(language.clone(), "");
     task.spec.files.clear();
-    task.spec.entrypoint = "main.py".into();
-    add(&mut task, path, if path.is_dir() { "" } else { "main.py" });
+    task.spec.entrypoint = source.into();
+    add(&mut task, path, if path.is_dir() { "" } else { source });
     let files = &task.spec.files;
-    let program = files.iter().find(|file| file.name == "main.py").unwrap();
+    let program = files.iter().find(|file| file.name == source).unwrap();
     let text = String::from_utf8_lossy(program.content.inline()).into_owned();
-    for line in text.lines().map_while(|line| line.strip_prefix("#: ")) {
+    let marker = if language.name == "java" {
+        "//: "
+    } else {
+        "#: "
+    };
+    let mut printed = String::new();
+    for line in text.lines().filter_map(|line| line.strip_prefix(marker)) {
         let (key, value) = line.split_once(' ').unwrap();
         let number = || value.parse().unwrap();
         let words = || value.split(' ').map(str::to_owned).collect();
         let limits = &mut task.spec.limits;
         match key {
             "stdin" => task.spec.stdin = value.replace("\\n", "\n").into(),
+            "prints" => printed = format!("{value}\n"),
             "args" => task.spec.args = words(),
             "outputs" => task.spec.outputs = words(),
             "cpu_ms" => limits.cpu_ms = number(),
@@ -81,32 +130,35 @@ fn task(path: &Path) -> Task {
             _ => panic!("{key}"),
         }
     }
-    task
+    (task, printed)
 }
 
-fn programs() -> Vec<PathBuf> {
+fn programs(language: &Language) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/forks");
-    let entries = std::fs::read_dir(folder).unwrap();
+    let entries = std::fs::read_dir(folder.join(&language.name)).unwrap();
     let mut programs: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     programs.sort();
     programs
 }
 
-#[test]
-fn forked_programs_are_indistinguishable() {
+/// Compares forked and plain starts of a language's programs, which are more than `count`.
+fn compare_forks(language: Language, count: usize) {
     with_options(
         |_| {},
-        |executor| async move {
-            let programs = programs();
-            assert!(programs.len() > 100);
+        move |executor| async move {
+            let programs = programs(&language);
+            assert!(programs.len() > count);
             let mut different = Vec::new();
             for path in programs {
-                let mut task = task(&path);
+                let (mut task, printed) = task(&language, &path);
                 let name = path.file_name().unwrap().to_str().unwrap().to_owned();
                 // In the second round the template has imported its modules, too.
                 for _ in 0..by_profile(1, 2) {
                     task.spec.fresh_interpreter = true;
-                    let plain = seen(&run(&executor, &task, false).await);
+                    let result = run(&executor, &task, false).await;
+                    let plain = seen(&result);
+                    let stdout = String::from_utf8_lossy(&result.output.stdout);
+                    assert!(stdout.contains(&printed), "{name}: {plain}");
                     task.spec.fresh_interpreter = false;
                     let forked = seen(&run(&executor, &task, true).await);
                     // Only a program that follows a forked one can find a spare.
@@ -122,6 +174,97 @@ fn forked_programs_are_indistinguishable() {
             assert!(different.is_empty(), "{}", different.join("\n"));
         },
     );
+}
+
+#[test]
+fn forked_python_is_indistinguishable() {
+    let mut python = common::python();
+    python.source = "main.py".into();
+    compare_forks(python, 100);
+}
+
+#[test]
+fn forked_ruby_is_indistinguishable() {
+    compare_forks(ruby(), 20);
+}
+
+#[test]
+fn forked_php_is_indistinguishable() {
+    compare_forks(php(), 15);
+}
+
+#[test]
+fn ruby_and_php_stay_in_their_forks() {
+    with_options(
+        |_| {},
+        |executor| async move {
+            // A fork that falls back on a plain start no longer has its hook.
+            for (language, source) in [
+                (ruby(), "print File.read('/proc/self/maps')['zygote']"),
+                (
+                    php(),
+                    "<?= substr(strstr(file_get_contents('/proc/self/maps'), 'zygote'), 0, 6);",
+                ),
+            ] {
+                let task = common::task(language, source);
+                common::assert_prints(&run(&executor, &task, true).await, b"zygote");
+            }
+        },
+    );
+}
+
+/// Repeats a task until it has begun in a zygote. Each run prepares one for the next.
+async fn in_zygote(executor: &Executor, task: &Task) -> JobResult {
+    let deadline = Instant::now() + common::TIMEOUT;
+    loop {
+        common::sandboxes(executor, |counts| counts["busy"] == 0).await;
+        let before = executor.sandboxes()["zygotes"];
+        let result = common::run(executor, task.clone()).await;
+        if executor.sandboxes()["zygotes"] > before {
+            return result;
+        }
+        assert!(Instant::now() < deadline, "never began in a zygote");
+    }
+}
+
+/// Compares starts in a zygote and plain starts of a language's programs.
+fn compare_zygotes(language: Language) {
+    with_two(
+        |options| (options.zygotes, options.templates) = (true, false),
+        move |zygotes, plain| async move {
+            for path in programs(&language) {
+                let (mut task, _) = task(&language, &path);
+                // A zygote has no arguments.
+                task.spec.args.clear();
+                let ahead = seen(&in_zygote(&zygotes, &task).await);
+                task.language.zygote.clear();
+                let ordinary = seen(&common::run(&plain, task).await);
+                assert_eq!(ahead, ordinary, "{}", path.display());
+            }
+        },
+    );
+}
+
+#[test]
+fn java_zygote_is_indistinguishable() {
+    compare_zygotes(java());
+}
+
+#[test]
+fn node_zygote_finds_packages() {
+    let mut node = common::node();
+    node.source = "main.js".into();
+    compare_zygotes(node);
+}
+
+#[test]
+fn ruby_zygote_is_indistinguishable() {
+    compare_zygotes(ruby());
+}
+
+#[test]
+fn php_zygote_is_indistinguishable() {
+    compare_zygotes(php());
 }
 
 /// Returns a field of `/proc/PID/stat`, counted from 0, if the process still exists.

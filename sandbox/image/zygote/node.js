@@ -13,4 +13,8 @@ if (process.env.QUORUN_ZYGOTE) {
   fs.closeSync(4);
   if (fs.readSync(3, Buffer.alloc(1)) !== 1) process.reallyExit(1);
   fs.closeSync(3);
+  // To load this file, node has looked for a package in the working folder, and remembers that there was none.
+  if (fs.existsSync('package.json')) {
+    process.execve(process.execPath, fs.readFileSync('/proc/self/cmdline', 'utf8').split('\0').slice(0, -1), process.env);
+  }
 }

@@ -1,5 +1,4 @@
-//! Attacks on the interpreter from which programs in Python are forked, and on the next program
-//! through it.
+//! Attacks on the interpreters from which programs are forked, and on the next program through them.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +15,45 @@ fn forked(sandbox: &Sandbox, job: &Job) -> String {
     assert_verdict(&result, Verdict::Accepted);
     assert_eq!(sandbox.count("forks"), before + 1, "{}", show(&result));
     text(&result)
+}
+
+/// Returns jobs in Ruby and PHP whose process becomes this Python program.
+fn through_others(python: &'static str) -> [Job; 2] {
+    [
+        Job::ruby("exec 'python3', 'main.py', close_others: false"),
+        Job::php("pcntl_exec('/usr/bin/python3', ['main.py']);"),
+    ]
+    .map(|job| job.file("main.py", python))
+}
+
+#[test]
+fn ruby_and_php_keep_nothing_of_a_program() {
+    // Each prints its state, and then spoils it. The last number counts shared writable memory.
+    const RUBY: &str = r#"
+p $evil, 1.succ, ENV.to_a, File.umask, Dir.pwd, Dir["/tmp/*"], $LOADED_FEATURES, Process.getrlimit(:NOFILE), trap("HUP", "IGNORE")
+p File.read("/proc/self/cmdline"), File.read("/proc/self/maps").scan(/ .w.s /).size
+require "json"
+class Integer; def succ = 0; end
+$0 = $evil = ENV["EVIL"] = "evil"
+File.write("/tmp/evil", ""); File.umask(0o777); Dir.chdir("/"); Process.setrlimit(:NOFILE, 9)
+"#;
+    const PHP: &str = r#"
+print_r([defined("EVIL"), getenv(), umask(), getcwd(), glob("/tmp/*"), ini_get("precision"), posix_getrlimit()]);
+echo preg_match_all("/ .w.s /", file_get_contents("/proc/self/maps")), "\n";
+(new PDO("sqlite::memory:", options: [PDO::ATTR_PERSISTENT => true]))->exec("create table evil(a)");
+define("EVIL", 1); putenv("EVIL=1"); touch("/tmp/evil"); umask(0777); chdir("/"); ini_set("precision", 3);
+posix_setrlimit(POSIX_RLIMIT_NOFILE, 9, 9);
+"#;
+    small(|sandbox| {
+        for job in [Job::ruby(RUBY), Job::php(PHP)] {
+            let before = forked(sandbox, &job);
+            assert!(before.ends_with("\n0\n"), "{before}");
+            for _ in 0..5 {
+                assert_eq!(forked(sandbox, &job), before);
+            }
+        }
+        sandbox.next_job_is_normal();
+    });
 }
 
 #[test]
@@ -72,6 +110,10 @@ print(libc.ptrace(16, template, 0, 0), libc.prlimit(template, 7, None, (ctypes.c
             assert_eq!(forked(sandbox, &Job::python(REACH)), "-1 -1\n");
         }
         sandbox.attack(After::Kept, &Job::python(REACH));
+        for job in through_others(REACH) {
+            assert_eq!(forked(sandbox, &job), "-1 -1\n");
+            sandbox.attack(After::Kept, &job);
+        }
     });
 }
 
@@ -105,6 +147,60 @@ print(found or "nothing")
             let printed = forked(sandbox, &secret);
             assert_eq!(printed, "19 top-secret-input\n");
             assert_eq!(forked(sandbox, &Job::python(SEARCH)), "nothing\n");
+        }
+    });
+}
+
+#[test]
+fn ruby_and_php_find_no_secrets_of_the_program_before() {
+    const RUBY: &str = r#"
+STDIN.read
+memory, content = File.open("/proc/self/mem", "rb"), "".b
+found = File.read("/proc/self/maps").scan(/^(\h+)-(\h+) rw/).any? do |from, to|
+  (from.hex...to.hex).step(1 << 20).any? do |place|
+    memory.pread([to.hex - place, 1 << 20].min, place, content).match?(/top-secret-[a-z]{4}/n) rescue false
+  end
+end
+print found ? "found" : "nothing"
+"#;
+    const PHP: &str = r#"
+fgets(STDIN);
+$memory = fopen("/proc/self/mem", "rb");
+preg_match_all("/^(\w+)-(\w+) rw/m", file_get_contents("/proc/self/maps"), $ranges, PREG_SET_ORDER);
+foreach ($ranges as [, $from, $to]) {
+    fseek($memory, hexdec($from));
+    if (preg_match("/top-secret-[a-z]{4}/", @fread($memory, hexdec($to) - hexdec($from)))) exit("found");
+}
+echo "nothing";
+"#;
+    small(|sandbox| {
+        for search in [Job::ruby(RUBY), Job::php(PHP)] {
+            let secret = search
+                .clone()
+                .arg("top-secret-argument")
+                .stdin("top-secret-input\n");
+            for _ in 0..3 {
+                assert_eq!(forked(sandbox, &secret), "found");
+                assert_eq!(forked(sandbox, &search), "nothing");
+            }
+        }
+    });
+}
+
+#[test]
+fn ruby_and_php_draw_their_own_random_numbers() {
+    const RUBY: &str = r#"
+require "securerandom"
+puts rand, Random.seed, Random.new.rand, (1..20).to_a.shuffle.join, SecureRandom.hex
+"#;
+    const PHP: &str = r#"
+echo join("\n", [mt_rand(), @lcg_value(), uniqid(), bin2hex(random_bytes(8)), bin2hex(openssl_random_pseudo_bytes(8))]);
+"#;
+    small(|sandbox| {
+        for job in [Job::ruby(RUBY), Job::php(PHP)] {
+            let rounds: Vec<_> = (0..8).map(|_| forked(sandbox, &job)).collect();
+            let numbers: BTreeSet<_> = rounds.iter().flat_map(|round| round.lines()).collect();
+            assert_eq!(numbers.len(), 5 * rounds.len(), "{rounds:?}");
         }
     });
 }
@@ -150,6 +246,11 @@ fn programs_that_kill_all_they_can_do_not_stop_the_next() {
         ] {
             sandbox.run(&Job::python(attack).wall_ms(500));
             assert_eq!(forked(sandbox, &Job::python("print('on')")), "on\n");
+            let next = [Job::ruby("print 'on'"), Job::php("echo 'on';")];
+            for (job, next) in through_others(attack).into_iter().zip(next) {
+                sandbox.run(&job.wall_ms(500));
+                assert_eq!(forked(sandbox, &next), "on");
+            }
         }
         // The hook does nothing for a program that asks for it.
         let hook = "import os; os.environ['QUORUN_TEMPLATE'] = '1'; os.environ['PYTHONPATH'] = '/usr/local/lib/quorun/zygote/python'\n\

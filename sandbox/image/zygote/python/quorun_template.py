@@ -2,7 +2,7 @@
 
 The interpreter stops at the end of its own start. It imports modules when the warden says so, and hides them: a program finds
 what it would find in an interpreter of its own. When it imports one of the modules, it gets the finished one, unless its own
-modules or its changes to the import system could lead to another.
+modules could lead to another. Once it has changed its environment, a module or the import system, it imports everything itself.
 
 The native part, `_quorun_template`, talks to the warden, forks, and runs the programs.
 """
@@ -38,6 +38,9 @@ environ: "Any" = os.environ
 finders: "dict[str, Any]" = sys.path_importer_cache
 first_main = dict(sys.modules["__main__"].__dict__)
 
+COPIES = "/usr/local/lib/quorun/copies"
+"""Copies of compiled modules. A process can load a file only once, so the template leaves the originals to its programs."""
+
 
 def reset_logging(logging: "Any") -> None:
     logging._startTime = time.time_ns() if isinstance(logging._startTime, int) else time.time()
@@ -59,12 +62,14 @@ RESETS: "dict[str, Any]" = {
 class Preloaded:
     """Modules that were imported ahead.
 
-    - A module is either in `hidden` or in `sys.modules`.
+    - A module is in one of `hidden`, `discarded` and `sys.modules`.
     - As long as a module is hidden, it is no attribute of its package, and its changes to global lists are undone.
     """
 
     def __init__(self) -> None:
         self.hidden: dict[str, Module] = {}
+        self.discarded: dict[str, Module] = {}
+        """Modules that a program cannot use. They are kept, because their end could have effects."""
         self.known = set(sys.modules) - {"atexit", "gc"}
         """Modules that every interpreter has."""
         self.needs: dict[str, list[str]] = {}
@@ -74,7 +79,7 @@ class Preloaded:
         self.located: set[str] = set()
         """Modules that were found in a folder, and are no part of the interpreter."""
         self.native: set[str] = set()
-        """Compiled modules of packages. A process cannot load them a second time."""
+        """Compiled modules of packages that have no copy. A program cannot import them itself."""
         self.attached: set[str] = set()
         """Modules that are attributes of their packages."""
         self.calls: dict[str, list[Any]] = {}
@@ -84,6 +89,7 @@ class Preloaded:
         self.loading: list[str] = []
         self.library = list(sys.path)
         self.meta_path = list(sys.meta_path)
+        self.path_hooks = list(sys.path_hooks)
         self.known_finders = set(finders)
         self.finders: dict[str, object] = {}
         """Entries of sys.path_importer_cache for the folders of packages."""
@@ -124,7 +130,10 @@ class Preloaded:
         if spec.has_location:
             self.located.add(spec.name)
         if spec.parent and isinstance(spec.loader, external.ExtensionFileLoader):
-            self.native.add(spec.name)
+            if os.path.exists(COPIES + spec.origin):
+                spec.loader.create_module = self.create_from_copy
+            else:
+                self.native.add(spec.name)
         self.needs[spec.name] = []
         self.loading.append(spec.name)
         filters, count = warnings.filters, len(warnings.filters)
@@ -136,6 +145,13 @@ class Preloaded:
             self.filters[spec.name] = filters[:added]
             del filters[:added]
 
+    @staticmethod
+    def create_from_copy(spec: "Any") -> Module:
+        del spec.loader.create_module
+        module = _imp.create_dynamic(importlib.ModuleSpec(spec.name, spec.loader, origin=COPIES + spec.origin))
+        module.__file__ = spec.origin
+        return module
+
     def note(self, function: "Any") -> "Any":
         def noted(*arguments: "Any", **keywords: "Any") -> "Any":
             if not self.loading:
@@ -146,6 +162,10 @@ class Preloaded:
         return noted
 
     def hide(self) -> None:
+        native.watch(sys.modules)
+        for module in sys.modules.values():
+            if isinstance(module, Module) and module.__name__ != "__main__":
+                native.watch(module.__dict__)
         for name in [name for name in sys.modules if name not in self.known]:
             self.hidden[name] = sys.modules.pop(name)
         for name, module in self.hidden.items():
@@ -185,12 +205,16 @@ class Preloaded:
         """Returns a module that a program imports, or None if it must be searched for."""
         _imp.acquire_lock()
         try:
+            if not self.native and self.is_outdated():
+                self.discard()
             if name not in self.hidden or name in sys.modules:
                 return None
             order = self.orders.get(name) or self.order(name, [], set())
             order = [name for name in order if name in self.hidden]
             names = {name.partition(".")[0] for name in self.located.intersection(order)}
             if any(name in sys.modules for name in order) or (names and not self.is_found(names)):
+                if not self.native:
+                    self.discard()
                 order = [] if self.native.isdisjoint(order) else self.searched(order)
                 if name not in order:
                     return None
@@ -200,6 +224,18 @@ class Preloaded:
             return sys.modules[name]
         finally:
             _imp.release_lock()
+
+    def is_outdated(self) -> bool:
+        """Returns whether the program has changed something on which the result of an import may depend."""
+        return native.has_changes() or sys.path_hooks != self.path_hooks or not self.has_first_finders()
+
+    def has_first_finders(self) -> bool:
+        return sys.meta_path[: len(self.meta_path)] == self.meta_path
+
+    def discard(self) -> None:
+        """Gives up all hidden modules. They refer to each other, and would not know one that the program imports itself."""
+        self.discarded.update(self.hidden)
+        self.hidden.clear()
 
     def searched(self, order: list[str]) -> list[str]:
         """Returns those of the hidden modules whose packages the program has, or would find with its own import system."""
@@ -213,7 +249,7 @@ class Preloaded:
     def is_found(self, names: set[str]) -> bool:
         """Returns whether a search for top-level modules of these names would find those of the library."""
         path = sys.path
-        if sys.meta_path != self.meta_path or self.library[0] not in path:
+        if not self.has_first_finders() or self.library[0] not in path:
             return False
         library = path.index(self.library[0])
         for folder in path[:library]:
@@ -290,8 +326,8 @@ def rehearse() -> None:
     exec(compile("print(len('text'), end='', file=file)", "", "exec"), {"file": io.TextIOWrapper(io.BytesIO(), "utf-8")})  # noqa: S102
 
 
-def begin(arguments: bytes, environment: bytes) -> tuple[str, str]:
-    """Prepares a program that has just been forked. Returns the paths of the interpreter and the program."""
+def begin(arguments: bytes, environment: bytes) -> str:
+    """Prepares a program that has just been forked. Returns its path."""
     variables = dict(variable.split(b"=", 1) for variable in environment.split(b"\0")[:-1])
     # os.environ and posix.environ share this dictionary.
     environ._data.clear()
@@ -310,7 +346,7 @@ def begin(arguments: bytes, environment: bytes) -> tuple[str, str]:
     main.__loader__ = external.SourceFileLoader("__main__", program)
     main.__file__ = program
     main.__cached__ = None
-    return sys.executable, program
+    return program
 
 
 # A file before the one that it writes to.

@@ -1,0 +1,1 @@
+import fs from "fs"; console.log(await 1, import.meta.main, fs.readFileSync(0).length); throw Error("x")

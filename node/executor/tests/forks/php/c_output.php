@@ -1,0 +1,2 @@
+<?php
+FFI::cdef("int printf(const char *, ...);")->printf("from C");

@@ -1,0 +1,3 @@
+<?php
+function fail() { echo $missing; throw new Exception("no"); }
+fail();

@@ -1,0 +1,2 @@
+<?php
+function help() { debug_print_backtrace(); }

@@ -1,0 +1,3 @@
+<?php
+#: stdin one\ntwo\n
+var_dump(readline("? "), readline(), readline());

@@ -1,0 +1,5 @@
+import os, time
+os.urandom = lambda count: bytes(count)
+time.monotonic = lambda: 7
+import random, threading
+print(random.SystemRandom().random(), threading._time())

@@ -1,0 +1,4 @@
+import sys
+sys.modules["_json"] = None
+import json
+print(json.scanner.c_make_scanner)

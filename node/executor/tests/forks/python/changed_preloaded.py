@@ -1,0 +1,4 @@
+import math
+math.log = lambda value: -3
+import random
+print(random.expovariate())

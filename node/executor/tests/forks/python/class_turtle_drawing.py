@@ -1,0 +1,23 @@
+#: outputs turtle.svg
+#: prints (0.00,50.00)
+from turtle import *
+setup(300, 300)
+title("Star")
+screensize(200, 200, "light blue")
+color("red", (1, 1, 0))
+begin_fill()
+for _ in range(5):
+    forward(100)
+    right(144)
+end_fill()
+other = Turtle("turtle")
+other.circle(20)
+other.stamp()
+other.dot(5)
+other.undo()
+other.write("a < b", True, font=("Arial", 12, "bold"))
+other.goto(0, 50)
+print(other.pos())
+onkey(home, "Up")
+listen()
+exitonclick()

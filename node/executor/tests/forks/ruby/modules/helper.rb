@@ -1,0 +1,1 @@
+def help = raise("from #{__FILE__}")

@@ -1,0 +1,2 @@
+require_relative "helper"
+help if __FILE__ == $0

@@ -1,0 +1,2 @@
+def greet(name) = name.upcasee
+greet("x")

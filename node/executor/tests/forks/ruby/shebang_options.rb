@@ -1,0 +1,2 @@
+#!/usr/bin/ruby -wl
+print $VERBOSE, File.read("/proc/self/comm")

@@ -1,0 +1,3 @@
+#: cpu_ms 500
+puts "before"
+loop {}
