@@ -268,7 +268,7 @@ async fn packages_use_pypy_and_cpp23() {
         "#include <cstdio>\nint main() { putchar(getchar()); }",
     );
     bench.write(
-        "submissions/accepted/a.cpp",
+        "submissions/accepted/a.cc",
         "static_assert(__cplusplus > 202002);",
     );
     bench.cluster.last_rules().await;

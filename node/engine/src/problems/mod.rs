@@ -32,6 +32,22 @@ pub struct Problems {
 /// Manifests that were used last, the latest first. They never change.
 type Manifests = Vec<(FileHash, Arc<Manifest>)>;
 
+/// Hands the compiler the included C++ sources that `{sources}` leaves out for their extension.
+fn compile_included(manifest: &Manifest, spec: &mut JobSpec) {
+    let extension = |name: &str| {
+        let mut known = [".C", ".c++", ".cc", ".cpp", ".cxx"].into_iter();
+        known.find(|end| name.ends_with(end) && !name.contains('/'))
+    };
+    let Some(own) = extension(&spec.entrypoint).filter(|_| manifest.drivers) else {
+        return;
+    };
+    for file in manifest.included.get(&spec.language).into_iter().flatten() {
+        if extension(&file.name).is_some_and(|other| other != own) && spec.files.contains(file) {
+            spec.compile_args.push(format!("./{}", file.name));
+        }
+    }
+}
+
 impl Problems {
     /// Creates a handle.
     #[must_use]
@@ -178,7 +194,9 @@ impl Problems {
     pub fn complete<'a>(&'a self, spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             if let Some(JobProblem { manifest, .. }) = spec.problem.as_deref() {
-                self.manifest(*manifest).await?.complete(spec);
+                let manifest = self.manifest(*manifest).await?;
+                manifest.complete(spec);
+                compile_included(&manifest, spec);
             }
             Ok(())
         })
