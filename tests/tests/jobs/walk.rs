@@ -382,9 +382,14 @@ async fn guides_lead_to_their_results() {
             check(&examples, &Cluster::of_processes().await).await;
             continue;
         }
+        let admin = if guide.contains("contest") {
+            "jury"
+        } else {
+            "teacher"
+        };
         let tokens = quorun_tests::Tokens::new();
         let (token, file) = (
-            tokens.draw("teacher", "admin", &[]),
+            tokens.draw(admin, "admin", &[]),
             tokens.file().display().to_string(),
         );
         let plan = quorun_tests::Plan::new(quorun_tests::Executor::Docker)
