@@ -146,10 +146,10 @@ impl<'a> JobRun<'a> {
         self.program.enter_sandbox();
         if !self.has_tests() {
             // A program that waits for a person would hold up all second runs.
-            let _running = quiet
-                .enter(false, cancel)
-                .await
-                .filter(|_| !self.task.spec.interactive);
+            let _running = match self.task.spec.interactive {
+                true => None,
+                false => quiet.enter(false, cancel).await,
+            };
             return self.run_once(link, input, cancel).await;
         }
         while let Some((index, case)) = self.case() {
@@ -184,36 +184,32 @@ impl<'a> JobRun<'a> {
             let output = OutputLog::default();
             let interactor = judge.as_mut().filter(|judge| judge.is_interactor());
             let mut input = Input::none();
-            let running = quiet.enter(self.second_runs.is_second(), cancel).await;
             let (transcript, dialogue) = if let Some(judge) = interactor {
                 if let Err(run_result) = judge.prepare(cancel).await {
                     return Ok(NextStep::NotJudged(run_result));
                 }
+                let _running = self.second_runs.enter(quiet, cancel).await;
+                let program = &mut self.program;
+                let run = interaction::run(program, params, link, &output, judge, &pass, cancel);
                 // Boxed, like the check below.
-                let run = interaction::run(
-                    &mut self.program,
-                    params,
-                    link,
-                    &output,
-                    judge,
-                    &pass,
-                    cancel,
-                );
                 let (transcript, dialogue, used) = Box::pin(run).await?;
                 input = used;
                 (transcript, Some(dialogue))
             } else {
+                let _running = self.second_runs.enter(quiet, cancel).await;
                 let run = self.program.run(params, link, &output, &mut input, cancel);
                 (run.await?, None)
             };
-            drop(running);
             if let Some(reason) = failure(&transcript, &mut input) {
                 return Ok(NextStep::SandboxFailed(reason));
             }
             let ran = matches!(transcript.end, End::Ran(_));
             // An interactor has changed what it keeps from earlier passes.
             let is_repeatable = is_timed && (dialogue.is_none() || pass.input.is_none());
-            let repeats = is_repeatable && self.second_runs.repeats(&transcript.end, &limits);
+            let repeats = dialogue
+                .as_ref()
+                .is_some_and(|dialogue| dialogue.may_be_flood)
+                || (is_repeatable && self.second_runs.repeats(&transcript.end, &limits));
             let (stdout, stderr) = output.finish();
             let mut result = self.program.result(&limits, transcript, stdout, stderr);
             if is_timed {
@@ -231,6 +227,10 @@ impl<'a> JobRun<'a> {
                 (Some(batch), _) => Box::pin(batch.results(result))
                     .await
                     .map_err(RunResult::Retry),
+                // Nothing that the program has said in its margin counts.
+                _ if is_timed && result.outcome.cpu_us > limits.cpu_ms * 1000 => {
+                    Ok(vec![(result, None)])
+                }
                 (None, Some(dialogue)) => dialogue
                     .verdict(&result.outcome)
                     .map(|checked| vec![(result, checked)]),

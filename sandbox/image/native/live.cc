@@ -14,3 +14,6 @@ __attribute__((constructor)) static void start() {
     // Without sync_with_stdio std::cout has a buffer of its own.
     if (&std::cout != nullptr) std::cout.setf(std::ios_base::unitbuf);
 }
+
+// LeakSanitizer, a part of AddressSanitizer, needs ptrace. Sandboxes forbid that, and it would fail every program at its end.
+extern "C" __attribute__((weak)) int __lsan_is_turned_off() { return 1; }

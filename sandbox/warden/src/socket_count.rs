@@ -1,5 +1,8 @@
 //! Numbers of the sockets in the container's network namespace.
 
+use quorun_warden::protocol::network::SOCKET_KB;
+use rustix::net;
+
 use crate::processes::read_kernel_file;
 
 /// Returns the number of Unix sockets.
@@ -16,6 +19,10 @@ pub(crate) fn tcp() -> u64 {
 /// Returns whether there are more internet sockets than `most`. Those without a port count too: a
 /// connection that has ended keeps what it has received.
 pub(crate) fn exceeds(most: u64) -> bool {
+    let most = match counter("UDP: inuse ") {
+        0 => most,
+        udp => most.saturating_sub(udp * (udp_buffer_kb().unwrap_or(0) / SOCKET_KB)),
+    };
     let all = || counter("sockets: used ");
     let before = all();
     if before <= most {
@@ -24,6 +31,13 @@ pub(crate) fn exceeds(most: u64) -> bool {
     // Unix sockets may come or go in between.
     let unix = unix();
     before.min(all()).saturating_sub(unix) > most
+}
+
+/// Returns the size of a UDP socket's buffer, which is a setting of the host. With a large one, each
+/// counts as several sockets.
+fn udp_buffer_kb() -> Option<u64> {
+    let socket = net::socket(net::AddressFamily::INET, net::SocketType::DGRAM, None).ok()?;
+    Some(net::sockopt::socket_recv_buffer_size(socket).ok()? as u64 / 1024)
 }
 
 fn counter(name: &str) -> u64 {

@@ -8,7 +8,7 @@
 //! - It runs as a user that no job has. It is not dumpable, so no job can read its memory or its
 //!   descriptors. Its only capabilities let a program's process change to the job's user.
 //! - A program's process is a child of the warden, not of the template. Before it runs the program,
-//!   it takes the same steps as one that the warden starts itself (`sandbox/image/native`).
+//!   it takes the same steps as one that the warden starts itself (`sandbox/image/zygote`).
 //! - The process for the next program may be forked ahead. Such a spare knows nothing of any job, and
 //!   never exists beside the processes of one.
 
@@ -324,7 +324,7 @@ impl Template {
     }
 }
 
-/// Sends a request: `struct request` in `sandbox/image/native/template.c`.
+/// Sends a request: `struct request` in `sandbox/image/zygote/native/hook.c`.
 fn send(
     socket: &OwnedFd,
     action: Action,

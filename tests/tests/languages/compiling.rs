@@ -1,7 +1,7 @@
 //! Compilations that jobs share, and the Java compiler that keeps running.
 
 use futures::future::join_all;
-use quorun_tests::{Cluster, SharedCluster};
+use quorun_tests::Cluster;
 use serde_json::{Value, json};
 
 #[test]
@@ -120,7 +120,7 @@ async fn running_javac_equals_a_new_one() {
 
 #[test]
 async fn benchmark_compares_with_the_plain_toolchain() {
-    let cluster = SharedCluster::with_containers().await;
+    let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
     let mut command = tokio::process::Command::from(quorun_tests::program::command());
     command.args([
         "bench",

@@ -44,6 +44,31 @@ async fn end_of_either_stream_is_passed_on() {
 }
 
 #[test]
+async fn program_is_blamed_for_what_it_does_to_the_interactor() {
+    let cluster = SharedCluster::with_containers().await;
+    let flood = dialogue(
+        "import os\nwhile True: os.write(1, b'x' * 65536)",
+        "input(); sys.exit(43)",
+    );
+    let done = cluster.any().run(&flood).await;
+    assert_eq!(
+        [&done["tests"][0]["verdict"], &done["tests"][1]["verdict"]],
+        ["output_limit"; 2],
+        "{}",
+        done["message"]
+    );
+    // The program fails only because the interactor has finished with it.
+    let done = cluster
+        .any()
+        .run(&dialogue(
+            "input()",
+            "os.close(1); time.sleep(1); os._exit(43)",
+        ))
+        .await;
+    assert_eq!(done["verdict"], "wrong_answer", "{done}");
+}
+
+#[test]
 async fn time_of_the_interactor_is_not_the_programs() {
     let cluster = SharedCluster::with_containers().await;
     for (interactor, verdict) in [
@@ -69,7 +94,8 @@ async fn time_of_the_interactor_is_not_the_programs() {
 
 #[test]
 async fn near_miss_runs_again_and_shows_its_time() {
-    let cluster = SharedCluster::with_containers().await;
+    let cluster = Cluster::start(super::with_containers().await.nodes(1)).await;
+    cluster.last_rules().await;
     let client = cluster.any();
     let tests = json!([{ "stdin": "0" }, { "stdin": "1.2" }, { "stdin": "99" }]);
     let problem = json!({ "tests": tests, "stop_on_failure": false, "limits": { "cpu_ms": 1000, "wall_ms": 60_000 } });

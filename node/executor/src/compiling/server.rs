@@ -185,6 +185,9 @@ async fn serve(
     while output.len(Stream::Stdout) < WORN_BYTES
         && let Ok(Some((request, result))) = timeout(IDLE, orders.recv()).await
     {
+        if result.is_closed() {
+            continue;
+        }
         let began = Instant::now();
         requests.send(request).await.ok()?;
         let answer = timeout(PATIENCE, answer(&mut reader)).await.ok()??;

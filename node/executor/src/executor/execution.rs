@@ -89,7 +89,7 @@ impl Executor {
             if let Some(grader) = grader::prepare(task, &mut result) {
                 // Nobody may follow this run.
                 io.output = OutputLog::default();
-                let run = Box::pin(self.run_with_retries(&grader, &mut io)).await?;
+                let run = Box::pin(executor.run_with_retries(&grader, &mut io)).await?;
                 grader::apply(task, &run, &mut result);
             }
             Ok(result)

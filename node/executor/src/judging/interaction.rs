@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorun_ledger::Content;
-use quorun_ledger::job::{Outcome, Party, Verdict};
+use quorun_ledger::job::{Outcome, Party, Reason, Verdict};
 use quorun_warden::protocol::End;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +44,9 @@ pub(crate) struct Dialogue {
     judged: Result<CheckResult, RunResult>,
     /// The interactor or its output ended before the program and its output.
     interactor_first: bool,
+    /// The interactor has reached a limit while the program's output had none. The run must be
+    /// repeated, and is relayed then.
+    pub(crate) may_be_flood: bool,
 }
 
 impl Dialogue {
@@ -160,7 +163,7 @@ pub(crate) async fn run(
     judging.limits.wall_ms += params.limits.wall_ms + compiling;
     judging.compared = Some(MAX_INTERACTOR_OUTPUT);
     let (replies, ends) = (OutputLog::default(), Ends::default());
-    let is_direct = link.takes_pipes() && judge.takes_pipes();
+    let is_direct = link.takes_pipes() && judge.takes_pipes() && !judge.is_relayed;
     let kept = (params.limits.output_kb * 1024).max(MAX_CASE_OUTPUT as u64);
     let (mut input, mut heard, between) = match is_direct {
         true => direct(&ends, output, (!pass.case.hidden).then_some(kept)).map_err(|error| {
@@ -184,14 +187,14 @@ pub(crate) async fn run(
         if !quorun_ledger::bugs::Bug::UnreadChannel.is_on() {
             input.close_stdin();
         }
-        if !ran.as_ref().is_ok_and(has_succeeded) {
+        let is_first = *ends.first.get_or_init(|| Party::Program) == Party::Program;
+        if !ran.as_ref().is_ok_and(|ran| awaits_verdict(ran, is_first)) {
             // The program has its verdict.
             stop_interactor.cancel();
         }
         if !is_direct {
             output.finish();
         }
-        ends.first.get_or_init(|| Party::Program);
         ends.program.cancel();
         ran
     };
@@ -205,8 +208,14 @@ pub(crate) async fn run(
         }
         replies.finish();
         ends.interactor.cancel();
+        let cause = judged.as_ref().ok().and_then(|judged| judged.cause);
+        let is_exhausted = [Reason::Memory, Reason::CpuTime]
+            .map(|reason| Some(Party::Interactor.failed(reason)))
+            .contains(&cause);
+        judge.is_relayed |= is_exhausted;
         Dialogue {
             judged,
+            may_be_flood: is_direct && is_exhausted,
             interactor_first,
         }
     };
@@ -228,8 +237,10 @@ pub(crate) async fn run(
     Ok((transcript, dialogue, input))
 }
 
-fn has_succeeded(transcript: &Transcript) -> bool {
-    matches!(&transcript.end, End::Ran(report) if report.exit_code == Some(0) && report.limit.is_none())
+/// Returns whether the interactor still has a say: the program has ended well, or may have failed only
+/// because its input had ended.
+fn awaits_verdict(transcript: &Transcript, is_first: bool) -> bool {
+    matches!(&transcript.end, End::Ran(report) if report.limit.is_none() && (report.exit_code == Some(0) || !is_first))
 }
 
 /// Passes the stdout of a program on until it has ended. Closes the channel then.

@@ -72,6 +72,8 @@ pub(crate) struct Judge<'a> {
     lease: Option<Lease>,
     /// The sandbox is clean and has the next run.
     ready: bool,
+    /// Its dialogues go through the node, which limits what the program sends.
+    pub(super) is_relayed: bool,
 }
 
 impl<'a> Judge<'a> {
@@ -95,6 +97,7 @@ impl<'a> Judge<'a> {
             program: None,
             lease: None,
             ready: false,
+            is_relayed: false,
         }
     }
 

@@ -1,13 +1,13 @@
 //! Time limits of problems, which must hold up before a jury.
 //!
-//! A program may run past its CPU limit, so that its result says by how much it missed. If it ends
+//! A program may run past its limits, so that its result says by how much it missed. If it ends
 //! within that margin, or ran out of wall-clock time while it waited for a processor, the case runs a
 //! second time, while no other job's program runs on the node. That run counts.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorun_ledger::job::{Limits, Outcome, Party, Reason};
+use quorun_ledger::job::{Limits, Outcome, Party, Reason, Verdict};
 use quorun_warden::protocol::{End, LimitHit};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -15,11 +15,13 @@ use tokio_util::sync::CancellationToken;
 use super::cases::is_over;
 use crate::deadline::Step;
 
-/// Number of second runs that may fail before a job gets no more. They hold up the node.
+/// Number of second runs of a job, and of those among them that fail or are not alone. They hold up the
+/// node.
+const MOST: u32 = 10;
 const MOST_IN_VAIN: u32 = 2;
 
 /// Longest wait for other runs to end. The run then takes place beside them.
-const PATIENCE: Duration = Duration::from_secs(20);
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// More runs than a node ever has at once.
 const ALL: u32 = 1 << 20;
@@ -59,24 +61,42 @@ pub(crate) fn with_margin(limits: Limits) -> Limits {
     let margin = limits.cpu_ms.min(1000).max(limits.cpu_ms / 10);
     Limits {
         cpu_ms: limits.cpu_ms + margin,
+        wall_ms: limits.wall_ms + margin,
         ..limits
     }
 }
 
+/// Returns the limit that these times exceed: its reason and name, its value, and the time, in ms.
+fn exceeded(
+    cpu_us: u64,
+    wall_us: u64,
+    limits: &Limits,
+) -> Option<(Reason, &'static str, u64, u64)> {
+    let times = [
+        (Reason::CpuTime, "CPU", limits.cpu_ms, cpu_us.div_ceil(1000)),
+        (
+            Reason::WallTime,
+            "wall-clock",
+            limits.wall_ms,
+            wall_us.div_ceil(1000),
+        ),
+    ];
+    times.into_iter().find(|(_, _, limit, took)| took > limit)
+}
+
 /// Gives a run that has used its margin the verdict for that.
 pub(crate) fn enforce(outcome: &mut Outcome, limits: &Limits) {
-    if outcome.cpu_us > limits.cpu_ms * 1000 && !is_over(outcome.verdict) {
+    if let Some((reason, name, limit, took)) = exceeded(outcome.cpu_us, outcome.wall_us, limits)
+        && !is_over(outcome.verdict)
+        && outcome.verdict != Verdict::MemoryLimit
+    {
         let how = if outcome.exit_code.is_some() {
             "ended"
         } else {
             "was stopped"
         };
-        let message = format!(
-            "more than {} ms of CPU time: it {how} after {} ms",
-            limits.cpu_ms,
-            outcome.cpu_us.div_ceil(1000)
-        );
-        outcome.fail(Party::Program.failed(Reason::CpuTime), message);
+        let message = format!("more than {limit} ms of {name} time: it {how} after {took} ms");
+        outcome.fail(Party::Program.failed(reason), message);
     }
 }
 
@@ -87,36 +107,43 @@ pub(crate) struct SecondRuns {
     reason: Option<String>,
     /// Remark for the result of the current case.
     remark: Option<String>,
+    count: u32,
     in_vain: u32,
 }
 
 impl SecondRuns {
-    pub(crate) fn is_second(&self) -> bool {
-        self.reason.is_some()
+    /// Waits until the next run may begin, as [`Quiet::enter`] does.
+    pub(crate) async fn enter(
+        &mut self,
+        quiet: &Quiet,
+        cancel: &CancellationToken,
+    ) -> Option<OwnedSemaphorePermit> {
+        let is_second = self.reason.is_some();
+        let permit = quiet.enter(is_second, cancel).await;
+        self.in_vain += u32::from(is_second && permit.is_none());
+        permit
     }
 
     /// Returns whether a run that has ended so is to be repeated.
     pub(crate) fn repeats(&mut self, end: &End, limits: &Limits) -> bool {
         let End::Ran(report) = end else { return false };
-        let is_over = report.cpu_us > limits.cpu_ms * 1000;
+        let missed = exceeded(report.cpu_us, report.wall_us, limits);
         if let Some(reason) = self.reason.take() {
             self.remark = Some(format!("second run; the first {reason}"));
-            self.in_vain += u32::from(is_over || report.limit.is_some());
+            self.count += 1;
+            self.in_vain += u32::from(missed.is_some() || report.limit.is_some());
             return false;
         }
         self.reason = match report.limit {
-            _ if self.in_vain >= MOST_IN_VAIN => None,
-            None if is_over => Some(format!(
-                "took {} ms of CPU time",
-                report.cpu_us.div_ceil(1000)
-            )),
+            _ if self.count >= MOST || self.in_vain >= MOST_IN_VAIN => None,
+            None => missed.map(|(_, name, _, took)| format!("took {took} ms of {name} time")),
             Some(LimitHit::Wall) if report.delayed_us > report.wall_us / 4 => Some(format!(
                 "waited {} ms for a processor",
                 report.delayed_us / 1000
             )),
             _ => None,
         };
-        self.is_second()
+        self.reason.is_some()
     }
 
     /// Ends a test case. Its message says if it ran twice.
@@ -155,6 +182,7 @@ mod tests {
             &End::Ran(report),
             &Limits {
                 cpu_ms: 1000,
+                wall_ms: 2500,
                 ..Limits::default()
             },
         )

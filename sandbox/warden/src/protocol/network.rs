@@ -22,7 +22,7 @@ pub const WINDOW: usize = 64 << 10;
 pub const MAX_SOCKETS: u64 = 1024;
 
 /// Maximum size of the two buffers of an internet socket, in KiB.
-const SOCKET_KB: u64 = 256;
+pub const SOCKET_KB: u64 = 256;
 
 /// Returns the number of internet sockets whose buffers fit into a memory limit.
 #[must_use]
