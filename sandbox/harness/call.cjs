@@ -1,7 +1,7 @@
 "use strict";
 // Calls a function of a JavaScript program, or runs assertions about it. `judging::calls` in the executor describes the protocol.
 const { closeSync, openSync, readFileSync, unlinkSync, writeFileSync } = require("fs");
-const { createRequire } = require("module");
+const { SourceMap, createRequire } = require("module");
 const { resolve } = require("path");
 const { Script } = require("vm");
 
@@ -29,6 +29,21 @@ function encode(value, depth = 0) {
   return `{${entries.map(([key, item]) => `${JSON.stringify(String(key))}:${inner(item)}`)}}`;
 }
 
+/** Lets stack traces name the lines of TypeScript's source. Node applies source maps only to modules. */
+function mapStackTraces(path, source) {
+  const encoded = /^\/\/# sourceMappingURL=data:application\/json;base64,(.*)/m.exec(source)?.[1];
+  if (!encoded || !process.sourceMapsEnabled) return;
+  const map = new SourceMap(JSON.parse(Buffer.from(encoded, "base64")));
+  const place = (frame) => {
+    const [line, column] = [frame.getLineNumber(), frame.getColumnNumber()];
+    const { fileName, lineNumber, columnNumber } = frame.getFileName() === path ? map.findOrigin(line, column) : {};
+    if (!fileName) return frame;
+    return String(frame).replace(`${path}:${line}:${column}`, `${resolve(path, "..", fileName)}:${lineNumber}:${columnNumber}`);
+  };
+  const { toString } = Error.prototype;
+  Error.prepareStackTrace = (error, frames) => [toString.call(error), ...frames.map(place)].join("\n    at ");
+}
+
 /** Runs the program, and makes its exports global. Returns a function that evaluates code in its scope. */
 async function load(path) {
   const source = readFileSync(path, "utf8");
@@ -42,6 +57,7 @@ async function load(path) {
     Object.assign(globalThis, exported);
     return exported.__evaluate;
   }
+  mapStackTraces(path, source);
   const own = { exports: {} };
   Object.assign(globalThis, { module: own, exports: own.exports });
   runScript(script);
