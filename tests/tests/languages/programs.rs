@@ -58,7 +58,9 @@ async fn exercises_are_solved_in_every_language() {
                 "pypy" => "python",
                 name => name.trim_end_matches(|c: char| c.is_ascii_digit()),
             };
-            let program = exercise["source"][family].as_str().expect("a source");
+            let sources = &exercise["source"];
+            let program = sources.get(language).unwrap_or(&sources[family]);
+            let program = program.as_str().expect("a source");
             let mut job = source(language, program);
             job["stdin"] = text("stdin").unwrap_or_default().into();
             programs.push((job, "accepted", text("stdout").expect("stdout")));
