@@ -1,11 +1,15 @@
 # quorun/sandbox-jest: Jest for tests in TypeScript and JavaScript, on top of the standard image.
 ARG BASE=quorun/sandbox:0.1.0
 FROM ${BASE}
-
-RUN set -eu; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends jest node-lodash; \
-    apt-get clean; \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log; \
-    find / -xdev -type f -perm /6000 -exec chmod a-s {} +
-COPY jest.config.js /usr/local/lib/quorun/
+# certificates.crt is from deploy.sh; without it those of the image count
+COPY jest.config.js certificates.cr[t] /tmp/jest/
+# The date pins the dependencies. Node's types are those of the standard image.
+RUN set -eu; cd /tmp/jest; export HOME=$PWD; \
+    if [ -e certificates.crt ]; then export NODE_EXTRA_CA_CERTS=$PWD/certificates.crt; fi; \
+    npm install --ignore-scripts --no-audit --no-fund --before 2026-12-01 \
+        jest@29.7.0 @babel/core@7 @babel/preset-env@7 @babel/preset-typescript@7; \
+    rm -rf node_modules/@types/node node_modules/undici-types; \
+    cp -R node_modules/* /node_modules/; \
+    ln -s /node_modules/jest/bin/jest.js /usr/local/bin/jest; \
+    cp jest.config.js /usr/local/lib/quorun/; \
+    rm -rf /tmp/jest /tmp/node-compile-cache

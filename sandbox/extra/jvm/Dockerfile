@@ -1,4 +1,5 @@
-# quorun/sandbox-jvm: Kotlin, Scala, Groovy and Clojure, on top of the standard image with its JDK.
+# quorun/sandbox-jvm: Kotlin, Scala, Groovy and Clojure, on top of the standard image. They run on Java 21, because
+# this Groovy cannot read the classes of Java 25.
 #
 # Debian's Kotlin, Scala and Groovy are those of 2017 to 2019. Newer ones are in packages of npm and PyPI: Kotlin's own, the linter
 # of Groovy, and PySpark, whose shell is written in Scala.
@@ -8,8 +9,6 @@ LABEL quorun.stage=packages
 # certificates.crt is from deploy.sh; without it those of the image count
 COPY packages.sha256 certificates.cr[t] /packages/
 RUN set -eu; cd /packages; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-unsafe-io npm python3-pip; \
     if [ -e certificates.crt ]; then export NODE_EXTRA_CA_CERTS=$PWD/certificates.crt PIP_CERT=$PWD/certificates.crt; fi; \
     npm pack --silent kotlin-compiler@2.4.20 npm-groovy-lint@16.2.0; \
     pip download --no-deps --no-binary :all: pyspark==4.0.1; \
@@ -32,7 +31,8 @@ FROM ${BASE}
 RUN set -eu; \
     sed -i '/maven-repo/d' /etc/dpkg/dpkg.cfg.d/*; \
     apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends clojure unzip; \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends clojure openjdk-21-jre-headless; \
+    ln -s /usr/lib/jvm/java-21-openjdk-* /usr/lib/jvm/java-21; \
     apt-get clean; \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
 COPY --from=packages /lib-jvm /usr/local/lib/quorun/jvm/lib

@@ -116,7 +116,9 @@ macro_rules! each_image {
     };
 }
 
-each_image!(data, haskell, jest, jvm, light, racket, science, swift, zig);
+each_image!(
+    data, dotnet, haskell, jest, julia, jvm, light, nim, racket, science, swift, zig
+);
 
 /// A job in a language without image is rejected with the name of the image.
 #[test]

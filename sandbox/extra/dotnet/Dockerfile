@@ -1,0 +1,17 @@
+# quorun/sandbox-dotnet: C# on .NET from conda-forge, on top of the standard image.
+ARG BASE=quorun/sandbox:0.1.0
+FROM ${BASE}
+# certificates.crt is from deploy.sh; without it those of the image count
+COPY csc certificates.cr[t] /tmp/dotnet/
+# Of the SDK only the compiler stays. Programs get implicit usings, as in a console project.
+RUN set -eu; cd /tmp/dotnet; \
+    sh /usr/local/lib/quorun/conda-install /opt/dotnet 'dotnet-sdk ==10.0.401' 'dotnet-runtime 10.0.*'; \
+    install csc /usr/local/bin/; \
+    cd /opt/dotnet; \
+    ln -s "$PWD/lib/dotnet/dotnet" /usr/local/bin/; \
+    mv lib/dotnet/sdk/*/Roslyn/bincore compiler; \
+    printf 'global using %s;\n' System System.Collections.Generic System.IO System.Linq System.Threading System.Threading.Tasks \
+        > Usings.cs; \
+    printf -- '-r:%s\n' "$PWD"/lib/dotnet/packs/Microsoft.NETCore.App.Ref/*/ref/*/*.dll > references.rsp; \
+    echo '{"runtimeOptions": {"framework": {"name": "Microsoft.NETCore.App", "version": "10.0.0"}}}' > runtimeconfig.json; \
+    rm -rf /tmp/dotnet include lib/dotnet/sdk* lib/dotnet/templates lib/dotnet/*/Microsoft.AspNetCore.*
