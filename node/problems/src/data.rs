@@ -185,6 +185,15 @@ impl Reader<'_> {
             plan = grader.apply(&mut data);
             self.warnings.append(&mut grader.warnings);
             groups = data.groups;
+            // The flags of `data` can make the verdict of a group irrelevant.
+            let top = data.grading.flags;
+            for group in &mut groups {
+                if top.passes == grading::Passes::Always
+                    || top.ignores_sample && group.name == "sample"
+                {
+                    group.grading.flags.passes = grading::Passes::Always;
+                }
+            }
         }
         if !(self.has_graders && self.settings.scoring) && groups[0].name == "sample" {
             groups[0].scale(0.0);

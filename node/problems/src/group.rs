@@ -116,6 +116,18 @@ impl Group {
         self.groups.iter().find_map(|inner| inner.find(meets))
     }
 
+    /// Returns whether the default grader accepts the group if exactly these cases are accepted.
+    #[must_use]
+    pub fn accepts(&self, passed: &dyn Fn(&str) -> bool) -> bool {
+        let cases = self.tests.iter().map(|test| passed(&test.name));
+        let mut parts = cases.chain(self.groups.iter().map(|inner| inner.accepts(passed)));
+        match self.grading.flags.passes {
+            Passes::Fully => parts.all(|part| part),
+            Passes::Partly => parts.any(|part| part),
+            Passes::Always => true,
+        }
+    }
+
     /// Multiplies all points in the group. The factor 0 also ends unbounded ones.
     pub(crate) fn scale(&mut self, factor: f64) {
         let own = self.tests.iter_mut().map(|test| &mut test.points);

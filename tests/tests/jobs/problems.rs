@@ -279,6 +279,26 @@ async fn packages_use_pypy_and_cpp23() {
         .await;
 }
 
+#[test]
+async fn verify_only_warns_of_permitted_failures() {
+    let bench = Workbench::start().await;
+    bench.write("problem.yaml", "type: scoring");
+    bench.write("submissions/accepted/a.sh", "echo 1");
+    bench.expect("push --time-limit 1", 0, &[]).await;
+    bench.expect("verify", 1, &["WA in secret/2"]).await;
+    bench.write(
+        "data/secret/testdata.yaml",
+        "grader_flags: accept_if_any_accepted",
+    );
+    bench
+        .expect("verify", 0, &["WA in secret/2, which grader_flags permits"])
+        .await;
+    bench.expect("verify --strict", 1, &[]).await;
+    bench.write("data/secret/testdata.yaml", "grader_flags: first_error");
+    bench.write("data/testdata.yaml", "grader_flags: always_accept");
+    bench.expect("verify", 0, &["permits"]).await;
+}
+
 async fn put(client: &Client, name: &str, problem: &Value) -> Answer {
     let request = client.request(Method::PUT, &format!("/v1/problems/{name}"));
     client.send(request.json(problem)).await

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::Method;
+use quorun_api::words::Verdict;
 use quorun_client::error::usage;
 use quorun_client::target::Target;
 use quorun_problems::{Package, PackageProgram, Rule, Solution};
 use serde_json::{Value, json};
 
 use super::inputs::{self, Checked};
-use super::judge::{AT_ONCE, Judge, Judged};
+use super::judge::{AT_ONCE, Judge, Judged, failure};
 use super::{content, delete, path, temporary_name, timing};
 use crate::out;
 use crate::run::until_interrupted;
@@ -129,6 +130,13 @@ async fn examine<'a>(
     solution: &'a Solution,
 ) -> anyhow::Result<Judged<'a>> {
     let mut judged = judge.judge(name, solution, None).await?;
+    if judge.package.settings.scoring && judged.is_partly_accepted(judge.package) {
+        let failed = judged.difference.take();
+        judged
+            .warnings
+            .extend(failed.map(|failed| format!("{failed}, which grader_flags permits")));
+        return Ok(judged);
+    }
     if judged.result.is_err() || judged.difference.is_some() {
         return Ok(judged);
     }
@@ -200,6 +208,20 @@ impl Report<'_> {
 }
 
 impl Judged<'_> {
+    /// Returns whether a solution in `accepted` fails cases, but problemtools would only warn of that.
+    fn is_partly_accepted(&self, package: &Package) -> bool {
+        let passed = |name: &str| {
+            self.cases()
+                .any(|(own, test)| own == name && test.verdict == Some(Verdict::Accepted))
+        };
+        self.difference.is_some()
+            && self.name().starts_with("accepted/")
+            && self.expected() == "AC"
+            && self.result.as_ref().is_ok_and(|job| failure(job).is_none())
+            && package.grader.is_none()
+            && package.groups.iter().all(|group| group.accepts(&passed))
+    }
+
     fn expected(&self) -> String {
         let rules = self.solution.rules.iter().map(|rule| rule.describe());
         rules.collect::<Vec<_>>().join("; ")
