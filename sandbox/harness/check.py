@@ -5,6 +5,7 @@ import builtins
 import linecache
 import os
 import sys
+import traceback
 from types import CodeType, ModuleType
 from typing import Any
 
@@ -99,8 +100,6 @@ def take(name: str) -> str:
 
 def failure(error: AssertionError) -> str:
     """Returns the line that has failed, and its message."""
-    import traceback
-
     line = traceback.extract_tb(error.__traceback__)[-1]
     return "; ".join(filter(None, ["" if line.filename == __file__ else (line.line or "")[:300], str(error)])).replace("\n", " ")
 

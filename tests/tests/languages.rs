@@ -232,7 +232,7 @@ const COMPILE_ARGS: [(&str, &[&str], &str); 6] = [
     (
         "typescript",
         &["--target", "es5"],
-        "class A {}\nconsole.log(String(A).startsWith('function') ? 'hello' : String(A));",
+        "const f = (n: number) => n ** 2;\nconsole.log(String(f).includes('Math.pow') ? 'hello' : String(f));",
     ),
     (
         "java",
@@ -278,8 +278,13 @@ async fn every_compiler_takes_arguments_of_the_job() {
     let all = languages(cluster.any()).await;
     let compiled = all.iter().filter(|language| language["compiled"] == true);
     let names: Vec<_> = compiled.filter_map(|l| l["name"].as_str()).collect();
-    assert_eq!(names, COMPILE_ARGS.map(|(name, ..)| name));
-    for (language, args, source) in COMPILE_ARGS {
+    assert_eq!(names.len(), 10);
+    for language in names {
+        let family = language.trim_end_matches(|c: char| c.is_ascii_digit());
+        let (_, args, source) = COMPILE_ARGS
+            .iter()
+            .find(|(name, ..)| *name == family)
+            .expect(language);
         let mut job = json!({
             "language": language,
             "source": source,

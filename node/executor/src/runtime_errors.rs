@@ -94,6 +94,23 @@ pub(crate) fn is_uncaught(entrypoint: &str, exit_code: i32, stderr: &[u8]) -> bo
     })
 }
 
+/// Modules of `sandbox/extra/data/packages.in` that the standard image lacks.
+const DATA_MODULES: &str = "Crypto Levenshtein PyPDF2 astor blake3 cryptography cv2 django dns \
+    docx docxtpl faker fiona flask flask_login flask_mail flask_restful flask_sqlalchemy flask_wtf \
+    folium gensim geopandas geopy gmpy2 holidays jsonlines jwt keras librosa mechanize natsort nltk \
+    openpyxl prettytable psutil pydantic pyfakefs pyquery pytesseract pytest_mock requests_mock rsa \
+    seaborn selenium sendgrid shapely skimage sklearn soundfile statsmodels tabulate tensorflow \
+    textblob texttable toml werkzeug wikipedia wordcloud wordninja wtforms xlrd xlwt xmltodict";
+
+/// Returns a message that names the image with the library that a program failed to import.
+pub(crate) fn missing_library(stderr: &[u8]) -> Option<String> {
+    let end = end(stderr);
+    let (_, rest) = end.rsplit_once("ModuleNotFoundError: No module named '")?;
+    let (module, _) = rest.split_once('\'')?;
+    let is_known = DATA_MODULES.split(' ').any(|known| known == module);
+    is_known.then(|| format!("{module} is in the language python-data, of the extra image `data`"))
+}
+
 fn end(text: &[u8]) -> std::borrow::Cow<'_, str> {
     String::from_utf8_lossy(&text[text.len().saturating_sub(TAIL_BYTES)..])
 }
@@ -209,6 +226,14 @@ mod tests {
             signal,
             ..Outcome::without_run(Verdict::RuntimeError, "")
         }
+    }
+
+    #[test]
+    fn missing_library_names_its_image() {
+        let message = missing_library(b"ModuleNotFoundError: No module named 'sklearn'\n");
+        assert!(message.unwrap().contains("python-data"));
+        let own = b"ModuleNotFoundError: No module named 'calc'\n";
+        assert_eq!(missing_library(own), None);
     }
 
     #[test]

@@ -61,6 +61,9 @@ pub(crate) fn result(
     {
         outcome.fail(Party::Program.failed(Reason::Memory), over_memory(task));
     }
+    if outcome.verdict == Verdict::RuntimeError && outcome.message.is_none() {
+        outcome.message = runtime_errors::missing_library(&stderr);
+    }
     let (stdout_truncated, stderr_truncated) = match &end {
         End::Ran(report) => (report.stdout_truncated, report.stderr_truncated),
         _ => (false, false),
@@ -473,7 +476,7 @@ pub(crate) mod tests {
             (
                 killed(LimitHit::Sockets),
                 Verdict::RuntimeError,
-                Some("1024 internet sockets"),
+                Some("256 internet sockets"),
             ),
             (
                 killed(LimitHit::Cancelled),

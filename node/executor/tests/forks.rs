@@ -213,10 +213,20 @@ fn ruby_and_php_stay_in_their_forks() {
     );
 }
 
-/// Repeats a task until it has begun in a zygote. Each run prepares one for the next.
+/// Repeats a task until it has begun in a zygote.
 async fn in_zygote(executor: &Executor, task: &Task) -> JobResult {
     let deadline = Instant::now() + common::TIMEOUT;
+    // This run prepares one. The task's own may end with a check of its syntax, which does not.
+    let mut earlier = task.clone();
+    if task.language.compile.is_none() {
+        earlier
+            .spec
+            .files
+            .iter_mut()
+            .for_each(|file| file.content = String::new().into());
+    }
     loop {
+        common::run(executor, earlier.clone()).await;
         common::sandboxes(executor, |counts| counts["busy"] == 0).await;
         let before = executor.sandboxes()["zygotes"];
         let result = common::run(executor, task.clone()).await;

@@ -396,14 +396,14 @@ fn zygote_can_rewind_stdin() {
 
     // An input that would take too much of the program's memory is passed through a pipe.
     job.run.as_mut().unwrap().limits.memory_kb = 16 << 10;
-    job.stdin = vec![b'x'; 3 << 20];
+    job.stdin = vec![b'x'; 33 << 20];
     job.program = Program::Files(vec![File {
         name: "main.sh".into(),
         content: b"stat -L -c %F /dev/fd/0; cat | wc -c".to_vec(),
         rest: 0,
     }]);
     let (ahead, printed, _) = warden.run(job);
-    assert_eq!((ahead, printed.as_str()), (false, "fifo\n3145728\n"));
+    assert_eq!((ahead, printed.as_str()), (false, "fifo\n34603008\n"));
 }
 
 #[test]

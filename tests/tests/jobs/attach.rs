@@ -485,7 +485,8 @@ async fn what_is_no_conversation_is_refused() {
     let kind = "websocket-version";
     assert_eq!(head["link"], format!("</errors/{kind}>; rel=\"help\""));
 
-    // After the upgrade.
+    // After the upgrade. One client stays, so that the program keeps its stdin.
+    let _staying = Attached::open(client, &id).await;
     let long = [&[0][..], &[b'x'; 65_537]].concat();
     for (message, code) in [
         (Message::Text("ls".into()), 1003),

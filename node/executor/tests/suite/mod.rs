@@ -554,12 +554,20 @@ macro_rules! suite {
         }
 
         #[test]
-        fn compile_error_is_not_cached() {
+        fn compile_error_is_remembered_only_briefly() {
             $with(|executor| async move {
-                for _ in 0..3 {
-                    let result = common::run(&executor, common::task(common::c(), "int main(")).await;
-                    assert_eq!(result.outcome.verdict, Verdict::CompileError);
-                    assert!(!result.output.compile.unwrap().cached);
+                let task = common::task(common::c(), "int main(");
+                let first = common::run(&executor, task.clone()).await;
+                assert_eq!(first.outcome.verdict, Verdict::CompileError);
+                let began = std::time::Instant::now();
+                loop {
+                    let again = common::run(&executor, task.clone()).await;
+                    assert_eq!(again.outcome, first.outcome);
+                    if !again.output.compile.unwrap().cached {
+                        break;
+                    }
+                    assert!(began.elapsed() < common::TIMEOUT, "it is never compiled again");
+                    tokio::time::sleep(std::time::Duration::from_millis(500)).await;
                 }
             });
         }

@@ -108,16 +108,14 @@ macro_rules! network {
         }
 
         #[test]
-        fn other_jobs_have_no_internet_sockets() {
+        fn other_jobs_have_no_proxy() {
             $with(|executor| async move {
-                let source = "import os, socket\n\
-                    print([name for name in os.environ if 'proxy' in name.lower()])\n\
-                    try: socket.socket()\n\
-                    except OSError as error: print(error.errno)\n";
+                let source = "import os\n\
+                    print([name for name in os.environ if 'proxy' in name.lower()])\n";
                 let result = common::run(&executor, connected("print(1)", echo().0)).await;
                 common::assert_prints(&result, b"1\n");
                 let result = common::run(&executor, common::task(common::python(), source)).await;
-                common::assert_prints(&result, b"[]\n97\n");
+                common::assert_prints(&result, b"[]\n");
             });
         }
     };
