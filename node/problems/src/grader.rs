@@ -50,6 +50,15 @@ impl Grader<'_> {
             return None;
         }
         self.warnings.clear();
+        let has_own_scores = self.must_score || data.find(&|own| own.is_custom).is_some();
+        if self.settings.scoring
+            && !self.settings.minimizes
+            && has_own_scores
+            && data.grading.max_score.is_none()
+        {
+            self.warnings
+                .push("data has no range, so only the points of a job count".to_owned());
+        }
         if let Some(name) = data.find(&Grading::is_negative) {
             self.warnings.push(format!(
                 "data/{name}: negative scores count, but points below 0 are shown as 0"

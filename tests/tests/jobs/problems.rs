@@ -225,6 +225,19 @@ async fn legacy_settings_score_as_in_problemtools() {
 }
 
 #[test]
+async fn ignoring_samples_ignores_no_secret_case() {
+    let bench = Workbench::start().await;
+    bench.write("data/sample/1.in", "5");
+    bench.write("data/sample/1.ans", "6");
+    bench.write(
+        "data/testdata.yaml",
+        "on_reject: continue\ngrader_flags: ignore_sample",
+    );
+    assert_eq!(bench.judge("cat").await["verdict"], "accepted");
+    assert_eq!(bench.judge("echo 2").await["verdict"], "wrong_answer");
+}
+
+#[test]
 async fn custom_grader_decides_points_and_verdict() {
     let bench = Workbench::start().await;
     bench.write("problem.yaml", "type: scoring");
@@ -239,6 +252,8 @@ async fn custom_grader_decides_points_and_verdict() {
         [7.0, 7.0, 0.5],
         "{job}"
     );
+    bench.write("graders/g.sh", "echo AC 15");
+    assert_eq!(bench.judge("cat").await["cause"]["party"], "grader");
     bench.write("problem.yaml", "type: pass-fail");
     assert_eq!(bench.judge("echo 1").await["verdict"], "accepted");
     bench.write("graders/g.sh", "echo WA 0");

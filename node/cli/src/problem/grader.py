@@ -25,9 +25,13 @@ Group = dict[str, Any]
 Result = tuple[str, float]
 
 
+def counts(part: Group, group: Group) -> bool:
+    """Groups inherit ignore_sample, but only data/ has the samples as a part."""
+    is_ignored = "ignore_sample" in group["flags"] and not group["custom"]
+    return not (is_ignored and part["name"] == "sample" and len(group["parts"]) > 1)
+
+
 def default_grader(flags: list[str], results: list[Result]) -> Result:
-    if "ignore_sample" in flags:
-        results = results[-1:]
     codes, scores = zip(*results, strict=True)
     verdict, score = min(codes, key=list(CODES.values()).index), sum(scores)
     first = next((code for code in codes if code != "AC"), "AC")
@@ -64,13 +68,18 @@ def grade(group: Group) -> Result | None:
     results = []
     for part in group["parts"]:
         result = grade(part) if "parts" in part else grade_case(CASES[part["name"]], group)
-        if result:
-            results.append(result if PLAN["scoring"] else (result[0], 0))
-            if result[0] != "AC" and not group["continues"]:
-                break
+        if not result:
+            continue
+        stops = result[0] != "AC" and not group["continues"]
+        if counts(part, group) or stops:
+            results.append(result if PLAN["scoring"] and counts(part, group) else (result[0], 0))
+        if stops:
+            break
     if not results:
         return None
     result = (custom_grader if group["custom"] else default_grader)(group["flags"], results)
+    if group["custom"] and PLAN["scoring"] and result[1] > (group["range"][1] or math.inf):
+        sys.exit(f"it gave {result[1]} points, but the range ends at {group['range'][1]}")
     group["score"] = result[1] if PLAN["scoring"] else float(result[0] == "AC")
     return result
 
@@ -81,7 +90,8 @@ def most(group: Group) -> float:
         return 1
     if group["range"][1] is not None:
         return float(group["range"][1])
-    scores = [most(part) if "parts" in part else group["accept_score"] for part in group["parts"]]
+    parts = [part for part in group["parts"] if counts(part, group)]
+    scores = [most(part) if "parts" in part else group["accept_score"] for part in parts]
     return default_grader(group["flags"], [("AC", score) for score in scores])[1]
 
 
