@@ -16,6 +16,9 @@ use tokio_util::sync::CancellationToken;
 /// gets the slot of another one sooner than that.
 const SETTLED: Duration = Duration::from_millis(100);
 
+/// Longest wait for a slot.
+const PATIENCE: Duration = Duration::from_secs(30);
+
 /// The slots of the node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Slots {
@@ -86,6 +89,19 @@ impl Slots {
         JobSlot {
             slots: self.clone(),
             index,
+        }
+    }
+
+    /// Like [`take`](Self::take), but waits a while if all slots have jobs. The node's own jobs, which
+    /// ask languages for their versions, are unknown to the ledger.
+    pub(crate) async fn take_own(&self) -> JobSlot {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let freed = self.freed.notified();
+            let slot = self.take();
+            if slot.index.is_some() || tokio::time::timeout_at(deadline, freed).await.is_err() {
+                return slot;
+            }
         }
     }
 
@@ -214,5 +230,14 @@ mod tests {
         let slot = slots.borrow(&over).await;
         over.cancel();
         assert!(slot.cancel().is_cancelled() && !slot.is_needed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn pinned_job_waits_for_its_own_slot() {
+        let slots = Slots::new(1);
+        let first = slots.take();
+        assert_eq!(slots.take_own().await.index, None);
+        let (second, ()) = tokio::join!(biased; slots.take_own(), async { drop(first) });
+        assert_eq!(second.index, Some(0));
     }
 }

@@ -25,6 +25,17 @@ impl Cores {
             slots.is_none_or(|slots| slots == count),
             "--cores makes the number of slots {count}; leave --slots out"
         );
+        // Another engine may be on another machine.
+        if std::env::var_os("DOCKER_HOST").is_none()
+            && let Ok(online) = std::fs::read_to_string("/sys/devices/system/cpu/online")
+            && let Ok(Self(cores)) = online.parse()
+        {
+            ensure!(
+                self.0.iter().all(|core| cores.contains(core)),
+                "--cores: this machine has only {}",
+                online.trim()
+            );
+        }
         Ok(count)
     }
 }
@@ -52,6 +63,16 @@ impl FromStr for Cores {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn missing_core_is_rejected() {
+        let slots = |core| Cores(vec![core]).slots(None, ExecutorKind::Docker);
+        assert_eq!(slots(0).unwrap(), 1);
+        assert_eq!(
+            slots(MOST).is_ok(),
+            std::env::var_os("DOCKER_HOST").is_some()
+        );
+    }
 
     #[test]
     fn lists_are_read() {

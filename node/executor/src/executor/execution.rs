@@ -69,7 +69,11 @@ impl Executor {
             let added = task.files.add_small_sources(&mut task.spec).await;
             added.map_err(|reason| Unavailable { reason })?;
             // An interactive job gives its slot up while it waits for a person.
-            let slot = (!task.spec.interactive).then(|| self.slots.take());
+            let slot = match (task.spec.interactive, self.cores.is_empty()) {
+                (true, _) => None,
+                (false, true) => Some(self.slots.take()),
+                (false, false) => cancel.run_until_cancelled(self.slots.take_own()).await,
+            };
             let executor = self.in_slot(slot.as_ref().and_then(|slot| slot.index));
             if let Some(tests) = task.spec.checker.unit_tests() {
                 return Box::pin(executor.run_unit_tests(&task, tests, io)).await;
