@@ -50,6 +50,8 @@ const HEADS: [&[&str]; 3] = [
 ];
 /// Maximum length of an owner's name without its number, in bytes.
 const MAX_NAME: usize = 56;
+/// Maximum number of lines above the heads.
+const MAX_TITLE: usize = 8;
 
 /// A list with one person in each row. The head and all rows have the same length.
 pub struct Roster {
@@ -77,7 +79,29 @@ fn slug(text: &str) -> String {
 impl Roster {
     /// Reads a list. In doubt, its first row is a person.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
-        let mut rows = quorun_text::sheet::rows(text)?;
+        let names_columns = |line: &str| {
+            let cells = line.split([',', ';', '\t', '|']).map(key);
+            !line.contains('@')
+                && BTreeSet::from_iter(cells.filter(|cell| HEADS.concat().contains(&&**cell))).len()
+                    > 1
+        };
+        let above: Vec<_> = text
+            .split_inclusive('\n')
+            .take_while(|line| !names_columns(line))
+            .collect();
+        let title = Some(above.concat()).filter(|title| {
+            title.len() < text.len()
+                && above.len() <= MAX_TITLE
+                && !title.contains('@')
+                && !title.starts_with("sep=")
+        });
+        let title = title.unwrap_or_default();
+        for line in title.lines().filter(|line| !key(line).is_empty()) {
+            eprintln!("quorun: {line:?} is above the heads of the columns, and gets no token");
+        }
+        let mut rows = quorun_text::sheet::rows(&text[title.len()..])?;
+        // The second head of a gradebook of Canvas.
+        rows.retain(|row| row[0].trim() != "Points Possible");
         let addresses = |row: &[String]| {
             row.iter()
                 .map(|cell| cell.matches('@').count())
@@ -174,6 +198,10 @@ mod tests {
             (
                 "Vorname;Nachname;E-Mail\nA;B;x.y@school.example\nÇ;D\n;;\n",
                 "c.d x.y",
+            ),
+            (
+                "Class 7b\n\nStudent,Login\n  Points Possible,\nAl Ng,ang",
+                "ang",
             ),
             ("a,Student\nb,Student", "a.student b.student"),
             ("X, A <a@school.example>; b@school.example;\nc", "a b c"),

@@ -199,7 +199,21 @@ fn pairs(path: &Path) -> anyhow::Result<Value> {
 }
 
 fn table(text: &str) -> anyhow::Result<Value> {
-    let mut rows = sheet::rows(text)?.into_iter();
+    let mut rows = sheet::rows(text)?;
+    // A table that was typed with a blank after each separator, as its heads show.
+    if rows
+        .first()
+        .is_some_and(|head| head[1..].iter().all(|name| name.starts_with(' ')))
+    {
+        for cell in rows
+            .iter_mut()
+            .flat_map(|row| &mut row[1..])
+            .filter(|cell| cell.starts_with(' '))
+        {
+            cell.remove(0);
+        }
+    }
+    let mut rows = rows.into_iter();
     let head = Vec::from_iter(rows.next().into_iter().flatten().map(|name| member(&name)));
     ensure!(
         head.iter().any(|name| name == "expected"),
@@ -423,5 +437,11 @@ mod tests {
         ] {
             assert!(read(name, wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn blanks_after_separators_follow_the_heads() {
+        assert_eq!(table("input, expected\n4, 8").unwrap()[0]["expected"], "8");
+        assert_eq!(table("input,expected\n4, 8").unwrap()[0]["expected"], " 8");
     }
 }
