@@ -5,6 +5,7 @@ import builtins
 import linecache
 import os
 import sys
+import tokenize  # noqa: F401 (linecache would import it when a program has replaced exec)
 import traceback
 from types import CodeType, ModuleType
 from typing import Any

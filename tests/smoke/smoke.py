@@ -179,8 +179,8 @@ def programs(suite: Suite) -> None:
     tests = [{"name": "right", "stdin": "1 2", "expected": "3"}, {"name": "wrong", "stdin": "1 2", "expected": "4"}]
     suite.job("test cases", "c", SUM, {"tests": tests}, verdict="wrong_answer")
     suite.job("its own user", "bash", "id -u", verdict="accepted", stdout=Matches(r"^[1-9][0-9]{4,}\n$"))
-    no_socket = "import socket\ntry: socket.socket()\nexcept OSError: print('refused')"
-    suite.job("no network", "python", no_socket, verdict="accepted", stdout="refused\n")
+    loopback = "import socket\nprint(socket.create_server(('127.0.0.1', 8000)).getsockname()[1], len(open('/proc/net/route').readlines()))"
+    suite.job("only loopback", "python", loopback, verdict="accepted", stdout="8000 1\n")
     suite.job("read-only image", "bash", "touch /x /etc/x /usr/x 2> /dev/null || echo refused", verdict="accepted", stdout="refused\n")
 
 

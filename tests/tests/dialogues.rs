@@ -27,16 +27,16 @@ const INTERACTORS: [Judge; 9] = [
 
 #[rustfmt::skip]
 const VERDICTS: [(Program, [&str; 9]); 10] = [
-    (Program::Right,          [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
-    (Program::Slow,           [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
-    (Program::Chatters,       [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
-    (Program::LeavesChildren, [AC, AC, AC, AC, AC, AC, WA, IE, TL]),
-    (Program::Wrong,          [WA, WA, WA, WA, AC, AC, WA, IE, TL]),
+    (Program::Right,          [AC, AC, AC, AC, AC, AC, WA, IE, IE]),
+    (Program::Slow,           [AC, AC, AC, AC, AC, AC, WA, IE, IE]),
+    (Program::Chatters,       [AC, AC, AC, AC, AC, AC, WA, IE, IE]),
+    (Program::LeavesChildren, [AC, AC, AC, AC, AC, AC, WA, IE, IE]),
+    (Program::Wrong,          [WA, WA, WA, WA, AC, AC, WA, IE, IE]),
     (Program::EndsEarly,      [WA, WA, WA, WA, AC, AC, WA, IE, IE]),
     (Program::ClosesStreams,  [WA, WA, WA, WA, AC, AC, WA, IE, IE]),
-    (Program::Crashes,        [RE, RE, RE, RE, RE, RE, WA, IE, TL]),
-    (Program::Floods,         [OL, OL, OL, OL, OL, OL, WA, IE, TL]),
-    (Program::Sleeps,         [TL, TL, TL, TL, TL, TL, WA, IE, TL]),
+    (Program::Crashes,        [RE, RE, RE, RE, RE, RE, WA, IE, IE]),
+    (Program::Floods,         [OL, OL, OL, OL, OL, OL, WA, IE, IE]),
+    (Program::Sleeps,         [TL, TL, TL, TL, TL, TL, WA, IE, IE]),
 ];
 
 #[test]

@@ -35,6 +35,7 @@ mod output_log;
 mod pool;
 mod process;
 mod program;
+mod quiet;
 mod runtime_errors;
 mod sandboxes;
 mod slots;

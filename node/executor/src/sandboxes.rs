@@ -1,5 +1,7 @@
 //! Provides a job with sandboxes, and cleans them afterwards.
 
+mod preparing;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,10 +14,10 @@ use crate::backend_types::CreateError;
 use crate::compiling::{Compilations, Servers};
 use crate::deadline::Step;
 use crate::health::{HealthState, Unavailable};
-use crate::judging::timing::Quiet;
 use crate::output_log::OutputLog;
 use crate::pool::{DiscardReason, Lease, Owner, Pool};
 use crate::program::{ArchiveAction, GRACE, JobProgram};
+use crate::quiet::Quiet;
 use crate::task::{self, Task};
 use crate::verdict;
 use crate::warden_client::{Interrupted, NotReusable, SandboxError};

@@ -21,14 +21,19 @@ pub(crate) fn delayed_us(template: Option<Pid>) -> u64 {
     delays.max().unwrap_or(0) / 1000
 }
 
-/// Returns whether the main thread of a process wants a processor, or sleeps for a time that it has
-/// chosen. Only the user of a process can see the latter.
+/// Returns whether the main thread of a process wants a processor, or sleeps while no other waits for
+/// a pipe. Only the user of a process can see what it waits for.
 pub(crate) fn is_busy(template: Option<Pid>) -> bool {
-    of_step(template).any(|pid| {
+    let mut waits = String::new();
+    for pid in of_step(template) {
         let stat = read_kernel_file(&format!("/proc/{pid}/stat"));
-        let runs = stat
+        if stat
             .rsplit_once(") ")
-            .is_some_and(|(_, state)| state.starts_with(['R', 'D']));
-        runs || read_kernel_file(&format!("/proc/{pid}/wchan")).contains("nanosleep")
-    })
+            .is_some_and(|(_, state)| state.starts_with(['R', 'D']))
+        {
+            return true;
+        }
+        waits += &read_kernel_file(&format!("/proc/{pid}/wchan"));
+    }
+    waits.contains("nanosleep") && !waits.contains("pipe_")
 }

@@ -227,6 +227,7 @@ async fn legacy_settings_score_as_in_problemtools() {
 #[test]
 async fn ignoring_samples_ignores_no_secret_case() {
     let bench = Workbench::start().await;
+    bench.write("problem.yaml", "type: pass-fail");
     bench.write("data/sample/1.in", "5");
     bench.write("data/sample/1.ans", "6");
     bench.write(

@@ -143,6 +143,8 @@ async fn pass(
 ) -> Result<Answer, s3s::HttpError> {
     match fault {
         Fault::Unavailable => {
+            // A client that is still sending would see a broken connection instead of the answer.
+            let _ = request.into_body().collect().await;
             return Ok(error(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable"));
         }
         Fault::Basic

@@ -40,14 +40,14 @@ pub struct Compilations {
 }
 
 /// Result of the search for an artefact.
-pub(super) enum Found {
+pub(crate) enum Found {
     /// Its report may also say that the compiler has rejected the source.
     Compiled(Artefact),
     Missing(Claim),
 }
 
 /// The duty to compile a source. If it is dropped, those that wait compile for themselves.
-pub(super) struct Claim {
+pub(crate) struct Claim {
     compilations: Compilations,
     key: ArtefactKey,
     result: watch::Sender<Option<Artefact>>,
@@ -85,7 +85,7 @@ impl Compilations {
     }
 
     /// Looks for the artefact of a task, for as long as its compiler may take.
-    pub(super) async fn find(
+    pub(crate) async fn find(
         &self,
         key: ArtefactKey,
         task: &Task,
@@ -138,7 +138,7 @@ async fn published(mut result: watch::Receiver<Option<Artefact>>) -> Option<Arte
 
 impl Claim {
     /// Gives the result to those that wait, and keeps it for later jobs.
-    pub(super) fn publish(self, artefact: Artefact) {
+    pub(crate) fn publish(self, artefact: Artefact) {
         self.result.send_replace(Some(artefact.clone()));
         tokio::spawn(async move {
             match artefact.compile.exit_code {

@@ -60,7 +60,7 @@ impl Servers {
     }
 
     /// Compiles the program of a task. Returns `None` if it needs a compiler of its own.
-    pub(super) async fn compile(
+    pub(crate) async fn compile(
         &self,
         task: &Task,
         image_id: String,

@@ -4,57 +4,18 @@
 //! within that margin, or ran out of wall-clock time while it waited for a processor, the case runs a
 //! second time, while no other job's program runs on the node. That run counts.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use quorun_ledger::job::{Limits, Outcome, Party, Reason, Verdict};
 use quorun_warden::protocol::{End, LimitHit};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
 use super::cases::is_over;
-use crate::deadline::Step;
+use crate::quiet::Quiet;
 
 /// Number of second runs of a job, and of those among them that fail or are not alone. They hold up the
 /// node.
 const MOST: u32 = 10;
 const MOST_IN_VAIN: u32 = 2;
-
-/// Longest wait for other runs to end. The run then takes place beside them.
-const PATIENCE: Duration = Duration::from_secs(10);
-
-/// More runs than a node ever has at once.
-const ALL: u32 = 1 << 20;
-
-/// Lets a run have the node to itself. Cheap to clone.
-#[derive(Clone, Debug)]
-pub(crate) struct Quiet(Arc<Semaphore>);
-
-impl Default for Quiet {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(ALL as usize)))
-    }
-}
-
-impl Quiet {
-    /// Waits until a run may begin. The permit must be kept until it has ended.
-    pub(crate) async fn enter(
-        &self,
-        alone: bool,
-        cancel: &CancellationToken,
-    ) -> Option<OwnedSemaphorePermit> {
-        let _step = Step::begin(PATIENCE);
-        let permit = self
-            .0
-            .clone()
-            .acquire_many_owned(if alone { ALL } else { 1 });
-        cancel
-            .run_until_cancelled(tokio::time::timeout(PATIENCE, permit))
-            .await?
-            .ok()?
-            .ok()
-    }
-}
 
 /// Returns the limits at which the program of a problem is stopped.
 pub(crate) fn with_margin(limits: Limits) -> Limits {
@@ -160,7 +121,6 @@ impl SecondRuns {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
     use quorun_warden::protocol::Report;
 
     use super::*;
@@ -213,15 +173,5 @@ mod tests {
             assert!(!repeats(&mut runs, None, second_ms, 0));
         }
         assert!(!repeats(&mut runs, None, 1200, 0));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn second_run_is_alone_but_does_not_wait_for_ever() {
-        let (quiet, cancel) = (Quiet::default(), CancellationToken::new());
-        let other = quiet.enter(false, &cancel).await.unwrap();
-        assert!(quiet.enter(true, &cancel).await.is_none());
-        drop(other);
-        let _alone = quiet.enter(true, &cancel).await.unwrap();
-        assert!(quiet.enter(false, &cancel).now_or_never().is_none());
     }
 }

@@ -219,20 +219,12 @@ impl Pair {
         }
         match judge {
             Judge::RejectsEarly => "wrong_answer",
-            Judge::Crashes => "internal_error",
-            Judge::Sleeps if self.wait_for_each_other() => "time_limit",
-            Judge::Sleeps => "internal_error",
+            Judge::Crashes | Judge::Sleeps => "internal_error",
             Judge::AcceptsEarly | Judge::ClosesStreams => program.verdict(),
             Judge::Fair | Judge::Chatters | Judge::Floods | Judge::LeavesChildren => {
                 program.first_line_compared()
             }
         }
-    }
-
-    /// Returns whether the program cannot end while an interactor is silent.
-    fn wait_for_each_other(self) -> bool {
-        let ends = matches!(self.program, Program::EndsEarly | Program::ClosesStreams);
-        self.role == Role::Interactor && !ends
     }
 
     /// Returns the fields of a job or a problem that set the judge and the limits. With `two_passes`,
