@@ -115,6 +115,11 @@ impl Settings {
             .args(["--executor", self.executor.name()])
             .args(["--slots", &self.slots.to_string()])
             .arg("--until-stdin-closes")
+            .envs(
+                quorun_harness::runtime()
+                    .filter(|_| self.executor == Executor::Docker)
+                    .map(|name| ("QUORUN_RUNTIME", name)),
+            )
             .args(&self.args)
             .envs(self.env.iter().map(|(name, value)| (name, value)));
         command

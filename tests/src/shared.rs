@@ -93,7 +93,11 @@ pub struct SharedCluster {
 
 impl SharedCluster {
     /// Joins the tests that use the cluster of processes, and starts it for the first of them.
+    /// The tests of gVisor get containers instead.
     pub async fn join() -> Self {
+        if quorun_harness::is_gvisor() {
+            return Self::of(Executor::Docker, &CONTAINERS).await;
+        }
         Self::of(Executor::Process, &PROCESSES).await
     }
 

@@ -74,6 +74,11 @@ impl Backend {
         }
     }
 
+    /// Returns whether sandboxes run in gVisor.
+    pub(crate) fn is_gvisor(&self) -> bool {
+        matches!(self, Self::Docker(docker) if docker.is_gvisor())
+    }
+
     /// Removes a sandbox, whatever its state.
     pub(crate) async fn remove(&self, handle: SandboxHandle) {
         match self {

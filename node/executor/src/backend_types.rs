@@ -19,6 +19,14 @@ pub(crate) struct MachineSize {
 }
 
 impl MachineSize {
+    /// Adds the memory and the threads of the warden.
+    pub(crate) const fn with_warden(self) -> Self {
+        Self {
+            memory_kb: self.memory_kb + (16 << 10),
+            processes: self.processes + 2,
+        }
+    }
+
     pub(crate) const fn of(limits: &quorun_ledger::Limits) -> Self {
         Self {
             memory_kb: limits.memory_kb,
@@ -47,7 +55,7 @@ pub(crate) enum CreateError {
     Unreachable(String),
     /// The engine does not have the image.
     #[error(
-        "the image {0} is not on this node's engine; get it with `docker pull {0}`, or build it (`./deploy.sh` builds the standard image)"
+        "the image {0} is not on this node's engine; get it with `docker pull {0}`, or build it (`quorun images` builds the standard image)"
     )]
     ImageMissing(String),
     /// Any other error.

@@ -5,6 +5,7 @@
 
 mod connection;
 mod container;
+mod gvisor;
 mod host;
 mod images;
 mod machine;
@@ -28,12 +29,13 @@ use bollard::query_parameters::{
 use futures::StreamExt;
 use tokio_util::io::StreamReader;
 
+pub use self::connection::ContainerEngine;
 use self::connection::{connect, is_wrong_setting};
 use self::host::Host;
 use self::socket::{SharedFolder, WardenSocket};
 use self::volume::Volume;
 use crate::backend_types::{CreateError, MachineSize, SandboxHandle, SandboxKey};
-use crate::options::Labels;
+use crate::options::{Labels, Options};
 use crate::warden_client::Link;
 
 /// Timeout of a ping to the engine.
@@ -64,6 +66,8 @@ pub(crate) struct Docker {
     labels: Labels,
     cpus: f64,
     runtime: Option<String>,
+    /// That runtime, or else the default one of the engine, is gVisor.
+    gvisor: AtomicBool,
     /// The connected engine has been found suitable for sandboxes.
     is_suitable: AtomicBool,
     /// Limits that the engine does not support, according to its latest answer.
@@ -97,6 +101,7 @@ impl Docker {
         Ok(Self {
             labels: labels.clone(),
             cpus,
+            gvisor: runtime.as_deref().is_some_and(Options::is_gvisor).into(),
             runtime,
             is_suitable: AtomicBool::new(false),
             host: Mutex::default(),
@@ -142,11 +147,14 @@ impl Docker {
         client: &bollard::Docker,
     ) -> Result<Result<(), String>, DockerError> {
         let version = default_if_refused(client.version().await)?;
-        let info = default_if_refused(client.info().await)?;
+        let info = host::corrected(&version, default_if_refused(client.info().await)?);
         let host = match Host::of(&version, &info) {
             Ok(host) => host,
             Err(reason) => return Ok(Err(reason)),
         };
+        let runtime = self.runtime.as_deref().or(info.default_runtime.as_deref());
+        self.gvisor
+            .store(runtime.is_some_and(Options::is_gvisor), Ordering::Relaxed);
         if let Some(wanted) = &self.runtime {
             let mut known: Vec<String> = info.runtimes.unwrap_or_default().into_keys().collect();
             let version = client.client_version();
@@ -224,7 +232,11 @@ impl Docker {
                         volume.name()
                     )));
                 }
-                Err(CreateFailure::Docker(error)) => return Err(classify(error)),
+                Err(CreateFailure::Docker(error)) => {
+                    // If the volume was removed, Podman fails at the attach, without a reason.
+                    self.filled.lock().await[volume as usize] = false;
+                    return Err(classify(error));
+                }
                 Err(CreateFailure::NotReady(reason)) => return Err(CreateError::Other(reason)),
                 Ok(handle) => return Ok(handle),
             }
@@ -244,11 +256,22 @@ impl Docker {
         let mut body = self.container(key);
         let socket = if let Some(size) = machine {
             // Root could enter the folder with the sockets of other sandboxes, so it uses the engine's streams.
-            machine::configure(&mut body, size);
+            machine::configure(&mut body, size, self.is_gvisor());
+            None
+        } else if self.is_gvisor() {
+            // Descriptors cannot be passed into it.
             None
         } else {
             self.bind_socket(client, &sandbox, &mut body).await
         };
+        if self.is_gvisor() {
+            gvisor::widen(body.host_config.get_or_insert_default());
+        }
+        self.host
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .adapt(&mut body)
+            .map_err(CreateFailure::NotReady)?;
         let created = client.create_container(Some(options), body).await;
         let id = match created {
             Ok(created) => {
@@ -302,6 +325,8 @@ impl Docker {
             .stdout(true)
             .stderr(true)
             .stream(true)
+            // Podman would otherwise take Ctrl-P Ctrl-Q out of the frames.
+            .detach_keys("")
             .build();
         let attached = client.attach_container(id, Some(options)).await?;
         client
@@ -352,6 +377,13 @@ impl Docker {
             return Err(CreateFailure::NotReady(format!(
                 "the warden of container {id} cannot give its jobs a user of their own"
             )));
+        }
+        // Jobs rely on the label that the node has from this name.
+        if self.is_gvisor() && !ready.gvisor {
+            return Err(CreateFailure::NotReady(
+                "the runtime is named like gVisor, but its containers have another kernel"
+                    .to_owned(),
+            ));
         }
         if !ready.cgroup_cpu || !ready.cgroup_memory {
             tracing::debug!(
@@ -414,7 +446,9 @@ fn classify(error: DockerError, image: &str) -> CreateError {
         } if message.to_lowercase().contains("no such image") => {
             CreateError::ImageMissing(image.to_owned())
         }
-        DockerError::DockerResponseServerError { message, .. } => CreateError::Other(message),
+        DockerError::DockerResponseServerError { message, .. } => {
+            CreateError::Other(gvisor::explain(message))
+        }
         DockerError::JsonDataError { .. } => CreateError::Other(error.to_string()),
         other => CreateError::Unreachable(describe(&other)),
     }

@@ -75,6 +75,12 @@ impl Options {
     /// Default of [`makers`](Self::makers). A larger number does not make any sandbox ready sooner.
     pub const MAKERS: usize = 4;
 
+    /// Returns whether the name of a container runtime stands for gVisor.
+    #[must_use]
+    pub fn is_gvisor(runtime: &str) -> bool {
+        runtime.contains("runsc") || runtime.contains("gvisor")
+    }
+
     /// Returns the default settings of a node.
     #[must_use]
     pub fn new(kind: Kind, slots: usize, labels: Labels, data_dir: PathBuf) -> Self {

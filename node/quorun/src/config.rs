@@ -127,6 +127,14 @@ impl Config {
             .as_ref()
             .map(|cores| cores.slots(settings.slots, settings.executor))
             .transpose()?;
+        ensure!(
+            pinned.is_none()
+                || !settings
+                    .runtime
+                    .as_deref()
+                    .is_some_and(quorun_executor::Options::is_gvisor),
+            "--cores cannot be combined with gVisor, which does not move a running sandbox to another core"
+        );
         let slots = pinned.or(settings.slots).unwrap_or_else(|| {
             let cores = std::thread::available_parallelism().map_or(2, usize::from);
             let cores = u32::try_from(cores).unwrap_or(u32::MAX);
@@ -158,7 +166,7 @@ impl Config {
                 .clone()
                 .unwrap_or_else(|| advertised(settings.http, &own_host)),
             slots,
-            labels: labels(&settings.label)?,
+            labels: labels(&settings.label, settings.runtime.as_deref())?,
             pulls: Pulls {
                 of_ledger: pulls,
                 of_file: pulls && settings.languages.is_some(),
@@ -323,6 +331,7 @@ mod tests {
         };
         let config = Config::new(with("runsc", ExecutorKind::Docker)).unwrap();
         assert_eq!(config.settings.runtime.as_deref(), Some("runsc"));
+        assert!(config.labels.contains_key("gvisor"));
         let config = Config::new(with("", ExecutorKind::Process)).unwrap();
         assert_eq!(config.settings.runtime, None);
         assert!(error(with("runsc", ExecutorKind::Process)).contains("--executor docker"));

@@ -147,6 +147,15 @@ impl Filter {
         filter
             .programs
             .push(program(reserving.into(), errno(Errno::OPNOTSUPP))?);
+        if crate::gvisor::is_kernel() {
+            // Linux discards the signals that would end the first process. gVisor delivers them.
+            let to_warden = vec![rule(vec![argument(0, SeccompCmpOp::Eq, 1)?])?];
+            let signals = [libc::SYS_kill, libc::SYS_tkill, libc::SYS_tgkill]
+                .map(|call| (call, to_warden.clone()));
+            filter
+                .programs
+                .push(program(signals.into(), SeccompAction::Errno(0))?);
+        }
         Ok(filter)
     }
 

@@ -3,12 +3,14 @@
 //! The container has more memory than its job, for the warden, a template and the input. The kernel
 //! records the peak of a process exactly, but with the pages of the image's files, which do not
 //! count. So the warden samples how many of those there are, more often near the limit.
+//!
+//! In [gVisor](crate::gvisor), the limit applies to the growth of the whole sandbox instead.
 
 use std::time::Duration;
 
 use rustix::process::Pid;
 
-use crate::processes;
+use crate::{gvisor, processes};
 
 /// Speed at which a process is assumed to fill memory, in KiB per microsecond.
 const GROWTH: u64 = 4;
@@ -27,20 +29,27 @@ pub(crate) struct LargestProcess {
     own_kb: u64,
     /// Most memory in files that it had while it used more than half of the limit, in KiB.
     files_kb: Option<u64>,
+    /// Memory of a gVisor sandbox before the step, in KiB.
+    before_kb: Option<u64>,
 }
 
 impl LargestProcess {
-    pub(crate) fn new(limit_kb: u64) -> Self {
+    pub(crate) fn new(limit_kb: u64, before_kb: Option<u64>) -> Self {
         Self {
             limit_kb,
             own_kb: 0,
             files_kb: None,
+            before_kb,
         }
     }
 
     /// Measures all processes of the container but the template. Returns whether one is beyond the
     /// limit.
     pub(crate) fn sample(&mut self, template: Option<Pid>) -> bool {
+        if let Some((before_kb, now_kb)) = self.before_kb.zip(gvisor::memory_kb()) {
+            self.own_kb = now_kb.saturating_sub(before_kb);
+            return self.own_kb > self.limit_kb;
+        }
         let pids = processes::others(template).unwrap_or_default().into_iter();
         let sizes = pids
             .filter_map(Pid::from_raw)

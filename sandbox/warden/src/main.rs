@@ -13,6 +13,7 @@ mod cgroup;
 mod environment;
 mod files;
 mod filter;
+mod gvisor;
 mod largest_process;
 mod machine;
 mod memory;

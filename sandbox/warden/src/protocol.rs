@@ -423,6 +423,8 @@ pub struct Ready {
     pub cgroup_cpu: bool,
     /// `true` if kills for lack of memory are reported by the cgroup.
     pub cgroup_memory: bool,
+    /// `true` if gVisor is the kernel.
+    pub gvisor: bool,
 }
 
 /// A step of a job.

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::cgroup::Cgroup;
-use crate::{processes, socket_count};
+use crate::{gvisor, processes, socket_count};
 
 /// Maximum time to wait for the kernel. Its figures for a container's memory can be two seconds
 /// old.
@@ -31,6 +31,9 @@ const KERNEL_GRACE: Duration = Duration::from_secs(1);
 /// Pauses between two checks: the first and the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(1);
 const LONGEST_PAUSE: Duration = Duration::from_millis(20);
+
+/// Memory beyond that of the warden that gVisor may report for an empty sandbox, in bytes.
+const GVISOR_TOLERANCE: u64 = 8 << 20;
 
 /// Type of a file system in memory (`TMPFS_MAGIC`).
 const TMPFS: u32 = 0x0102_1994;
@@ -83,7 +86,7 @@ impl InitialResources {
             }
             std::thread::sleep(LONGEST_PAUSE);
         }
-        false
+        gvisor::is_worn()
     }
 
     /// Waits until the next job has the same resources as the first one had, and returns an empty
@@ -121,7 +124,11 @@ impl InitialResources {
             }
         }
         let own = processes::memory_bytes(None) + own.bytes;
-        if let Some(bytes) = cgroup.is_more_than(own) {
+        if let Some(bytes) = cgroup.is_more_than(own).or_else(|| {
+            gvisor::memory_kb()
+                .map(|kb| kb << 10)
+                .filter(|bytes| *bytes > own + GVISOR_TOLERANCE)
+        }) {
             missing.push(format!("{} KiB of memory in use", bytes / 1024));
         }
         missing

@@ -15,7 +15,7 @@ use crate::processes::{self, Reaped};
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
 use crate::user::User;
-use crate::{scheduling, socket_count, terminal};
+use crate::{gvisor, scheduling, socket_count, terminal};
 
 /// Interval at which the processes are sampled if the cgroup cannot measure them.
 const SAMPLE_EVERY: Duration = Duration::from_millis(20);
@@ -139,7 +139,10 @@ impl RunningStep {
             inherited_kb: program.inherited_kb,
             reaped_cpu_us: 0,
             peak_kb: 0,
-            largest: LargestProcess::new(limits.memory_kb + program.inherited_kb),
+            largest: LargestProcess::new(
+                limits.memory_kb + program.inherited_kb,
+                counters.gvisor_kb,
+            ),
             excused: Duration::ZERO,
             delayed_us: 0,
             observed: (counters.started, 0),
@@ -296,14 +299,17 @@ impl RunningStep {
         }
         // Nothing has grown yet at the start, and most programs end before the second check.
         if meters.contained && now > self.started {
-            if self.kind == StepKind::Run && self.largest.sample(meters.template) {
+            let is_limited_here = self.kind == StepKind::Run || gvisor::is_kernel();
+            if is_limited_here && self.largest.sample(meters.template) {
                 return self.stop(LimitHit::Memory, meters);
             }
             if socket_count::exceeds(most_sockets(self.limits.memory_kb)) {
                 return self.stop(LimitHit::Sockets, meters);
             }
         }
-        let sampled = !meters.contained || self.cgroup_cpu_us.is_none() || self.oom_kills.is_none();
+        let lacks_memory_limit =
+            self.oom_kills.is_none() && !(meters.contained && gvisor::is_kernel());
+        let sampled = self.cgroup_cpu_us.is_none() || lacks_memory_limit;
         let sample = if sampled {
             processes::sample()
         } else {
@@ -312,7 +318,7 @@ impl RunningStep {
         if !meters.contained && sample.tasks > u64::from(self.limits.processes) {
             return self.stop(LimitHit::Processes, meters);
         }
-        if sampled && self.oom_kills.is_none() && sample.memory_kb > self.limits.memory_kb {
+        if lacks_memory_limit && sample.memory_kb > self.limits.memory_kb {
             // The sum counts shared memory once for each process, for example after a fork. Measure
             // exactly.
             let memory_kb = processes::proportional_memory_kb();
@@ -416,6 +422,7 @@ pub(crate) struct StartCounters {
     cgroup_cpu_us: Option<u64>,
     own_cpu_us: u64,
     oom_kills: Option<u64>,
+    gvisor_kb: Option<u64>,
 }
 
 impl StartCounters {
@@ -428,6 +435,7 @@ impl StartCounters {
         Self {
             cgroup_cpu_us: cpu,
             oom_kills: oom,
+            gvisor_kb: gvisor::memory_kb(),
             own_cpu_us: meters.own_cpu_us(),
             started: Instant::now(),
         }

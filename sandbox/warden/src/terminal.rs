@@ -30,7 +30,15 @@ pub(crate) fn open(size: WindowSize) -> io::Result<Pty> {
     rustix::pty::unlockpt(&warden)?;
     // Open the program's end by descriptor, because a name in /dev/pts may belong to another
     // terminal.
-    let program = rustix::pty::ioctl_tiocgptpeer(&warden, flags)?;
+    let program = match rustix::pty::ioctl_tiocgptpeer(&warden, flags) {
+        // gVisor lacks that call.
+        Err(Errno::NOTTY) => rustix::fs::open(
+            rustix::pty::ptsname(&warden, Vec::new())?,
+            flags.into(),
+            Mode::empty(),
+        )?,
+        opened => opened?,
+    };
     resize(&warden, size)?;
     Ok(Pty { warden, program })
 }

@@ -29,6 +29,7 @@ use crate::cgroup::Cgroup;
 use crate::environment::{self, Variable};
 use crate::files;
 use crate::filter::Filter;
+use crate::gvisor;
 use crate::options::Options;
 use crate::pattern;
 use crate::processes::{self, Reap};
@@ -163,6 +164,7 @@ impl Warden {
         }
         if options.contained {
             terminal::forbid_new_terminals();
+            gvisor::remove_devices();
         }
         let signals = signal_descriptor()?;
         rustix::io::ioctl_fionbio(stdio::stdin(), true)?;
@@ -228,6 +230,7 @@ impl Warden {
             contained: warden.options.uids.is_some(),
             cgroup_cpu: warden.meters.cgroup.cpu_us().is_some(),
             cgroup_memory: warden.meters.cgroup.oom_kills().is_some(),
+            gvisor: gvisor::is_kernel(),
         }))?;
         Ok(warden)
     }

@@ -96,6 +96,18 @@ pub fn by_profile<T>(short: T, long: T) -> T {
     if is_long { long } else { short }
 }
 
+/// Returns whether sandboxes run in gVisor, as they do in the profile `gvisor` of nextest.
+#[must_use]
+pub fn is_gvisor() -> bool {
+    std::env::var_os("NEXTEST_PROFILE").is_some_and(|name| name == "gvisor")
+}
+
+/// Returns the container runtime of the tests, unless it is the engine's default.
+#[must_use]
+pub fn runtime() -> Option<String> {
+    is_gvisor().then(|| "runsc".to_owned())
+}
+
 /// Appends a line about an ignored test to the file that `QUORUN_IGNORED_TESTS` names, if any.
 fn record_ignored(path: &str, reason: &str) -> std::io::Result<()> {
     let Some(list) = std::env::var_os("QUORUN_IGNORED_TESTS") else {

@@ -376,6 +376,7 @@ impl Sandbox {
             // Sandboxes are only replaced because of what a job did.
             max_jobs_per_sandbox: Some(u32::MAX),
             zygotes: ZYGOTES,
+            runtime: quorun_harness::runtime(),
             templates: TEMPLATES,
             ..Options::new(Kind::Docker, 1, labels, data.path().to_path_buf())
         };

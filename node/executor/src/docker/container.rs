@@ -153,13 +153,14 @@ impl Docker {
             cpuset_cpus: Some(cores.to_owned()),
             ..ContainerUpdateBody::default()
         };
+        self.update(id, update)
+            .await
+            .map_err(|error| format!("--cores: a sandbox cannot be given {cores}: {error}"))
+    }
+
+    pub(super) async fn update(&self, id: &str, update: ContainerUpdateBody) -> Result<(), String> {
         let updated = async { self.client().await?.update_container(id, update).await };
-        updated.await.map_err(|error| {
-            format!(
-                "--cores: a sandbox cannot be given {cores}: {}",
-                describe(&error)
-            )
-        })
+        updated.await.map_err(|error| describe(&error))
     }
 
     pub(super) fn container_labels(&self) -> HashMap<String, String> {

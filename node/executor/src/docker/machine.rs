@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 
 use bollard::models::{ContainerCreateBody, ContainerUpdateBody};
-use quorun_warden::protocol::machine::MACHINE_OPTION;
+use quorun_warden::protocol::machine::{MACHINE_OPTION, TMP_PLACEHOLDER};
 
+use super::Docker;
 use super::volume::Volume;
-use super::{Docker, describe};
 use crate::backend_types::MachineSize;
 
 /// Capabilities that package managers and servers need as root. The last two are for the warden, which
@@ -23,20 +23,21 @@ const CAPABILITIES: [&str; 10] = [
     "SETPCAP",
     "SYS_PTRACE",
 ];
-/// Memory and threads of the warden, in addition to the session's limits.
-const WARDEN_KB: u64 = 16 << 10;
-const WARDEN_THREADS: i64 = 2;
 
 /// Returns the limits of the container: bytes of memory, and processes.
 fn limits(size: MachineSize) -> (Option<i64>, Option<i64>) {
+    let size = size.with_warden();
     (
-        i64::try_from((size.memory_kb + WARDEN_KB) << 10).ok(),
-        Some(i64::from(size.processes) + WARDEN_THREADS),
+        i64::try_from(size.memory_kb << 10).ok(),
+        Some(size.processes.into()),
     )
 }
 
 /// Turns the configuration of a sandbox with a network into that of a machine.
-pub(super) fn configure(container: &mut ContainerCreateBody, size: MachineSize) {
+pub(super) fn configure(container: &mut ContainerCreateBody, size: MachineSize, is_gvisor: bool) {
+    if is_gvisor {
+        container.working_dir = Some(TMP_PLACEHOLDER.to_owned());
+    }
     container.cmd = Some(vec![MACHINE_OPTION.to_owned(), "/".to_owned()]);
     let host = container.host_config.get_or_insert_default();
     (host.memory, host.pids_limit) = limits(size);
@@ -62,12 +63,8 @@ impl Docker {
             pids_limit,
             ..ContainerUpdateBody::default()
         };
-        let updated = async { self.client().await?.update_container(id, update).await };
-        updated.await.map_err(|error| {
-            format!(
-                "the limits of the session cannot be changed: {}",
-                describe(&error)
-            )
-        })
+        self.update(id, update)
+            .await
+            .map_err(|error| format!("the limits of the session cannot be changed: {error}"))
     }
 }

@@ -42,6 +42,7 @@ pub(super) struct Container {
     /// ID of its image.
     pub(super) image: String,
     pub(super) size: tokio::sync::Mutex<MachineSize>,
+    pub(super) first_memory_kb: u64,
     pub(super) pool: Pool,
     pub(super) connection: Connection,
     pub(super) upcalls: Option<mpsc::UnboundedReceiver<Channel>>,
@@ -272,6 +273,11 @@ impl Machine {
         let (status, kernel) = (self.status().await?, self.kernel.try_lock());
         match kernel {
             Ok(mut kernel) if status.processes.is_empty() => {
+                if !self.can_have(wanted.memory_kb) {
+                    // The next attempt of the run restores the session in a larger one.
+                    self.container.end.cancel();
+                    return Err(io::Error::other("the session needs a larger machine"));
+                }
                 if status.memory_bytes > wanted.memory_kb << 10
                     && let Some(kernel) = kernel.take()
                 {
@@ -285,7 +291,11 @@ impl Machine {
                 }
             }
         }
-        if let (Backend::Docker(docker), true) = (self.container.pool.backend(), *size != wanted) {
+        if self.container.pool.backend().is_gvisor() {
+            self.limit_within(wanted).await?;
+        } else if let (Backend::Docker(docker), true) =
+            (self.container.pool.backend(), *size != wanted)
+        {
             docker
                 .resize(&self.container.id, wanted)
                 .await
@@ -295,7 +305,39 @@ impl Machine {
         Ok(())
     }
 
+    /// Returns whether the machine can give its programs this much memory. A container in gVisor keeps
+    /// the size with which it was made.
+    fn can_have(&self, memory_kb: u64) -> bool {
+        memory_kb <= self.container.first_memory_kb || !self.container.pool.backend().is_gvisor()
+    }
+
+    /// Has the warden enforce the limits of a machine in gVisor.
+    async fn limit_within(&self, size: MachineSize) -> io::Result<()> {
+        if !self.can_have(size.memory_kb) {
+            return Err(io::Error::other(format!(
+                "in gVisor, a session cannot get more than its {} KiB of memory while other programs run in it",
+                self.container.first_memory_kb
+            )));
+        }
+        let MachineSize {
+            memory_kb,
+            processes: tasks,
+        } = size.with_warden();
+        within(CALL_TIMEOUT, async {
+            self.call(&Call::Limit { memory_kb, tasks })
+                .await?
+                .receiver
+                .reply()
+                .await
+        })
+        .await
+    }
+
     pub(super) async fn restore(&self, may_be_root: bool) -> io::Result<()> {
+        if self.container.pool.backend().is_gvisor() {
+            let size = *self.container.size.lock().await;
+            self.limit_within(size).await?;
+        }
         let info = |segment: &Segment| SegmentInfo {
             id: segment.id,
             size: segment.content.size(),

@@ -233,6 +233,7 @@ impl MachineSupply {
                 id,
                 image,
                 size: size.into(),
+                first_memory_kb: size.memory_kb,
                 pool,
                 connection,
                 upcalls: Some(upcalls),

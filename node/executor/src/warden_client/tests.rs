@@ -394,6 +394,7 @@ async fn other_protocol_version_is_rejected() {
         contained: true,
         cgroup_cpu: true,
         cgroup_memory: true,
+        gvisor: false,
     });
     let sent = bytes(&[ready]);
     let (result, written) = tokio::join!(

@@ -45,6 +45,7 @@ pub fn with_labels<F>(
     require_docker();
     let folder = tempfile::tempdir().expect("a folder");
     let mut settings = options(Kind::Docker, folder.path().to_path_buf());
+    settings.runtime = quorun_harness::runtime();
     change(&mut settings);
     let labels = settings.labels.clone();
     let of_test = labels.clone();

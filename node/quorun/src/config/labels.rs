@@ -4,8 +4,8 @@ use anyhow::{Context, ensure};
 use quorun_ledger::Labels;
 use quorun_ledger::requirement::parse_label;
 
-/// Parses the values of `--label`.
-pub(super) fn labels(given: &[String]) -> anyhow::Result<Labels> {
+/// Parses the values of `--label`, and adds the label of the container runtime.
+pub(super) fn labels(given: &[String], runtime: Option<&str>) -> anyhow::Result<Labels> {
     let mut labels = Labels::new();
     for text in given {
         let (name, value) = parse_label(text.trim()).with_context(|| {
@@ -18,6 +18,9 @@ pub(super) fn labels(given: &[String]) -> anyhow::Result<Labels> {
             "--label {name} is there twice; a label has one value"
         );
     }
+    if runtime.is_some_and(quorun_executor::Options::is_gvisor) {
+        labels.entry("gvisor".to_owned()).or_default();
+    }
     Ok(labels)
 }
 
@@ -29,7 +32,7 @@ mod tests {
     fn invalid_labels_are_named() {
         let parse = |texts: &[&str]| {
             let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
-            labels(&texts)
+            labels(&texts, None)
         };
         let parsed = parse(&["GPU", " memory=64g"]).unwrap();
         let expected = [("gpu", ""), ("memory", "64g")].map(|(n, v)| (n.to_owned(), v.to_owned()));

@@ -21,6 +21,7 @@ mod launch;
 mod prepare;
 mod process;
 mod server;
+mod size;
 mod state;
 mod sudo;
 mod table;

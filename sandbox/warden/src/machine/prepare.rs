@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{PermissionsExt, chown, symlink};
 use std::path::Path;
 
-use quorun_warden::protocol::machine::{HOME, STATE, USER};
+use quorun_warden::protocol::machine::{HOME, STATE, TMP_PLACEHOLDER, USER};
 
 use super::accounts::{Account, Accounts};
 
@@ -30,6 +30,11 @@ pub(super) fn folder(root: &Path) -> io::Result<()> {
 
 /// Adds the user, its folders, the name of loopback, and `sudo`.
 pub(super) fn container(warden: &Path) -> io::Result<()> {
+    crate::gvisor::remove_devices();
+    std::env::set_current_dir("/")?;
+    if fs::remove_dir(TMP_PLACEHOLDER).is_ok() {
+        fs::set_permissions("/tmp", Permissions::from_mode(0o1777))?;
+    }
     let (users, groups) = (Accounts::users(), Accounts::groups());
     let shell = if Path::new("/bin/bash").exists() {
         "/bin/bash"

@@ -59,7 +59,7 @@ pub(super) async fn serve(
         ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY"]
             .map(|name| (name.to_owned(), proxy.clone())),
     );
-    let oom_kills = machine.cgroup.oom_kills().unwrap_or(0);
+    let oom_kills = machine.oom_kills();
     let Ends {
         pid,
         stdin,
@@ -306,12 +306,7 @@ impl Running<'_> {
     }
 
     async fn report(&mut self, mut used: Usage) -> io::Result<bool> {
-        used.oom_kills = self
-            .machine
-            .cgroup
-            .oom_kills()
-            .unwrap_or(0)
-            .saturating_sub(self.oom_kills);
+        used.oom_kills = self.machine.oom_kills().saturating_sub(self.oom_kills);
         let has_changed = std::mem::replace(&mut self.used, used) != used;
         if has_changed {
             self.sender.send(&Output::Used(used)).await?;

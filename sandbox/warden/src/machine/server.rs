@@ -24,10 +24,10 @@ use super::descriptor::Descriptor;
 use super::disk::{DiskThread, Work};
 use super::launch::Mode;
 use super::state::Machine;
-use super::{prepare, process, sudo, table};
+use super::{prepare, process, size, sudo, table};
 use crate::cgroup::Cgroup;
 use crate::filter::Filter;
-use crate::processes;
+use crate::{gvisor, processes};
 
 /// Port of the proxy in a container. It is always the same, because programs write it into their settings.
 const PROXY_PORT: u16 = 49980;
@@ -104,6 +104,7 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
         contained: machine.is_contained,
         cgroup_cpu: machine.cgroup.cpu_us().is_some(),
         cgroup_memory: machine.cgroup.oom_kills().is_some(),
+        gvisor: gvisor::is_kernel(),
     };
     let mut frame = Vec::new();
     encode(&Event::Ready(ready), &mut frame).map_err(io::Error::other)?;
@@ -124,6 +125,7 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
         ended = moving => ended,
         failed = answering => failed,
         failed = guard(&machine, &disk) => failed,
+        failed = size::enforce(&machine) => failed,
     }
 }
 
@@ -181,11 +183,22 @@ async fn answer(machine: Rc<Machine>, disk: DiskThread, mut channel: Channel) ->
             stream.set_nodelay(true)?;
             channel.carry(stream).await
         }
+        Call::Limit { memory_kb, tasks } => {
+            let set = size::set(&machine, memory_kb, tasks);
+            channel
+                .sender
+                .send(&set.map_err(|error| format!("gVisor cannot limit processes: {error}")))
+                .await
+        }
         Call::Status => {
             let status = Status {
                 processes: table::of_programs(),
                 cpu_us: machine.cgroup.cpu_us().unwrap_or(0),
-                memory_bytes: machine.cgroup.memory_bytes().unwrap_or(0),
+                memory_bytes: machine
+                    .cgroup
+                    .memory_bytes()
+                    .or_else(|| Some(gvisor::memory_kb().filter(|_| machine.is_contained)? << 10))
+                    .unwrap_or(0),
                 disk_bytes: machine.disk_bytes.get(),
             };
             channel.sender.send(&Ok::<_, String>(status)).await
@@ -273,6 +286,12 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
 
 /// Returns the number of TCP and UDP sockets. A kernel without IPv6 lacks the second file.
 fn sockets() -> io::Result<u64> {
+    if gvisor::is_kernel() {
+        // It has only lists, each with a heading.
+        let lists = ["tcp", "tcp6", "udp"]
+            .map(|name| processes::read_kernel_file(&format!("/proc/net/{name}")));
+        return Ok(lists.iter().flat_map(|list| list.lines().skip(1)).count() as u64);
+    }
     let text = std::fs::read_to_string("/proc/net/sockstat")?
         + &std::fs::read_to_string("/proc/net/sockstat6").unwrap_or_default();
     let counts = text.lines().filter_map(|line| {

@@ -24,6 +24,9 @@ pub(super) struct Machine {
     pub(super) proxy_port: u16,
     pub(super) may_be_root: Cell<bool>,
     pub(super) disk_bytes: Cell<u64>,
+    /// Limit that the warden enforces itself, and the number of processes that it has killed for it.
+    pub(super) memory_limit_kb: Cell<Option<u64>>,
+    pub(super) memory_kills: Cell<u64>,
     /// Notified when a process starts or gets work.
     pub(super) activity: Notify,
     /// Limit for which all processes were killed, until a client has learned of it.
@@ -84,6 +87,11 @@ impl Machine {
                 ));
             }
         }
+    }
+
+    /// Returns the number of processes that were killed for lack of memory.
+    pub(super) fn oom_kills(&self) -> u64 {
+        self.cgroup.oom_kills().unwrap_or(0) + self.memory_kills.get()
     }
 
     /// Kills all processes.

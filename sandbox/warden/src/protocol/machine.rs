@@ -47,7 +47,18 @@ pub enum Call {
     Connect(u16),
     /// Replies with the [`Status`].
     Status,
+    /// Sets the limits that the container cannot enforce in gVisor. They include the warden.
+    Limit {
+        /// Memory, in KiB.
+        memory_kb: u64,
+        /// Number of processes and threads.
+        tasks: u32,
+    },
 }
+
+/// Working folder of a container in gVisor, which would cover an empty `/tmp` with a file system in
+/// memory. The engine creates it, and the warden removes it.
+pub const TMP_PLACEHOLDER: &str = "/tmp/.quorun";
 
 /// First message of a channel that the warden opens.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -11,6 +11,7 @@ use rustix::process::{DumpableBehavior, Pid, Resource, Rlimit, Signal};
 use rustix::thread::{CapabilitySet, CapabilitySets};
 
 use super::{ExecArguments, ExtraDescriptor, User};
+use crate::gvisor;
 
 /// Stages between fork and exec that can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,6 +84,8 @@ pub(crate) fn rlimits(limits: &Limits, own_user: bool) -> Rlimits {
         // Some runtimes raise the soft limit by themselves, so a chosen one would have no effect.
         chosen => both(chosen),
     };
+    // gVisor goes on counting the first process as one of root.
+    let processes = limits.processes.saturating_sub(gvisor::is_kernel().into());
     [
         Some((Resource::Cpu, soft(cpu_backstop(limits.cpu_us)))),
         Some((Resource::Fsize, both(limits.file_bytes))),
@@ -91,7 +94,7 @@ pub(crate) fn rlimits(limits: &Limits, own_user: bool) -> Rlimits {
         // 1 disables them, but 0 does not.
         Some((Resource::Core, both(1))),
         Some((Resource::Stack, soft(limits.stack_bytes))),
-        own_user.then(|| (Resource::Nproc, both(u64::from(limits.processes)))),
+        own_user.then(|| (Resource::Nproc, both(processes.into()))),
         // Do not set RLIMIT_AS: node and java reserve far more address space than they use.
     ]
 }

@@ -248,12 +248,16 @@ impl Journal {
         writer: &mut Writer<'_>,
     ) -> io::Result<Vec<Extent>> {
         let (mut extents, mut end) = (Vec::new(), 0);
+        // Some file systems, such as that of gVisor, do not reveal their holes.
+        let find = |what, otherwise| match seek(file, what) {
+            Err(Errno::INVAL) => Ok(Some(otherwise)),
+            found => if_there(found),
+        };
         while end < size
-            && let Some(start) =
-                if_there(seek(file, SeekFrom::Data(end)))?.filter(|start| *start < size)
+            && let Some(start) = find(SeekFrom::Data(end), end)?.filter(|start| *start < size)
         {
-            end = if_there(seek(file, SeekFrom::Hole(start)))?
-                .map_or(size, |hole| hole.clamp(start + 1, size));
+            end =
+                find(SeekFrom::Hole(start), size)?.map_or(size, |hole| hole.clamp(start + 1, size));
             seek(file, SeekFrom::Start(start))?;
             checkpoint::cut(file.take(end - start), |at, hash, bytes| {
                 let place = match self

@@ -157,10 +157,7 @@ impl Tracker {
                     .into_vec(),
             )
         });
-        // gVisor calls its file system an overlay too, but has no such module.
-        let is_overlay = root == Path::new("/")
-            && rustix::fs::statfs(root)?.f_type == OVERLAYFS
-            && Path::new("/sys/module/overlay").exists();
+        let is_overlay = root == Path::new("/") && rustix::fs::statfs(root)?.f_type == OVERLAYFS;
         Ok(Self {
             root: Root::new(root)?,
             max_bytes: u64::MAX,

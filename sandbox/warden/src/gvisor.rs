@@ -1,0 +1,49 @@
+//! Measurements in gVisor, whose kernel is a process of the host.
+//!
+//! The container's limits apply to that process, so reaching one ends the whole sandbox. The node
+//! therefore gives the container more, and the warden enforces the limits of programs with these
+//! figures. gVisor's own control groups count CPU time and processes, but do not limit memory.
+
+use std::sync::LazyLock;
+
+use crate::processes::read_kernel_file;
+
+/// Size of gVisor's heap from which a sandbox serves no further job, in KiB.
+const WORN_HEAP_KB: u64 = 96 << 10;
+
+/// Returns whether gVisor is the kernel. All its versions claim the same time of their build.
+pub(crate) fn is_kernel() -> bool {
+    static FOUND: LazyLock<bool> = LazyLock::new(|| {
+        read_kernel_file("/proc/version").contains("#1 SMP Sun Jan 10 15:06:54 PST 2016")
+    });
+    *FOUND
+}
+
+/// Returns the memory of all processes and of the files in memory, in KiB. Returns `None` in Linux.
+pub(crate) fn memory_kb() -> Option<u64> {
+    is_kernel().then(|| figure(&read_kernel_file("/proc/meminfo"), "AnonPages:", 0))?
+}
+
+/// Returns whether jobs have left something that the warden cannot remove: garbage on gVisor's heap,
+/// or closed connections, which keep their ports for a minute.
+pub(crate) fn is_worn() -> bool {
+    const PASSIVE_OPENS: usize = 5;
+    is_kernel()
+        && (figure(&read_kernel_file("/proc/sentry-meminfo"), "Alloc:", 0) > Some(WORN_HEAP_KB)
+            || figure(&read_kernel_file("/proc/net/snmp"), "Tcp:", PASSIVE_OPENS) > Some(0))
+}
+
+/// Removes the devices that gVisor adds to those of a container.
+pub(crate) fn remove_devices() {
+    if is_kernel() {
+        // Which of them exist depends on its version.
+        let _ = std::fs::remove_file("/dev/fuse");
+        let _ = std::fs::remove_dir_all("/dev/net");
+    }
+}
+
+/// Returns the number in a column of the line that begins with `name`.
+fn figure(text: &str, name: &str, column: usize) -> Option<u64> {
+    let mut lines = text.lines().filter_map(|line| line.strip_prefix(name));
+    lines.find_map(|line| line.split_ascii_whitespace().nth(column)?.parse().ok())
+}

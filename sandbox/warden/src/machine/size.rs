@@ -1,0 +1,45 @@
+//! Limits on the memory and the processes of a machine in [gVisor](crate::gvisor).
+
+use std::io;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use tokio::time::sleep;
+
+use super::state::Machine;
+use super::table;
+use crate::gvisor;
+
+/// Shortest and longest interval between two measurements, in microseconds.
+const MEASURE_EVERY: [u64; 2] = [20_000, 250_000];
+/// Time that a killed process gets to free its memory before another one is killed.
+const KILL_GRACE: Duration = Duration::from_millis(250);
+
+pub(super) fn set(machine: &Machine, memory_kb: u64, tasks: u32) -> io::Result<()> {
+    machine.memory_limit_kb.set(Some(memory_kb));
+    std::fs::write("/sys/fs/cgroup/pids/pids.max", tasks.to_string())
+}
+
+/// Kills the largest process whenever the machine has too much memory, as Linux would. Never returns.
+pub(super) async fn enforce(machine: &Machine) -> io::Result<()> {
+    while let Some(used_kb) = gvisor::memory_kb() {
+        let limit_kb = machine.memory_limit_kb.get().unwrap_or(u64::MAX);
+        if let Some(room_kb) = limit_kb.checked_sub(used_kb) {
+            // A program fills about 1 KiB in a microsecond.
+            sleep(Duration::from_micros(
+                room_kb.clamp(MEASURE_EVERY[0], MEASURE_EVERY[1]),
+            ))
+            .await;
+            continue;
+        }
+        if let Some((largest, _)) = table::all()
+            .iter()
+            .max_by_key(|(process, _)| process.memory_kb)
+        {
+            machine.memory_kills.update(|kills| kills + 1);
+            table::signal(largest.pid, Signal::KILL, false);
+        }
+        sleep(KILL_GRACE).await;
+    }
+    std::future::pending().await
+}
