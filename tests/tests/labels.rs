@@ -1,7 +1,9 @@
 //! Labels of nodes, and jobs and languages that require them.
 
 use quorun_harness::ignore;
-use quorun_tests::{Client, Cluster, ExecutionRecorder, Executor, Plan, eventually, program};
+use quorun_tests::{
+    Client, Cluster, ExecutionRecorder, Executor, Plan, Tokens, eventually, program,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -213,4 +215,64 @@ async fn requirements_need_new_version_on_all_nodes() {
         assert_eq!(done["node"], id, "{done}");
     }
     cluster.agree().await;
+}
+
+#[test]
+async fn requirement_of_token_holds_for_all_its_programs() {
+    let tokens = Tokens::new();
+    let admin = tokens.draw("root", "admin", &[]);
+    let bound = tokens.draw("ann", "submit", &["--require", "Walled"]);
+    let free = tokens.draw("ann", "submit", &[]);
+    let mut cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
+    cluster.last_rules().await;
+    let [bound, free] =
+        [bound, free].map(|token| Client::new(cluster.client(1).url()).bearing(&token));
+    let unmet = "a node with walled, which no node has";
+    let own = waits(&bound, &job(&[]), unmet).await;
+    assert_eq!(free.run(&job(&[])).await["node"], 1);
+
+    let problem = json!({ "tests": [{ "expected": "done" }] });
+    bound
+        .send(bound.request(Method::PUT, "/v1/problems/p").json(&problem))
+        .await
+        .expect(201);
+    let mut submission = job(&[]);
+    submission["problem"] = json!("p");
+    let judged = waits(&free, &submission, unmet).await;
+
+    let path =
+        |session: Value, end| format!("/v1/sessions/{}/{end}", session["id"].as_str().unwrap());
+    let command = json!({ "command": "true" });
+    let other = free
+        .post_json("/v1/sessions", &json!({ "idle_s": 0 }))
+        .await
+        .expect(201);
+    let refused = bound
+        .post_json(&path(other.clone(), "runs"), &command)
+        .await;
+    assert!(
+        refused.text().contains("requires walled"),
+        "{}",
+        refused.text()
+    );
+
+    let mut settings = cluster.joining();
+    settings.args.push("--label=walled".to_owned());
+    settings.env.push(("QUORUN_JOIN_TOKEN".to_owned(), admin));
+    assert_eq!(cluster.start_joining(settings).await, 2);
+    for id in [own, judged] {
+        assert_eq!(ran_on(&free, &id).await, 2);
+    }
+    // The session is parked after each run, and would go to the nodes in turn.
+    let copy = bound
+        .post_json(&path(other, "fork"), &json!({}))
+        .await
+        .expect(201);
+    for client in [&bound, &free, &free] {
+        let run = client
+            .post_json(&path(copy.clone(), "runs"), &command)
+            .await
+            .expect(200);
+        assert_eq!(client.job(run["job"].as_str().unwrap()).await["node"], 2);
+    }
 }

@@ -9,6 +9,7 @@ pub struct Principal {
     reach: Reach,
     max_priority: Priority,
     may_be_root: bool,
+    requires: Vec<String>,
 }
 
 /// The jobs, files, problems and sessions to which a caller has access.
@@ -29,6 +30,7 @@ impl Principal {
         reach: Reach::All,
         max_priority: Priority::High,
         may_be_root: true,
+        requires: Vec::new(),
     };
 
     /// Creates a caller that acts for an owner.
@@ -39,6 +41,7 @@ impl Principal {
             reach,
             max_priority,
             may_be_root: false,
+            requires: Vec::new(),
         }
     }
 
@@ -47,6 +50,17 @@ impl Principal {
     pub const fn with_root(mut self, may_be_root: bool) -> Self {
         self.may_be_root = may_be_root;
         self
+    }
+
+    /// Sets the requirements of its token on the nodes that run its programs.
+    #[must_use]
+    pub fn with_requirements(mut self, requires: Vec<String>) -> Self {
+        self.requires = requires;
+        self
+    }
+
+    pub(crate) fn requires(&self) -> &[String] {
+        &self.requires
     }
 
     pub(crate) const fn may_be_root(&self) -> bool {

@@ -403,6 +403,7 @@ impl Gated for SessionSettings {
             user: _,
             cwd: _,
             start: _,
+            requires: _,
             root: _,
             until_ms: _,
             data: _,

@@ -192,6 +192,13 @@ pub fn parts_of_needs(needs: &str) -> (&str, impl Iterator<Item = &str>) {
     (language, requires.split_terminator(SEPARATOR))
 }
 
+/// Adds requirements to a list, which stays sorted and has each once.
+pub fn add(list: &mut Vec<String>, more: &[String]) {
+    list.extend_from_slice(more);
+    list.sort_unstable();
+    list.dedup();
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -151,6 +151,9 @@ pub struct SessionSettings {
     /// Commands that start in the background whenever it gets a machine.
     #[serde(default, skip_serializing_if = "is_default")]
     pub start: Vec<String>,
+    /// Requirements on the labels of its nodes, from the token that has created it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub requires: Vec<String>,
     /// True if its programs may be root.
     #[serde(default, skip_serializing_if = "is_default")]
     pub root: bool,

@@ -92,6 +92,9 @@ pub struct TokenOptions {
     /// Let the programs in the owner's sessions be root, as those of admins can
     #[arg(long)]
     root: bool,
+    /// Run its programs only on nodes that meet this requirement, such as gvisor (repeatable)
+    #[arg(long, value_name = "LABEL")]
+    require: Vec<quorun_ledger::Requirement>,
 }
 
 /// Runs `quorun token`.
@@ -211,6 +214,7 @@ fn generate(name: &str, role: Role, options: TokenOptions) -> anyhow::Result<(St
         max_priority,
         inherits,
         root,
+        require,
     } = options;
     let new = tokens::generate()?;
     let mut entry = format!(
@@ -231,6 +235,10 @@ fn generate(name: &str, role: Role, options: TokenOptions) -> anyhow::Result<(St
     }
     if let Some(priority) = max_priority {
         entry += &format!("max_priority = \"{priority}\"\n");
+    }
+    if !require.is_empty() {
+        let texts: Vec<_> = require.iter().map(ToString::to_string).collect();
+        entry += &format!("requires = {texts:?}\n");
     }
     if root {
         entry += "root = true\n";

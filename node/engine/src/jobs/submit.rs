@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{
     Command, IdempotencyKey, JobId, JobSpec, Owner, Priority, Rejection, Reply, Submission,
+    requirement,
 };
 use tracing::info;
 
@@ -52,14 +53,15 @@ pub struct SubmissionPermit {
     bytes: u64,
     pub(super) owner: Option<Owner>,
     max_priority: Priority,
+    requires: Vec<String>,
     body: Permit,
     trace: Option<Context>,
     under_way: Arc<(AtomicU64, AtomicU64)>,
 }
 
 impl SubmissionPermit {
-    /// Sets the owner and the trace of a job that is submitted with this reservation, and caps its
-    /// priority at the owner's maximum.
+    /// Sets the owner and the trace of a job that is submitted with this reservation, caps its
+    /// priority at the owner's maximum, and adds the requirements of the token.
     ///
     /// Call it only after the fingerprint of the idempotency key was taken. Otherwise an owner
     /// could not repeat a request after its limits have changed.
@@ -68,6 +70,7 @@ impl SubmissionPermit {
         spec.trace = self.trace.map(|trace| trace.to_string());
         // A higher value is a lower priority.
         spec.priority = spec.priority.max(self.max_priority);
+        requirement::add(&mut spec.requires, &self.requires);
     }
 
     /// Makes the job belong to another owner than the client's.
@@ -176,6 +179,7 @@ impl Jobs {
                 bytes,
                 owner,
                 max_priority,
+                requires: caller.requires().to_vec(),
                 body,
                 trace: traces::REQUEST.try_with(|request| *request).ok(),
                 under_way,

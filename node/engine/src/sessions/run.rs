@@ -8,7 +8,9 @@ use quorun_executor::machines::Request;
 use quorun_ledger::session::{
     InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
-use quorun_ledger::{IdempotencyKey, JobId, JobSpec, JobState, RULES_KEEPING, Verdict};
+use quorun_ledger::{
+    IdempotencyKey, JobId, JobSpec, JobState, RULES_KEEPING, Verdict, requirement,
+};
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
@@ -430,6 +432,17 @@ impl Sessions {
         let mut spec = self
             .job_of(user, id, settings, step, place.is_chain)
             .await?;
+        // A session keeps the requirements of its creator, whoever wakes it.
+        let mut requires = settings.requires.clone();
+        requirement::add(&mut requires, user.principal.requires());
+        if after.is_some() && !place.is_chain && requires != settings.requires {
+            let text = format!(
+                "this token requires {}, and the session was created without that; fork it, and use the copy",
+                user.principal.requires().join(", ")
+            );
+            return Err(crate::submission::Invalid::new("id", text).into());
+        }
+        requirement::add(&mut spec.requires, &requires);
         let mut key = step
             .key
             .as_ref()
@@ -497,6 +510,7 @@ impl Sessions {
             settings: SessionSettings {
                 retention_ms: spec.retention_ms,
                 network: spec.network.clone(),
+                requires,
                 ..place.settings.clone()
             },
             max_sessions: node.policy.per_owner,

@@ -308,6 +308,8 @@ impl Submissions {
             }
             // Clients send an empty title for none.
             draft.title.take_if(|title| title.is_empty());
+            // Its checker also runs in the jobs of others.
+            draft.requires.extend_from_slice(caller.requires());
             let mut manifest = self.rules().problem(draft)?;
             // An older node could not read the manifest.
             let is_known = ledger::has_rules(

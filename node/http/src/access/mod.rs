@@ -36,7 +36,7 @@ impl Caller {
     /// Returns the caller as the engine knows it.
     #[must_use]
     pub fn principal(&self) -> Principal {
-        let Some(owner) = self.owner() else {
+        let (Self::Bearer(token), Some(owner)) = (self, self.owner()) else {
             return Principal::ANYBODY;
         };
         let reach = match self.only() {
@@ -44,9 +44,9 @@ impl Caller {
             Some(_) if self.inherits() => Reach::OwnAndInherited,
             Some(_) => Reach::Own,
         };
-        Principal::new(owner, reach, self.max_priority()).with_root(
-            matches!(self, Self::Bearer(token) if token.root || token.role == Role::Admin),
-        )
+        Principal::new(owner, reach, self.max_priority())
+            .with_root(token.root || token.role == Role::Admin)
+            .with_requirements(token.requires.clone())
     }
 
     /// Returns whether the caller may see and change a job. For other callers, the job does not

@@ -73,6 +73,8 @@ pub struct Token {
     pub inherits: bool,
     /// True if the sessions that it creates may be root.
     pub root: bool,
+    /// Requirements on the labels of the nodes that run its programs.
+    pub requires: Vec<String>,
     /// Rate limit of the token at this node.
     pub requests: Option<Arc<Bucket>>,
     hash: [u8; 32],
@@ -100,6 +102,8 @@ struct Entry {
     inherits: bool,
     #[serde(default)]
     root: bool,
+    #[serde(default)]
+    requires: Vec<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -194,7 +198,7 @@ fn without_source(error: &toml::de::Error, text: &str) -> anyhow::Error {
     let message = error.message().split('`').next().unwrap_or_default();
     let named = match error.message().strip_prefix("unknown field `") {
         Some(rest) => format!(
-            "unknown key {}; there are name, role, sha256, requests_per_s, burst, max_jobs, queue_percent, max_priority, inherits and root",
+            "unknown key {}; there are name, role, sha256, requests_per_s, burst, max_jobs, queue_percent, max_priority, inherits, root and requires",
             rest.split('`').next().unwrap_or_default()
         ),
         None if error.message().starts_with("missing field `") => error.message().to_owned(),
@@ -245,8 +249,16 @@ impl Token {
                 "queue_percent is {percent}; it should be 1 to 100"
             );
         }
+        // The error leaves out the text, which could be a token in the wrong place.
+        let requires = entry.requires.iter().map(|text| {
+            let parsed = text.parse::<quorun_ledger::Requirement>().ok();
+            parsed
+                .map(|usual| usual.to_string())
+                .context("requires should list requirements like gvisor, zone=eu or memory>=32g")
+        });
         Ok(Self {
             name: entry.name,
+            requires: requires.collect::<Result<_, _>>()?,
             role: entry.role,
             max_jobs: entry.max_jobs,
             queue_percent: entry.queue_percent,
