@@ -1,6 +1,17 @@
 //! Connection to the engine, configured by the environment variables of the Docker client.
 
+use std::path::{Path, PathBuf};
+
 use bollard::errors::Error as DockerError;
+use rustix::fs::Access;
+use rustix::io::Errno;
+
+use super::host::{self, Host};
+use super::{INFO_TIMEOUT, default_if_refused, describe};
+use crate::options::Kind;
+
+/// Socket of the engine unless `DOCKER_HOST` is set.
+const SOCKET: &str = "/var/run/docker.sock";
 
 /// Timeout of a request to the engine, in seconds.
 const TIMEOUT: u64 = 120;
@@ -8,18 +19,17 @@ const TIMEOUT: u64 = 120;
 /// Returns a client for the engine set by `DOCKER_HOST`, `DOCKER_TLS_VERIFY` and
 /// `DOCKER_CERT_PATH`. Does not send anything yet.
 pub(super) fn connect() -> Result<bollard::Docker, DockerError> {
-    let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    match set("DOCKER_HOST") {
+    match variable("DOCKER_HOST") {
         // The library only checks whether `DOCKER_TLS_VERIFY` is set, whereas Docker treats an
         // empty value as unset.
         Some(host)
             if (host.starts_with("tcp://") || host.starts_with("http://"))
-                && set("DOCKER_TLS_VERIFY").is_none() =>
+                && variable("DOCKER_TLS_VERIFY").is_none() =>
         {
             bollard::Docker::connect_with_http(&host, TIMEOUT, bollard::API_DEFAULT_VERSION)
         }
         Some(host) => bollard::Docker::connect_with_host(&host),
-        None => bollard::Docker::connect_with_defaults(),
+        None => bollard::Docker::connect_with_unix(SOCKET, TIMEOUT, bollard::API_DEFAULT_VERSION),
     }
 }
 
@@ -27,4 +37,92 @@ pub(super) fn connect() -> Result<bollard::Docker, DockerError> {
 /// useless.
 pub(super) fn is_wrong_setting(error: &DockerError) -> bool {
     !matches!(error, DockerError::SocketNotFoundError(_))
+}
+
+/// Description of the container engine.
+#[derive(Clone, Debug)]
+pub struct ContainerEngine {
+    /// Name and version.
+    pub title: String,
+    /// A node's warnings about the engine, or the reason why it rejects the engine.
+    pub support: Result<Vec<&'static str>, String>,
+    /// Memory of the engine's machine, in MiB.
+    pub memory_mib: Option<u64>,
+    /// Folder of the images and containers, if the engine is on this machine.
+    pub folder: Option<PathBuf>,
+}
+
+impl Kind {
+    /// Describes the engine that [`Kind::Docker`] uses.
+    ///
+    /// # Errors
+    /// Returns the cause and its remedy if the engine does not answer.
+    pub async fn container_engine() -> Result<ContainerEngine, (String, String)> {
+        let asked = async {
+            let client = connect()?
+                .with_timeout(INFO_TIMEOUT)
+                .negotiate_version()
+                .await?;
+            let version = default_if_refused(client.version().await)?;
+            let info = host::corrected(&version, default_if_refused(client.info().await)?);
+            Ok(ContainerEngine {
+                title: host::title(&version, &info),
+                support: Host::of(&version, &info).map(|host| host.warnings),
+                memory_mib: info.mem_total.map(|bytes| bytes.unsigned_abs() >> 20),
+                folder: socket().and(info.docker_root_dir).map(PathBuf::from),
+            })
+        };
+        asked.await.map_err(|error: DockerError| {
+            (
+                format!(
+                    "the container engine cannot be reached: {}",
+                    describe(&error)
+                ),
+                remedy(),
+            )
+        })
+    }
+}
+
+/// Returns the path of the engine's socket, or `None` if the engine is on the network.
+fn socket() -> Option<PathBuf> {
+    match variable("DOCKER_HOST") {
+        Some(host) => host.strip_prefix("unix://").map(PathBuf::from),
+        None => Some(SOCKET.into()),
+    }
+}
+
+/// Returns what to do about an engine that does not answer.
+fn remedy() -> String {
+    let Some(socket) = socket() else {
+        return "Check DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.".to_owned();
+    };
+    let access = |path: &Path| rustix::fs::access(path, Access::WRITE_OK);
+    let folders = variable("XDG_RUNTIME_DIR")
+        .into_iter()
+        .chain(["/run".to_owned()]);
+    let other = folders
+        .flat_map(|folder| {
+            ["docker.sock", "podman/podman.sock"].map(|name| Path::new(&folder).join(name))
+        })
+        .find(|path| access(path).is_ok());
+    let is_installed = |name: &str| {
+        let path = variable("PATH").unwrap_or_default() + ":/usr/sbin";
+        std::env::split_paths(&path).any(|folder| folder.join(name).exists())
+    };
+    match (access(&socket), other) {
+        (Ok(()), _) => "Its socket exists. Restart the engine, and read its log: journalctl -u docker -u podman",
+        (_, Some(other)) => {
+            return format!("Another engine has a socket: export DOCKER_HOST=unix://{}", other.display());
+        }
+        (Err(Errno::ACCESS), _) => "This user may not open its socket. For Docker, run sudo usermod -aG docker $USER and log in again.",
+        _ if is_installed("dockerd") => "Start it: sudo systemctl enable --now docker",
+        _ if is_installed("podman") => "Start Podman's API: systemctl --user enable --now podman.socket (as root, without --user)",
+        _ => "Install Docker or Podman. On Debian and Ubuntu: quorun up --install-engine",
+    }
+    .to_owned()
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
 }

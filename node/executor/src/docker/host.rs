@@ -4,30 +4,26 @@
 //! returns a warning. The engine is therefore checked before the first container is created, and
 //! the warnings about each container are checked too.
 
-use bollard::models::{SystemInfo, SystemVersion};
+mod podman;
 
-/// Limits that an engine does not support.
+use bollard::models::{ContainerCreateBody, SystemInfo, SystemVersion};
+
+/// What sandboxes have to do differently on an engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Host {
     /// The engine rejects containers with a processor limit, so the limit must be omitted.
     pub(super) without_cpus: bool,
     /// Warnings about the limits that are not enforced.
     pub(super) warnings: Vec<&'static str>,
+    /// If the engine is Podman, the runtime that it gives to all containers.
+    podman_runtime: Option<String>,
 }
 
 impl Host {
     /// Checks an engine by its description of itself. Returns the reason if jobs cannot run there
     /// safely.
     pub(super) fn of(version: &SystemVersion, info: &SystemInfo) -> Result<Self, String> {
-        let components = version.components.iter().flatten();
-        if components
-            .map(|component| &component.name)
-            .any(|name| name.starts_with("Podman"))
-        {
-            return Err("the container engine is Podman, which is not supported; \
-                 point DOCKER_HOST to the socket of a Docker engine"
-                .to_owned());
-        }
+        check_version(version)?;
         // Abilities that the engine does not mention are assumed to exist. The warnings about its
         // containers show if they do not.
         let lacks = |ability: Option<bool>| ability == Some(false);
@@ -39,17 +35,25 @@ impl Host {
                 return Err(format!(
                     "the container engine cannot limit {limit}: its kernel gives it no {controller} controller of control \
                      groups. {}",
-                    remedy(controller)
+                    remedy(controller, info)
                 ));
             }
         }
-        let mut host = Self::default();
+        let mut host = Self {
+            podman_runtime: podman::is_podman(version)
+                .then(|| info.default_runtime.clone().unwrap_or_default()),
+            ..Self::default()
+        };
         if lacks(info.cpu_cfs_quota) || lacks(info.cpu_cfs_period) {
             host.without_cpus = true;
             host.warnings.push(
                 "the container engine cannot limit processors (its kernel gives it no quota of processor time): a job may use \
-                 all processors until its own time limit ends it",
+                 all processors until its own time limit ends it; for a rootless engine, add cpu to Delegate= of user@.service",
             );
+        }
+        if host.podman_runtime.is_none() && is_older(version, [20, 10]) {
+            host.warnings
+                .push("this version of Docker is not supported; install 20.10 or newer");
         }
         if lacks(info.swap_limit) {
             host.warnings.push(
@@ -59,14 +63,76 @@ impl Host {
         }
         Ok(host)
     }
+
+    /// Adapts a container's finished configuration to the engine. Returns the reason if the engine
+    /// would ignore its runtime.
+    pub(super) fn adapt(&self, container: &mut ContainerCreateBody) -> Result<(), String> {
+        let Some(runtime) = &self.podman_runtime else {
+            return Ok(());
+        };
+        podman::adapt(container);
+        match &container.host_config.get_or_insert_default().runtime {
+            Some(wanted) if wanted != runtime => Err(format!(
+                "Podman cannot give a container the runtime \"{wanted}\": it runs all with {runtime}"
+            )),
+            _ => Ok(()),
+        }
+    }
 }
 
-fn remedy(controller: &str) -> &'static str {
-    if controller == "memory" {
-        "On Raspberry Pi OS add cgroup_enable=memory to the line in /boot/firmware/cmdline.txt and boot again; elsewhere \
-         take cgroup_disable=memory off the kernel's command line. A rootless engine needs cgroup version 2 and systemd"
+/// Returns an engine's description of itself without the claims that are known to be wrong.
+pub(super) fn corrected(version: &SystemVersion, mut info: SystemInfo) -> SystemInfo {
+    if podman::is_podman(version) {
+        podman::correct(&mut info);
+    }
+    info
+}
+
+/// Returns the name and version of an engine, such as `rootless Podman 5.4.2`.
+pub(super) fn title(version: &SystemVersion, info: &SystemInfo) -> String {
+    let mode = if is_rootless(info) { "rootless " } else { "" };
+    let name = if podman::is_podman(version) {
+        "Podman"
     } else {
-        "A rootless engine needs cgroup version 2 and systemd"
+        "Docker"
+    };
+    format!("{mode}{name} {}", version.version.as_deref().unwrap_or("?"))
+}
+
+/// Returns whether an engine has an earlier version than `least`.
+fn is_older(version: &SystemVersion, least: [u32; 2]) -> bool {
+    let parts = version.version.iter().flat_map(|text| text.split('.'));
+    let numbers: Vec<u32> = parts.map_while(|part| part.parse().ok()).collect();
+    numbers
+        .first_chunk::<2>()
+        .is_some_and(|found| *found < least)
+}
+
+fn check_version(version: &SystemVersion) -> Result<(), String> {
+    if podman::is_podman(version) && is_older(version, [5, 1]) {
+        return Err(format!(
+            "Podman {} cannot change the limits of a running container, which sessions need; \
+             install Podman 5.1 or newer, or Docker",
+            version.version.as_deref().unwrap_or_default()
+        ));
+    }
+    Ok(())
+}
+
+fn is_rootless(info: &SystemInfo) -> bool {
+    let mut options = info.security_options.iter().flatten();
+    options.any(|option| option == "name=rootless")
+}
+
+fn remedy(controller: &str, info: &SystemInfo) -> &'static str {
+    if is_rootless(info) {
+        "A rootless engine needs cgroup version 2 and the cgroup driver systemd: install dbus-user-session, start the \
+         engine with systemctl --user, and give user@.service Delegate=cpu cpuset memory pids"
+    } else if controller == "memory" {
+        "On Raspberry Pi OS add cgroup_enable=memory to the line in /boot/firmware/cmdline.txt and boot again; elsewhere \
+         take cgroup_disable=memory off the kernel's command line"
+    } else {
+        "Boot a kernel with CONFIG_CGROUP_PIDS, and without cgroup_disable=pids on its command line"
     }
 }
 
@@ -83,7 +149,7 @@ pub(super) fn discarded(warnings: &[String]) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use bollard::models::SystemVersionComponents;
+    use serde_json::{from_value, json};
 
     use super::*;
 
@@ -132,16 +198,42 @@ mod tests {
         assert!(!fit.without_cpus && fit.warnings.len() == 1);
     }
 
+    fn rootless_podman(version: &str, cgroups: &str, driver: &str) -> Result<Host, String> {
+        let components = json!([{"Name": "Podman Engine", "Version": version}]);
+        let version = from_value(json!({"Version": version, "Components": components})).unwrap();
+        let info = json!({
+            "CgroupVersion": cgroups, "CgroupDriver": driver, "SecurityOptions": ["name=rootless"],
+            "MemoryLimit": true, "SwapLimit": false, "CpuCfsQuota": false,
+            "DefaultRuntime": "crun", "Runtimes": {"crun": {}, "runsc": {}},
+        });
+        let info = corrected(&version, from_value(info).unwrap());
+        assert!(info.runtimes.as_ref().unwrap().keys().eq(["crun"]));
+        Host::of(&version, &info)
+    }
+
     #[test]
-    fn podman_is_recognized() {
-        let version = SystemVersion {
-            components: Some(vec![SystemVersionComponents {
-                name: "Podman Engine".to_owned(),
-                ..SystemVersionComponents::default()
-            }]),
-            ..SystemVersion::default()
+    fn podman_must_enforce_limits() {
+        let host = rootless_podman("5.1.0", "2", "systemd").unwrap();
+        assert!(!host.without_cpus && host.warnings.is_empty());
+        for (version, cgroups, driver, remedy) in [
+            ("4.9.3", "2", "systemd", "5.1 or newer"),
+            ("5.4.2", "1", "systemd", "cgroup version 2"),
+            ("5.4.2", "2", "cgroupfs", "driver systemd"),
+        ] {
+            let reason = rootless_podman(version, cgroups, driver).unwrap_err();
+            assert!(reason.contains(remedy), "{reason}");
+        }
+    }
+
+    #[test]
+    fn podman_is_never_asked_for_another_runtime() {
+        let host = rootless_podman("5.4.2", "2", "systemd").unwrap();
+        let with = |name: &str| {
+            from_value::<ContainerCreateBody>(json!({"HostConfig": {"Runtime": name}})).unwrap()
         };
-        assert!(Host::of(&version, &info()).unwrap_err().contains("Podman"));
+        host.adapt(&mut with("crun")).unwrap();
+        host.adapt(&mut with("runsc")).unwrap_err();
+        Host::default().adapt(&mut with("runsc")).unwrap();
     }
 
     #[test]

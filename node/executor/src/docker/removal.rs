@@ -1,7 +1,7 @@
 //! Removes containers, including those that earlier incarnations or lost nodes left.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bollard::errors::Error as DockerError;
 use bollard::query_parameters::{ListContainersOptionsBuilder, RemoveContainerOptionsBuilder};
@@ -90,7 +90,17 @@ impl Docker {
             .all(true)
             .filters(&HashMap::from([("label", labels)]))
             .build();
-        let containers = match client.list_containers(Some(options)).await {
+        let began = Instant::now();
+        let listed = loop {
+            match client.list_containers(Some(options.clone())).await {
+                // While Podman cleans up after a container, it has a state that Docker's API lacks.
+                Err(DockerError::JsonDataError { .. }) if began.elapsed() < REMOVE_TIMEOUT => {
+                    tokio::time::sleep(REMOVE_PAUSE).await;
+                }
+                listed => break listed,
+            }
+        };
+        let containers = match listed {
             Ok(containers) => containers,
             Err(error) => {
                 tracing::warn!(

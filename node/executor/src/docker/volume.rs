@@ -84,9 +84,11 @@ impl Docker {
         loop {
             let options = CreateContainerOptionsBuilder::default().name(&name).build();
             match client.create_container(Some(options), body.clone()).await {
+                // Podman reports the conflict with status 500.
                 Err(DockerError::DockerResponseServerError {
-                    status_code: 409, ..
-                }) => {
+                    status_code,
+                    message,
+                }) if status_code == 409 || message.contains("already in use") => {
                     if waited >= HELPER_TIMEOUT {
                         tracing::warn!(name, "removing a helper that was left behind");
                         remove_container(client, &name).await;
