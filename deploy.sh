@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Three Quorun nodes on this machine, from nothing but this tree. See usage() below, or ./deploy.sh --help.
+# The program carries a copy, which `quorun up`, `quorun down` and `quorun images` run.
 set -euo pipefail
 
 usage() {
@@ -20,6 +21,7 @@ Commands:
 Options:
   --install-engine   with up, rebuild, test: if no Docker engine answers, install and start one
                      (Debian and Ubuntu; as root, or where sudo asks for no password)
+  --rebuild          with up, images: build the images even if their recipes are unchanged
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
   --long             with test: run the long suites too, and the others at their full size
   --volumes          with down: remove the nodes' data as well
@@ -69,6 +71,8 @@ BUILDER=
 prepare_settings() {
     check_names
     require_engine
+    find_socket
+    [[ -z ${INSTALLED_QUORUN-} ]] || check_engine "$INSTALLED_QUORUN"
     prepare_base
     read_settings
     export QUORUN_NODE_IMAGE=${SETTING[QUORUN_NODE_IMAGE]:-quorun/node:$VERSION}
@@ -77,11 +81,13 @@ prepare_settings() {
 }
 
 prepare_deployment() {
-    is_named QUORUN_REGISTRY || is_named QUORUN_PROGRAM || begin_program
+    [[ ${INSTALLED_QUORUN-} ]] || is_named QUORUN_REGISTRY || is_named QUORUN_PROGRAM || begin_program
     prepare_settings
     pull_released "${SANDBOX_IMAGE#*/}" "$SANDBOX_IMAGE" || prepare_sandbox
     if [[ ${SETTING[QUORUN_PROGRAM]-} ]]; then
         prepare_node "${SETTING[QUORUN_PROGRAM]}"
+    elif [[ ${INSTALLED_QUORUN-} ]]; then
+        prepare_node "$INSTALLED_QUORUN"
     elif ! pull_released "node:$VERSION" "$QUORUN_NODE_IMAGE"; then
         finish_program
         prepare_node "$(cat "$WORK/program")"
@@ -99,7 +105,8 @@ up() {
     prepare_deployment
     start_cluster
     first_job node1
-    local node urls=() name header=
+    local node urls=() name client=docker header=
+    ! is_podman || client=podman
     for node in node1 node2 node3; do
         urls+=("http://$(address_of "$node")")
     done
@@ -120,8 +127,10 @@ Next, for example:
 
     curl ${header}--data-binary 'puts 6 * 7' ${urls[1]}/lang/ruby
     curl ${header}${urls[2]}/v1/cluster
-    docker kill ${name#/}     and later     docker start ${name#/}
-    ./deploy.sh down
+    $client kill ${name#/}     and later     $client start ${name#/}
+    $DEPLOY down
+
+Settings go into $PWD/.env.
 END
     [[ "$(compose port node1 8080)" != 0.0.0.0:* ]] \
         || printf '\nOther machines reach the nodes at %s instead of 127.0.0.1, past the firewall of this machine.\n' \
@@ -143,11 +152,15 @@ images() {
     for name in "${names[@]}"; do
         [[ -d sandbox/extra/$name ]] || misuse "there is no extra image $name, but $(extra_images)"
     done
-    require_engine
-    prepare_base
+    require_builder
+    if has_settings_file; then
+        require_compose
+        prepare_base
+    fi
     read_settings
     pull_released "${SANDBOX_IMAGE#*/}" "$SANDBOX_IMAGE" || prepare_sandbox
     prepare_extra "${names[@]}"
+    say "the images are ready"
 }
 
 replace() { # SERVICE
@@ -177,7 +190,7 @@ down() {
     if ((VOLUMES)); then
         say "the nodes, their sandboxes and their data are gone"
     else
-        say "the nodes and their sandboxes are gone; their data is kept for the next ./deploy.sh"
+        say "the nodes and their sandboxes are gone; their data is kept for the next $DEPLOY up"
     fi
 }
 
@@ -225,6 +238,7 @@ main() {
                 node=node${argument#node}
                 ;;
             --install-engine) INSTALL=1 ;;
+            --rebuild) FORCE=1 ;;
             --long) TEST_PROFILE=long ;;
             --volumes) VOLUMES=1 ;;
             --extra) EXTRA=$(extra_images) ;;
@@ -239,6 +253,7 @@ main() {
     command=${command:-up}
     [[ $command == down ]] || ((! VOLUMES)) || misuse "--volumes goes with down only"
     [[ $command == test || $TEST_PROFILE == default ]] || misuse "--long goes with test only"
+    [[ $command == @(up|images) ]] || ((! FORCE)) || misuse "--rebuild goes with up and images only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
     [[ $command != @(upgrade|down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
     [[ $command != replace || $node ]] || misuse "replace which node: 1, 2 or 3?"

@@ -83,7 +83,6 @@ release_images() { # [PROGRAM]
     tag=$VERSION-$(docker version --format '{{.Server.Arch}}')
     # an attestation would make each image a list, and lists cannot be nested
     export BUILDX_NO_DEFAULT_ATTESTATIONS=1
-    prepare_base
     prepare_sandbox
     QUORUN_NODE_IMAGE=$registry/node:$tag prepare_node "$WORK/quorun"
     docker run --rm --network none "$registry/node:$tag" --version

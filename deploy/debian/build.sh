@@ -39,7 +39,7 @@ install -D "$program" "$root/usr/bin/quorun"
 strip --strip-unneeded "$root/usr/bin/quorun"
 install -D -m 644 -t "$root/usr/lib/systemd/system" "$parts/quorun.service"
 install -d "$root/etc/default" "$root/etc/quorun" "$root/usr/share/quorun" "$root/DEBIAN"
-sed "s/@VERSION@/${SANDBOX_IMAGE#*:}/" "$parts/quorun.default" > "$root/etc/default/quorun"
+install -m 644 "$parts/quorun.default" "$root/usr/share/quorun"
 cp -R sandbox/image "$root/usr/share/quorun/sandbox"
 install -D -m 644 LICENSE "$root/usr/share/doc/quorun/copyright"
 gzip -9n < CHANGELOG.md > "$root/usr/share/doc/quorun/changelog.gz"
@@ -49,7 +49,6 @@ install -d "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions
 "$program" completions fish > "$root/usr/share/fish/vendor_completions.d/quorun.fish"
 
 install -t "$root/DEBIAN" "$parts"/{postinst,prerm,postrm}
-echo /etc/default/quorun > "$root/DEBIAN/conffiles"
 cat > "$root/DEBIAN/control" << END
 Package: quorun
 Version: $version
@@ -58,6 +57,7 @@ Maintainer: Quorun maintainers <maintainers@quorun.invalid>
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f 1)
 Depends: passwd, libc6 (>= $glibc), libgcc-s1, init-system-helpers (>= 1.54~)
 Recommends: docker.io | docker-ce
+Suggests: docker-compose-v2 | docker-compose-plugin | docker-compose
 Section: net
 Priority: optional
 Description: $(sed -n 's/^description = "\(.*\)"/\1/p' node/quorun/Cargo.toml)

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs the archive of a release as the systemd unit quorun, and keeps existing settings. Run it as root.
+# Installs the archive of a release as the systemd unit quorun, starts it, and keeps existing settings. Run it as root.
 set -eu
 cd "$(dirname "$0")"
 
@@ -17,6 +17,10 @@ rm -rf /usr/share/quorun/sandbox
 install -d /usr/share/quorun
 cp -R sandbox /usr/share/quorun/sandbox
 
-echo "Quorun is installed. Its settings are in /etc/default/quorun. Next:"
-sed -n 's/^#\( *docker build .*\)/\1/p' quorun.default
-echo "   systemctl daemon-reload && systemctl enable quorun && systemctl restart quorun"
+if [ -d /run/systemd/system ]; then
+    systemctl daemon-reload
+    systemctl enable quorun
+    systemctl restart quorun
+fi
+echo "Quorun is installed, with its settings in /etc/default/quorun."
+echo "Build the image in which this version runs programs: sudo quorun images"

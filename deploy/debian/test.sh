@@ -60,7 +60,19 @@ install() { # PACKAGE...
     apt-get -qqy -o Dpkg::Use-Pty=0 install --no-install-recommends "$@"
 }
 
+# Fails unless a command ends with 1 and says these words.
+expect_remedy() { # WORDS COMMAND...
+    local output code=0
+    output=$("${@:2}" 2>&1) || code=$?
+    [[ $code == 1 && $output == *"$1"* ]] || die "${*:2} should end with 1 and \"$1\", not with $code and: $output"
+}
+
 install "$OLD"
+expect_remedy 'quorun: no Docker engine on this machine; run again with --install-engine' quorun up
+expect_remedy 'quorun up --install-engine' quorun doctor
+expect_remedy 'lower --min-free-mb' quorun doctor -- --executor process --min-free-mb 999999999
+expect_remedy 'another --data' quorun doctor -- --executor process --data /etc/passwd
+expect_remedy /none.toml quorun doctor -- --executor process --tokens /none.toml
 [[ "$(stat -c '%U %a' /var/lib/quorun /etc/quorun | paste -sd ' ')" == "quorun 700 quorun 750" ]] || die "the folders are open to others"
 [[ "$(id -nG quorun)" == "quorun docker" ]] || die "the user may not use the engine"
 quorun serve --check --id 1 --peers 1=127.0.0.1:7000 --data /tmp/none > /dev/null
@@ -68,6 +80,8 @@ sed -i 's/^QUORUN_EXECUTOR=docker$/QUORUN_EXECUTOR=process/' "$SETTINGS"
 start
 reload
 run 1
+quorun doctor -- --executor process
+expect_remedy 'ss -ltnp' quorun doctor -- --executor process --id 1 --peers 1=127.0.0.1:7000 --http 127.0.0.1:8081
 expect_status 200 'Host: localhost:8080'
 expect_status 403 'Host: page.example'
 expect_status 403 'Host: localhost:8080' 'Origin: http://page.example'

@@ -84,7 +84,7 @@ start_cluster() { # [--rolling]: fail unless it works
     if ((${#missing[@]} <= 1)); then
         upgrade_nodes "${missing[@]}"
     elif [[ ${1-} ]]; then
-        die "not ready: ${missing[*]}. An upgrade needs two ready nodes; ./deploy.sh up starts all at once"
+        die "not ready: ${missing[*]}. An upgrade needs two ready nodes; $DEPLOY up starts all at once"
     else
         say "starting three nodes"
         start_nodes --remove-orphans

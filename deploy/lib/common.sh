@@ -9,15 +9,21 @@ readonly BASE=debian:trixie-slim
 VERSION=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 SANDBOX_IMAGE=$(sed -n 's/^image = "\(.*\)"/\1/p' sandbox/image/languages.toml | head -n 1)
 
+# The name of the script in messages, and its command. INSTALLED_QUORUN is the path of a program that runs its own copy of
+# deploy.sh (node/quorun/src/up.rs).
+SCRIPT=${0##*/}
+DEPLOY=./deploy.sh
+[[ -z ${INSTALLED_QUORUN-} ]] || SCRIPT=quorun DEPLOY=quorun
+
 say() { printf '==> %3d s  %s\n' "$SECONDS" "$*"; }
 
 die() {
-    printf '%s: %s\n' "${0##*/}" "$*" >&2
+    printf '%s: %s\n' "$SCRIPT" "$*" >&2
     exit 1
 }
 
 misuse() {
-    printf '%s: %s (see --help)\n' "${0##*/}" "$*" >&2
+    printf '%s: %s (see --help)\n' "$SCRIPT" "$*" >&2
     exit 2
 }
 

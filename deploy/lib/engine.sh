@@ -1,9 +1,9 @@
-# Finds, installs and starts the Docker engine and compose.
+# Finds, installs and starts the container engine and compose.
 
 COMPOSE=()
 COMPOSE_OPTIONS=()
 
-engine_answers() { timeout 20 docker version --format '{{.Server.Version}}' > /dev/null 2>&1; }
+engine_answers() { timeout 20 docker version > /dev/null 2>&1; }
 
 wait_for_engine() { # SECONDS
     local end=$((SECONDS + $1))
@@ -13,9 +13,40 @@ wait_for_engine() { # SECONDS
     done
 }
 
+# Lets Podman's client stand in for a missing `docker`, also for timeout and xargs.
+find_client() {
+    if ! have docker && ! have dockerd && have podman; then
+        printf '#!/bin/sh\nexec podman "$@"\n' | install -D /dev/stdin "$WORK/bin/docker"
+        PATH=$WORK/bin:$PATH
+    fi
+}
+
+is_podman() { [[ "$(docker version 2> /dev/null)" == *Podman* ]]; }
+
+# Prints the address of the API of the engine that the client uses.
+engine_address() {
+    local socket
+    if [[ ${DOCKER_HOST-} ]]; then
+        echo "$DOCKER_HOST"
+    elif socket=$(docker info --format '{{.Host.RemoteSocket.Path}}' 2> /dev/null); then
+        echo "unix://${socket#unix://}"
+    else
+        docker context inspect --format '{{.Endpoints.docker.Host}}' 2> /dev/null || true
+    fi
+}
+
 require_engine() {
+    require_builder
+    require_compose
+}
+
+# Building images needs neither compose nor Podman's socket.
+require_builder() {
+    find_client
     if ! engine_answers; then
-        if [[ ${DOCKER_HOST-} ]]; then
+        if ! have docker && [[ ${DOCKER_HOST-} || -S /var/run/docker.sock ]]; then
+            die "the command docker is missing; install Docker's client (on Debian: docker-cli)"
+        elif [[ ${DOCKER_HOST-} ]]; then
             die "no Docker engine answers at DOCKER_HOST=$DOCKER_HOST; start it, or unset DOCKER_HOST to use one on this machine"
         elif [[ -S /var/run/docker.sock && ! -w /var/run/docker.sock ]]; then
             die "this user may not use the Docker engine; run as root, or join the group docker and log in again"
@@ -27,6 +58,19 @@ require_engine() {
             die "no Docker engine on this machine; run again with --install-engine (Debian or Ubuntu, as root), or install Docker"
         fi
     fi
+    # the classic builder is all that an engine without the buildx plugin offers
+    if ! docker buildx version > /dev/null 2>&1 || is_podman; then
+        export DOCKER_BUILDKIT=0
+    fi
+}
+
+require_compose() {
+    if is_podman; then
+        DOCKER_HOST=$(engine_address)
+        export DOCKER_HOST PODMAN_COMPOSE_WARNING_LOGS=false
+        [[ $DOCKER_HOST != unix://* || -S ${DOCKER_HOST#unix://} ]] \
+            || die "Podman's API is off; start it: systemctl --user enable --now podman.socket (as root, without --user)"
+    fi
     if ! find_compose; then
         ((INSTALL)) \
             || die "compose is missing; run again with --install-engine (Debian or Ubuntu, as root), or install Docker's compose plugin"
@@ -34,12 +78,11 @@ require_engine() {
         apt_install "$(compose_package)"
         find_compose || die "compose was installed but does not run"
     fi
-    # the classic builder is all that an engine without the buildx plugin offers
-    docker buildx version > /dev/null 2>&1 || export DOCKER_BUILDKIT=0
 }
 
 find_compose() {
-    if docker compose version > /dev/null 2>&1; then
+    # `podman compose` may lead to podman-compose, which lacks some commands
+    if [[ "$(docker compose version 2> /dev/null)" == *'Docker Compose'* ]]; then
         COMPOSE=(docker compose)
     else
         have docker-compose && COMPOSE=(docker-compose)

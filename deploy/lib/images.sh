@@ -105,6 +105,27 @@ find_proxies() {
     fi
 }
 
+# Runs a build or a pull. Shows each of its steps, and its latest line every 20 s. If it fails, shows the end of its output.
+with_progress() { # LOG COMMAND...
+    local line part='' latest='' shown=$SECONDS
+    local step='^(\[[0-9/]+\] )?(Step|STEP) [0-9/]+ ?: RUN|^#[0-9]+ \[.*[0-9]\] RUN|: Pull complete$'
+    "${@:2}" 2>&1 < /dev/null | tee "$1" | while :; do
+        if IFS= read -r -t 5 line; then
+            line=$part$line part=
+            latest=${line:-$latest}
+        else
+            (($? > 128)) || break
+            part+=$line line=
+        fi
+        if [[ $line =~ $step ]] || ((SECONDS - shown >= 20)); then
+            printf '    %3d s    %.100s\n' "$SECONDS" "${latest//[[:cntrl:]]/}"
+            shown=$SECONDS
+        fi
+    done && return
+    tail -n 40 "$1" >&2
+    return 1
+}
+
 # Builds an image unless one from the same inputs is there.
 build_image() { # NAME CONTEXT NOTE [BASE]
     local name=$1 context=$2 note=$3 base=${4:-$BASE} inputs proxy former options=()
@@ -124,7 +145,7 @@ build_image() { # NAME CONTEXT NOTE [BASE]
     done
     former=$(docker image inspect --format '{{.Id}}' "$name" 2> /dev/null) || true
     # the host's network: a proxy or a name server may be reachable from nowhere else
-    logged "$WORK/build.log" docker build --network host --build-arg "BASE=$base" --label "quorun.inputs=$inputs" \
+    with_progress "$WORK/build.log" docker build --network host --build-arg "BASE=$base" --label "quorun.inputs=$inputs" \
         "${options[@]}" -t "$name" "$context" \
         || die "the image $name could not be built; what the builder said is above"
     # the one that this replaces, unless something still runs from it
@@ -139,7 +160,7 @@ pull_released() { # NAME:TAG LOCAL_NAME
     [[ $registry ]] && ((! FORCE)) || return 1
     local image=${registry%/}/$1
     say "getting the image $image"
-    if ! docker pull -q "$image" > "$WORK/pull.log" 2>&1; then
+    if ! with_progress "$WORK/pull.log" docker pull "$image" 2> /dev/null; then
         say "the registry gave none ($(tail -n 1 "$WORK/pull.log"))"
         image_exists "$image" || return 1
         say "using the copy on this machine"
@@ -154,9 +175,12 @@ copy_context() { # FOLDER COPY
     mkdir -p "$2"
     cp -R "$1/." "$2"
     [[ ! -r $certificates ]] || cat "$certificates" > "$2/certificates.crt"
+    # whatever the umask: programs in the image are not root
+    chmod -R a+rX "$2"
 }
 
 prepare_sandbox() {
+    prepare_base
     copy_context sandbox/image "$WORK/sandbox-image"
     build_image "$SANDBOX_IMAGE" "$WORK/sandbox-image" ", with the standard languages: this takes some minutes"
 }

@@ -55,10 +55,19 @@ check_names() {
     )
 }
 
+has_settings_file() { [[ -f .env || ${COMPOSE_ENV_FILES-} ]]; }
+
 # Reads settings as compose does: a container prints what it was given.
 read_settings() {
     local line names=(QUORUN_NODE_IMAGE QUORUN_DOCKER_SOCKET QUORUN_RUNTIME QUORUN_FILES QUORUN_TOKEN QUORUN_TOKEN_FILE
         QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 QUORUN_REGISTRY QUORUN_PROGRAM)
+    SETTING=()
+    if ! has_settings_file; then
+        for line in "${names[@]}"; do
+            SETTING[$line]=${!line-}
+        done
+        return
+    fi
     {
         printf 'services:\n  settings:\n    image: %s\n    network_mode: none\n' "$BASE"
         printf '    entrypoint: ["env", "-0"]\n    environment:\n'
@@ -69,10 +78,29 @@ read_settings() {
     if grep 'could not parse' "$WORK/settings.log" >&2; then
         die "a line of .env is not NAME=VALUE"
     fi
-    SETTING=()
     while IFS= read -r -d '' line; do
         SETTING[${line%%=*}]=${line#*=}
     done < "$WORK/settings"
+}
+
+# Gives the nodes the socket of Podman or of a rootless Docker. Other engines have theirs in the usual place, even if the
+# client reaches it through another path, as with Docker Desktop.
+find_socket() {
+    local address
+    address=$(engine_address)
+    if [[ $address == unix://* ]] && ! is_named QUORUN_DOCKER_SOCKET \
+        && { is_podman || [[ "$(docker info --format '{{.SecurityOptions}}')" == *rootless* ]]; }; then
+        export QUORUN_DOCKER_SOCKET=${address#unix://}
+    fi
+}
+
+# Has a program check the engine as a node will. The settings of the nodes name paths in their containers, and are left out.
+check_engine() { # PROGRAM
+    local address
+    address=$(engine_address)
+    [[ $address == unix://* ]] || return 0
+    say "checking this machine"
+    env -i PATH="$PATH" DOCKER_HOST="$address" "$1" doctor --engine-only || die "nodes could not run programs here; the remedy is above"
 }
 
 # What the nodes are told to read has to be where they will find it; compose would make an empty folder, or a volume.
@@ -95,6 +123,8 @@ check_host() {
         port=${SETTING[QUORUN_HTTP_PORT_$number]:-$((8079 + number))}
         if [[ $taken == *" $port "* ]] \
             || { [[ "$(address_of "node$number")" != *":$port" ]] && (exec 3<> "/dev/tcp/127.0.0.1/$port") 2> /dev/null; }; then
+            ! systemctl -q is-active quorun 2> /dev/null \
+                || say "the unit quorun already runs a node, which needs only: $DEPLOY images"
             die "port $port is taken; set QUORUN_HTTP_PORT_$number to a free one"
         fi
         taken+="$port "
@@ -108,6 +138,8 @@ check_nodes() {
     for node in node1 node2 node3; do
         if ! compose run --rm --no-deps -T "$node" serve --check < /dev/null > "$WORK/check.log" 2>&1; then
             grep -v -e '^Creating ' -e '^$' "$WORK/check.log" >&2
+            ! grep -q 'GLIBC_.*not found' "$WORK/check.log" \
+                || die "the program needs a newer C library than $BASE has; use that of a release, or run nodes without containers: quorun dev"
             die "$node would not start with these settings, so nothing was changed; --max-queue, for example, is QUORUN_MAX_QUEUE here"
         fi
     done

@@ -13,13 +13,13 @@ use quorun_cli::{
 use quorun_client::error::is_usage;
 
 use crate::usage::{json_is_asked, of_clap, tell};
-use crate::{dev, doctor, restore, serve, settings, token};
+use crate::{dev, doctor, restore, serve, settings, token, up};
 
 /// Exit code for a mistake in the command line or in the configuration.
 const USAGE: u8 = 2;
 /// Run other people's code on a small cluster of identical nodes.
 ///
-/// Start a cluster on this machine with `quorun dev`, then run a program with `quorun run FILE`, or
+/// Start a cluster on this machine with `quorun up`, then run a program with `quorun run FILE`, or
 /// post it: curl --data-binary @hello.py http://127.0.0.1:8080/lang/python
 #[derive(Debug, Parser)]
 #[command(name = "quorun", version, arg_required_else_help = true)]
@@ -30,6 +30,19 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Start three nodes in containers on this machine, and run a first job
+    ///
+    /// Checks the machine, and builds or pulls the missing images. A cluster that runs is brought to
+    /// this version and these settings, one node after the other.
+    ///
+    /// Settings are variables in the environment or in ~/.local/share/quorun-local/.env: those of
+    /// quorun serve, QUORUN_HTTP_PORT_1 to _3, and QUORUN_REGISTRY for released images. The file
+    /// docker-compose.yaml in that folder lists them.
+    Up(up::UpArgs),
+    /// Stop the nodes of `quorun up`, and keep their data
+    Down(up::DownArgs),
+    /// Build the images of sandboxes, or pull the standard one from QUORUN_REGISTRY
+    Images(up::ImagesArgs),
     /// Run one node of a cluster
     Serve(Box<serve::ServeArgs>),
     /// Run a whole cluster on this machine, for development
@@ -70,7 +83,7 @@ enum Command {
     Bench(Box<quorun_bench::BenchArgs>),
     /// Check a node: exits with 0 if it serves requests and executes jobs, otherwise with 1
     Health(health::HealthArgs),
-    /// Say what makes the times of programs vary on this machine, and how to change it
+    /// Check this machine: names each problem with its remedy, and then exits with 1
     Doctor(doctor::DoctorArgs),
     /// Print the OpenAPI 3.1 description of the HTTP API
     Openapi,
@@ -115,6 +128,9 @@ pub fn main() -> ExitCode {
     };
     let command = async {
         match cli.command {
+            Command::Up(args) => up::up(&args),
+            Command::Down(args) => up::down(&args),
+            Command::Images(args) => up::images(&args),
             Command::Serve(args) => serve::serve(*args).await,
             Command::Dev(args) => dev::dev(args).await,
             Command::Run(args) => Box::pin(run::run(*args)).await,
@@ -133,7 +149,7 @@ pub fn main() -> ExitCode {
             Command::Token(command) => token::token(command),
             Command::Bench(args) => quorun_bench::bench(*args).await,
             Command::Health(args) => health::health(args).await,
-            Command::Doctor(args) => doctor::doctor(&args),
+            Command::Doctor(args) => Box::pin(doctor::doctor(args)).await,
             Command::Openapi => {
                 let document = quorun_http::openapi_json().context("make the document")?;
                 out::write(document.as_bytes())?;

@@ -1,168 +1,91 @@
-//! `quorun doctor`: finds the settings of a machine that make the times of programs vary.
+//! `quorun doctor`: names what keeps a node from working on this machine, with the remedies.
 
+mod machine;
+mod report;
+mod sandboxes;
+mod timing;
+
+use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
-use quorun_cli::out;
+use quorun_cli::local::ExecutorKind;
+use quorun_cli::println;
 
+use self::report::Report;
+use crate::config::Config;
 use crate::cores::Cores;
-
-const CPU: &str = "sys/devices/system/cpu";
-
-/// Files of the kernel, each with a word that shows a cause, the cause, and the value that removes it.
-const SWITCHES: [(&str, &str, &str, &str); 4] = [
-    (
-        "sys/devices/system/cpu/intel_pstate/no_turbo",
-        "0",
-        "Turbo boost makes a core faster while others are idle.",
-        "1",
-    ),
-    (
-        "sys/devices/system/cpu/cpufreq/boost",
-        "1",
-        "Frequency boost makes a core faster while others are idle.",
-        "0",
-    ),
-    (
-        "sys/kernel/mm/transparent_hugepage/enabled",
-        "[always]",
-        "Programs get huge pages only while some are free, which changes their time and memory.",
-        "never",
-    ),
-    (
-        "proc/sys/kernel/randomize_va_space",
-        "2",
-        "Random addresses change what fits into the caches. They also protect the machine against attacks.",
-        "0",
-    ),
-];
+use crate::identity;
+use crate::settings::{LayeredSettings, parse};
+use crate::usage::of_clap;
 
 /// Options of `quorun doctor`.
 #[derive(Debug, clap::Args)]
 pub struct DoctorArgs {
-    /// The --cores of the node on this machine
+    /// Also list what makes the times of programs vary
+    #[arg(long)]
+    timing: bool,
+    /// The --cores of the node on this machine; implies --timing
     #[arg(long, value_name = "LIST", env = "QUORUN_CORES")]
     cores: Option<Cores>,
+    /// Check only the container engine, as `quorun up` does before it builds
+    #[arg(long, hide = true)]
+    engine_only: bool,
+    /// Options of `quorun serve`, whose variables count too: quorun doctor -- --runtime runsc
+    #[arg(last = true, value_name = "OPTION")]
+    serve: Vec<OsString>,
 }
 
-/// Prints each cause with its remedy.
-pub fn doctor(args: &DoctorArgs) -> anyhow::Result<ExitCode> {
-    let found = causes(Path::new("/"), args.cores.as_ref())?;
-    for (cause, remedy) in &found {
-        out::write(format!("{cause}\n    {remedy}\n").as_bytes())?;
-    }
-    out::write(format!("Causes of varying times on this machine: {}\n", found.len()).as_bytes())?;
-    Ok(ExitCode::SUCCESS)
+#[derive(Debug, clap::Parser)]
+#[command(name = "quorun serve", no_binary_name = true)]
+struct NodeArgs {
+    #[command(flatten)]
+    settings: LayeredSettings,
 }
 
-fn causes(root: &Path, pinned: Option<&Cores>) -> anyhow::Result<Vec<(String, String)>> {
-    let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap_or_default();
-    let has = |path: &str, word| read(path).split_whitespace().any(|found| found == word);
-    let list = |name: &str| {
-        read(&format!("{CPU}/{name}"))
-            .parse()
-            .ok()
-            .map(|Cores(cores)| cores)
-    };
-    let online =
-        list("online").with_context(|| format!("/{CPU}/online does not list the cores"))?;
-    let cores = pinned.map_or(&online, |pinned| &pinned.0);
-    if let Some(core) = cores.iter().find(|core| !online.contains(core)) {
-        bail!("--cores: this machine has no core {core}");
+/// Prints a line for each check. Fails if a node could not work.
+pub async fn doctor(args: DoctorArgs) -> anyhow::Result<ExitCode> {
+    let node: NodeArgs = parse(args.serve).map_err(|error| of_clap(&error))?;
+    let LayeredSettings(mut settings) = node.settings;
+    let cores = args.cores.or_else(|| settings.cores.clone());
+    let has_peers = settings.peers.is_some() || settings.join.is_some();
+    if !has_peers {
+        settings.peers = Some(format!("{}=127.0.0.1:7000", settings.id.get_or_insert(1)));
     }
-    let mut found = Vec::new();
-    let mut check = |applies, cause: &str, remedy: &str| {
-        if applies {
-            found.push((cause.to_owned(), remedy.to_owned()));
-        }
-    };
-    check(
-        pinned.is_none(),
-        "Programs move between cores, and share them.",
-        "Start the node with --cores.",
-    );
-    let isolated = list("isolated").unwrap_or_default();
-    check(
-        cores.iter().any(|core| !isolated.contains(core)),
-        "The node and other processes use the cores of programs.",
-        "Leave a core out of --cores, and name the others in isolcpus= on the kernel's command line.",
-    );
-    check(
-        cores
-            .iter()
-            .filter_map(|core| list(&format!("cpu{core}/topology/thread_siblings_list")))
-            .any(|siblings| siblings.len() > 1),
-        "Cores are threads that share a physical core.",
-        &format!("echo off > /{CPU}/smt/control"),
-    );
-    let of_each = |name| {
-        cores
-            .iter()
-            .map(|core| read(&format!("{CPU}/cpu{core}/{name}")))
-            .collect::<Vec<_>>()
-    };
-    check(
-        of_each("cpufreq/scaling_governor")
-            .iter()
-            .any(|name| !["", "performance"].contains(&name.trim())),
-        "The frequency of cores follows their load.",
-        "cpupower frequency-set --governor performance",
-    );
-    check(
-        of_each("cpufreq/cpuinfo_max_freq")
-            .windows(2)
-            .any(|pair| pair[0] != pair[1]),
-        "Some cores are faster than others.",
-        "Give --cores only one kind; lscpu --extended lists them.",
-    );
-    for (path, word, cause, value) in SWITCHES {
-        check(has(path, word), cause, &format!("echo {value} > /{path}"));
+    let mut report = Report::default();
+    let has_engine =
+        settings.executor == ExecutorKind::Docker && sandboxes::engine(&mut report).await;
+    if args.engine_only {
+        return Ok(report.exit_code());
     }
-    check(
-        read("proc/swaps").lines().count() > 1,
-        "Memory can be moved to swap space.",
-        "swapoff --all",
-    );
-    check(
-        has("proc/cpuinfo", "hypervisor"),
-        "This is a virtual machine: other guests share its caches, and the settings of its host cannot be seen.",
-        "Judge on a machine of your own, or rent dedicated cores.",
-    );
-    Ok(found)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_cause_has_its_remedy() {
-        let root = tempfile::tempdir().unwrap();
-        let write = |name: &str, text| {
-            let path = root.path().join(CPU).join(name);
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            std::fs::write(path, text).unwrap();
-        };
-        let found = |list: &str| causes(root.path(), list.parse().ok().as_ref());
-        write("online", "0-3\n");
-        write("isolated", "2-3\n");
-        write("cpu0/cpufreq/scaling_governor", "powersave\n");
-        assert_eq!(found("2-3").unwrap(), []);
-        assert_eq!(found("").unwrap().len(), 3);
-        assert!(found("4").unwrap_err().to_string().contains("no core 4"));
-        for (name, text, remedy) in [
-            ("isolated", "\n", "isolcpus"),
-            ("cpu3/topology/thread_siblings_list", "1,3\n", "smt/control"),
-            ("cpu2/cpufreq/scaling_governor", "schedutil\n", "--governor"),
-            ("cpu2/cpufreq/cpuinfo_max_freq", "5000000\n", "one kind"),
-            ("intel_pstate/no_turbo", "0\n", "echo 1 >"),
-        ] {
-            write(name, text);
-            assert!(
-                found("2-3").unwrap().last().unwrap().1.contains(remedy),
-                "{name}"
+    let remedy = "Correct the option or its variable; quorun serve --help lists them.";
+    match Config::new(settings) {
+        Ok(config) => {
+            if has_engine {
+                machine::compose(&mut report);
+                Box::pin(sandboxes::programs(&mut report, &config)).await?;
+            }
+            if machine::data_folder(&mut report, &config.settings)
+                && has_peers
+                && let Err(error) = identity::check(&config)
+            {
+                report.problem("data", &format!("{error:#}"), remedy);
+            }
+            machine::ports(
+                &mut report,
+                &config.settings,
+                has_peers.then_some(config.peer),
             );
         }
+        Err(error) => report.problem("settings", &format!("{error:#}"), remedy),
     }
+    if args.timing || cores.is_some() {
+        for (cause, remedy) in timing::causes(Path::new("/"), cores.as_ref())? {
+            report.warning("timing", &cause, &remedy);
+        }
+    } else {
+        println!("For judging, --timing lists what makes the times of programs vary.");
+    }
+    report.summarize();
+    Ok(report.exit_code())
 }

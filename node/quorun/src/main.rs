@@ -19,6 +19,7 @@ mod settings;
 mod stderr;
 mod telemetry;
 mod token;
+mod up;
 mod usage;
 
 use std::process::ExitCode;
