@@ -12,7 +12,7 @@ use quorun_storage::{LedgerStore, Location, LogStore, blocking, failure};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::service::Routes;
-use tonic::transport::server::{Connected, TcpIncoming};
+use tonic::transport::server::Connected;
 
 use crate::clock::Clocks;
 use crate::confirm::Confirmer;
@@ -22,7 +22,7 @@ use crate::handle::{Handle, Role, Shared};
 use crate::history_guard::HistoryGuard;
 use crate::log_storage::LogStorage;
 use crate::metrics::Metrics;
-use crate::network::{Connections, MAX_MESSAGE, PeerServer, Peers};
+use crate::network::{Connections, MAX_MESSAGE, PeerServer, Peers, incoming};
 use crate::options::Options;
 use crate::service::Service;
 use crate::snapshot_policy::SnapshotTransfers;
@@ -170,12 +170,6 @@ struct Running {
     member: Option<(Raft, LogStore, LedgerStore)>,
     shutdown: watch::Receiver<bool>,
     server: tokio::task::JoinHandle<()>,
-}
-
-fn incoming(listener: std::net::TcpListener) -> std::io::Result<TcpIncoming> {
-    listener.set_nonblocking(true)?;
-    let listener = tokio::net::TcpListener::from_std(listener)?;
-    Ok(TcpIncoming::from(listener).with_nodelay(Some(true)))
 }
 
 /// Opens the stores, starts Raft on the current runtime and serves the incoming connections.

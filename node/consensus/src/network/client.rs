@@ -196,8 +196,6 @@ fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<En
     let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
         .map(|endpoint| {
             endpoint
-                .connect_timeout(CONNECT)
-                .tcp_nodelay(true)
                 .http2_keep_alive_interval(PING_EVERY)
                 .keep_alive_timeout(time_limit)
                 .keep_alive_while_idle(true)
@@ -228,9 +226,9 @@ pub(super) fn of_certificates(error: &tonic::transport::Error) -> Error {
 fn connect_lazy(endpoint: &Endpoint) -> Channel {
     #[cfg(feature = "simulation")]
     if crate::simulation::active() {
-        return crate::simulation::net::connect_lazy(endpoint);
+        return crate::simulation::net::connect_lazy(&endpoint.clone().connect_timeout(CONNECT));
     }
-    endpoint.connect_lazy()
+    endpoint.connect_with_connector_lazy(tower::service_fn(super::socket::connect))
 }
 
 /// Returns whether a call failed before any part of it can have reached its target.

@@ -7,6 +7,7 @@ mod check;
 mod client;
 mod exchange;
 mod server;
+mod socket;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ pub(crate) use self::exchange::{Exchange, IdleExchanges, LARGE_REQUEST, NoReply}
 pub(crate) use self::server::PeerServer;
 #[cfg(test)]
 pub(crate) use self::server::server_builder;
+pub(crate) use self::socket::incoming;
 
 /// Maximum size of a message in bytes. Batches stay far below it, but a single job may be as large
 /// as its limits allow.
