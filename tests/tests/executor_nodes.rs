@@ -233,6 +233,40 @@ async fn executor_is_not_ready_without_a_majority() {
             .ok_or_else(|| answer.text())
     })
     .await;
+    // Without any member, it still has the metrics that it counts itself.
+    cluster.node(leader).kill();
+    let figures = cluster.client(node).figures().await;
+    assert!(figures.phase("read") > 0.0);
+    assert!(!figures.types.contains_key("quorun_slots"));
+}
+
+#[test]
+async fn executor_reports_all_jobs_and_its_oldest_attempt() {
+    let mut cluster = Cluster::of_processes().await;
+    let node = join(&mut cluster, &[]).await;
+    let (client, member) = (cluster.client(node), cluster.client(1));
+    let recorder = ExecutionRecorder::new();
+    member.submit(&far(recorder.gated("held"))).await;
+    for asked in [member, member, member, client] {
+        assert_eq!(asked.lang("bash", "echo 1").await.text(), "1\n");
+    }
+    eventually("the node counts each job once", async || {
+        let history = client.get("/v1/cluster/history").await.expect(200);
+        let minutes = history["minutes"].as_array().unwrap().iter();
+        let finished: u64 = minutes.filter_map(|m| m["finished"].as_u64()).sum();
+        (finished == 4)
+            .then_some(())
+            .ok_or_else(|| history.to_string())
+    })
+    .await;
+    let age = "quorun_oldest_attempt_seconds";
+    eventually("the held attempt has an age", async || {
+        let is_old = client.figures().await.sum(age, &[]) >= 1.0;
+        is_old.then_some(()).ok_or_else(String::new)
+    })
+    .await;
+    assert!(member.figures().await.sum(age, &[]) < 1.0);
+    recorder.open_gate();
 }
 
 #[test]

@@ -5,7 +5,8 @@
 //! - It carries every event that concerns its node or a job that the node watches, in log order. A
 //!   feed that cannot keep up ends.
 //! - The ledger shows an event before a feed carries it.
-//! - Changes of other nodes and of the counters are combined into one message per [`TICK`].
+//! - Changes of other nodes and of the counters are combined into one message per [`TICK`]. It also
+//!   has the numbers of the omitted events, so that the node knows the cluster's throughput.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub(crate) struct Feeds {
 #[derive(Debug)]
 struct Feed {
     watched: Arc<Mutex<HashSet<JobId>>>,
+    omitted: Arc<Mutex<Option<v1::OmittedEvents>>>,
     events: mpsc::Sender<Vec<Bytes>>,
 }
 
@@ -96,9 +98,20 @@ impl Feeds {
             self.read_executors()?;
         }
         self.feeds.lock().retain(|node, feed| {
-            let watched = feed.watched.lock();
-            let own = events.iter().filter(|e| concerns(e, *node, &watched));
-            let own: Vec<Bytes> = own.map(|event| event.to_record().into()).collect();
+            let (watched, mut omitted) = (feed.watched.lock(), feed.omitted.lock());
+            let mut own: Vec<Bytes> = Vec::new();
+            for event in events {
+                match event {
+                    _ if concerns(event, *node, &watched) => own.push(event.to_record().into()),
+                    Event::Assigned { attempt, .. } => {
+                        let omitted = omitted.get_or_insert_default();
+                        omitted.assigned += 1;
+                        omitted.retried += u32::from(*attempt > 1);
+                    }
+                    Event::Finished { .. } => omitted.get_or_insert_default().finished += 1,
+                    _ => {}
+                }
+            }
             own.is_empty() || feed.events.try_send(own).is_ok()
         });
         Ok(())
@@ -176,8 +189,10 @@ impl Feeds {
         self.reach(first.next_index).await?;
         let (sender, mut events) = mpsc::channel(BACKLOG);
         let watched = Arc::new(Mutex::new(jobs(&first.watch).collect::<HashSet<_>>()));
+        let omitted = Arc::new(Mutex::new(None));
         let feed = Feed {
             watched: watched.clone(),
+            omitted: omitted.clone(),
             events: sender,
         };
         self.feeds.lock().insert(first.node, feed);
@@ -215,7 +230,10 @@ impl Feeds {
                         Err(_) => break,
                     },
                     _ = tick.tick() => match self.position(&mut reported) {
-                        Ok(position) => news = position,
+                        Ok(position) => {
+                            news = position;
+                            news.omitted = omitted.lock().take();
+                        }
                         Err(_) => break,
                     },
                 }

@@ -15,6 +15,8 @@ pub struct Metrics {
     /// Time from calling the leader until its reply arrives. It includes the leader's own
     /// processing.
     pub forward: Histogram,
+    /// Time of one read of an executor node from a member's ledger.
+    pub read: Histogram,
     /// Commands per batch that this node wrote to its log as the leader.
     pub batch_commands: Histogram,
     /// Bytes per such batch.
@@ -39,6 +41,7 @@ impl Metrics {
     pub(crate) fn new(append: Arc<Histogram>, clocks: Arc<Clocks>) -> Self {
         Self {
             forward: Histogram::of_times(),
+            read: Histogram::of_times(),
             batch_commands: Histogram::of_amounts(),
             batch_bytes: Histogram::of_amounts(),
             commit: Histogram::of_times(),

@@ -44,6 +44,8 @@ pub enum Notice {
     Nodes,
     /// An executor node gets the events of these jobs from now on. It may have missed earlier ones.
     Watching(Vec<JobId>),
+    /// Numbers of further events that an executor node has not got, because they concern others.
+    Omitted(quorun_proto::v1::OmittedEvents),
 }
 
 /// The state machine that openraft drives.

@@ -70,6 +70,7 @@ pub(crate) struct Upstream {
     /// Client of the member. `None` between two feeds.
     client: watch::Sender<Option<ConsensusClient>>,
     runtime: tokio::runtime::Handle,
+    metrics: Arc<Metrics>,
 }
 
 impl Upstream {
@@ -103,6 +104,7 @@ pub(crate) fn upstream(parts: Dependencies) -> (Arc<Upstream>, impl Future<Outpu
         state: Mutex::default(),
         client: watch::Sender::new(None),
         runtime: tokio::runtime::Handle::current(),
+        metrics: parts.metrics.clone(),
     });
     let follower = Follower {
         parts,
@@ -287,6 +289,9 @@ impl Follower {
         }
         if !news.watching.is_empty() {
             self.notify(Notice::Watching(feeds::jobs(&news.watching).collect()));
+        }
+        if let Some(omitted) = news.omitted {
+            self.notify(Notice::Omitted(omitted));
         }
         if news.nodes_changed {
             self.notify(Notice::Nodes);

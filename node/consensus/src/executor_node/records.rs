@@ -1,7 +1,7 @@
 //! Records of the ledger, from this node's disk or from its upstream.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -117,8 +117,11 @@ fn read(upstream: &Arc<Upstream>, wanted: Wanted) -> Result<v1::ReadRecordsReply
     let (sender, receiver) = oneshot::channel();
     let own = upstream.clone();
     upstream.runtime.spawn(async move {
+        let began = Instant::now();
+        let reply = timeout(DEADLINE, ask(&own, wanted)).await;
+        own.metrics.read.since(began);
         // The caller waits.
-        let _ = sender.send(timeout(DEADLINE, ask(&own, wanted)).await);
+        let _ = sender.send(reply);
     });
     let failed = |reason: &str| Err(StoreError::Io(reason.to_owned()));
     match receiver.blocking_recv() {

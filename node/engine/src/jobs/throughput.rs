@@ -1,6 +1,6 @@
 //! Recent throughput of the cluster. Every member applies every log entry, so it can count started and
-//! finished jobs. An executor node sees only some. The counts are not persistent: they start empty
-//! when the node starts.
+//! finished jobs. An executor node gets the numbers from its member. The counts are not persistent:
+//! they start empty when the node starts.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -54,11 +54,11 @@ impl Default for Throughput {
 }
 
 impl Throughput {
-    /// Counts one event.
-    pub fn count(&self, what: Counted, now: Instant) {
+    /// Counts events.
+    pub fn count(&self, what: Counted, events: u32, now: Instant) {
         let mut ring = self.ring.lock().unwrap_or_else(PoisonError::into_inner);
         let second = ring.turn_to(now);
-        ring.seconds[second][what as usize] += 1;
+        ring.seconds[second][what as usize] += events;
     }
 
     /// Returns the rates of the last minute, or of the time since this node started if that is
@@ -106,15 +106,13 @@ mod tests {
         let throughput = Throughput::default();
         let began = Instant::now();
         let at = |seconds: u64| began + Duration::from_secs(seconds);
-        for _ in 0..60 {
-            throughput.count(Counted::Started, at(3));
-        }
-        throughput.count(Counted::Finished, at(3));
+        throughput.count(Counted::Started, 60, at(3));
+        throughput.count(Counted::Finished, 1, at(3));
         let rates = throughput.rates(at(100_000));
         assert_eq!(rates, Rates::default());
         for second in 200_000..200_060 {
-            throughput.count(Counted::Started, at(second));
-            throughput.count(Counted::Started, at(second));
+            throughput.count(Counted::Started, 1, at(second));
+            throughput.count(Counted::Started, 1, at(second));
         }
         let rates = throughput.rates(at(200_059));
         assert!((rates.started - 2.0).abs() < 0.001, "{rates:?}");
@@ -125,9 +123,7 @@ mod tests {
     fn young_node_uses_its_uptime() {
         let throughput = Throughput::default();
         let began = Instant::now();
-        for _ in 0..20 {
-            throughput.count(Counted::Started, began);
-        }
+        throughput.count(Counted::Started, 20, began);
         let rates = throughput.rates(began + Duration::from_secs(10));
         assert!((1.9..=2.0).contains(&rates.started), "{rates:?}");
     }

@@ -160,6 +160,7 @@ pub struct Inner {
     fenced: Counter,
     given_back: Counter,
     aborted: Counters,
+    session_runs: Counters,
     /// Stays for the dashboards that read it.
     _started_early: Counter,
     retries: Counter,
@@ -192,6 +193,11 @@ impl Default for Metrics {
             "Attempts that this node dropped because they were stalled, ignored a cancellation, or did not run",
             Counters::new("reason", Abort::ALL.map(Abort::label)),
         );
+        let session_runs = family(
+            "quorun_session_runs",
+            "Runs that have ended in the live sessions of this node, by whether it could take their checkpoint",
+            Counters::new("checkpoint", ["taken", "failed"]),
+        );
         let mut counter = |name: &str, help: &str| {
             let counter: Counter = Counter::default();
             registry.register(name, help, counter.clone());
@@ -223,6 +229,7 @@ impl Default for Metrics {
                 "Attempts that this node could not run and gave back",
             ),
             aborted,
+            session_runs,
             _started_early: counter(
                 "quorun_runs_started_early",
                 "Always 0: no run starts before it is committed",
@@ -266,6 +273,12 @@ impl Inner {
         }
     }
 
+    /// Counts a run that has ended in a live session.
+    pub fn session_run(&self, has_checkpoint: bool) {
+        self.session_runs
+            .inc(if has_checkpoint { "taken" } else { "failed" });
+    }
+
     /// Counts an attempt that this node could not run.
     pub fn given_back(&self) {
         self.given_back.inc();
@@ -276,14 +289,14 @@ impl Inner {
         self.aborted.inc(reason.label());
     }
 
-    /// Counts a second or later attempt at a job, as shown by the ledger.
-    pub fn retried(&self) {
-        self.retries.inc();
+    /// Counts second and later attempts at jobs, as shown by the ledger.
+    pub fn retried(&self, attempts: u32) {
+        self.retries.inc_by(attempts.into());
     }
 
-    /// Counts a job that has finished on any node.
-    pub fn finished(&self) {
-        self.finishes.inc();
+    /// Counts jobs that have finished on any node.
+    pub fn finished(&self, jobs: u32) {
+        self.finishes.inc_by(jobs.into());
     }
 
     /// Returns the number of jobs that have finished since this node started.

@@ -1,12 +1,15 @@
 //! Export of the engine's metrics in the Prometheus text format.
 
 use std::fmt;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 use quorun_consensus::Handle;
 use quorun_executor::Executor;
+use quorun_ledger::{Node, Store, StoreError, View};
+use tokio::time::timeout;
 
 use super::scrape::{LedgerFigures, Scrape};
 use crate::admission::AdmissionControl;
@@ -18,6 +21,11 @@ use crate::metrics::Metrics;
 
 /// Maximum number of pending callbacks that are counted. Each scrape counts them again.
 const MAX_COUNTED: usize = 20_000;
+/// Number of attempts among which the oldest is sought. Those of the earliest jobs come first, so one
+/// that is stuck is soon among them.
+const MAX_ATTEMPTS: usize = 16;
+/// Time after which an executor node answers without the values that it reads from a member.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Parts of a node that have metrics. Cheap to clone.
 #[derive(Clone)]
@@ -40,10 +48,15 @@ impl Exporter {
     /// Returns the current values of all metrics of the engine.
     ///
     /// # Errors
-    /// Returns an error if the ledger cannot be read, or the node shuts down.
+    /// Returns an error if this node's own ledger cannot be read, or the node shuts down.
     pub fn text(&self) -> BoxFuture<'_, Result<String, Error>> {
         Box::pin(async move {
-            let ledger = self.read_ledger().await?;
+            let ledger = if self.consensus.is_executor() {
+                let read = timeout(MEMBER_TIMEOUT, self.read_ledger()).await;
+                read.ok().and_then(Result::ok)
+            } else {
+                Some(self.read_ledger().await?)
+            };
             let scrape = Scrape {
                 metrics: self.metrics.clone(),
                 admission: self.admission.clone(),
@@ -76,8 +89,13 @@ impl Exporter {
                     .is_some_and(|job| job.outcome.is_none() && job.storage_wait.is_none());
                 storing += u64::from(!is_at_prompt);
             }
+            let node = view.node(id)?;
+            let oldest = node
+                .as_ref()
+                .map_or(Ok(None), |node| oldest_attempt(view, node))?;
             Ok(LedgerFigures {
-                node: view.node(id)?,
+                node,
+                oldest_attempt_s: oldest.map_or(0, |at| now.saturating_sub(at) / 1000),
                 waiting_for_storage: counters.deferred + storing,
                 rules: counters.rules,
                 files: view.all_files()?,
@@ -87,6 +105,17 @@ impl Exporter {
         });
         read.await
     }
+}
+
+/// Returns the start of the oldest attempt in a slot of a node, in Unix milliseconds.
+fn oldest_attempt<S: Store>(view: &View<S>, node: &Node) -> Result<Option<u64>, StoreError> {
+    let mut attempts = view.attempts(node.id)?;
+    attempts.retain(|(job, _)| !node.storing.contains(job) && !node.hosting.runs.contains(job));
+    let mut starts = Vec::new();
+    for (job, _) in attempts.into_iter().take(MAX_ATTEMPTS) {
+        starts.extend(view.job(job)?.and_then(|job| job.started_ms));
+    }
+    Ok(starts.into_iter().min())
 }
 
 fn encode(scrape: Scrape) -> Result<String, fmt::Error> {

@@ -1,8 +1,9 @@
 //! Recent history of the cluster: the throughput and latency of the last hour by minute, and the
 //! attempts that were lost.
 //!
-//! Every member applies every log entry, so it can observe this. An executor node sees only the jobs
-//! that its clients wait for. The history is not persistent: it starts empty when the node starts.
+//! Every member applies every log entry, so it can observe this. An executor node counts all jobs,
+//! but knows only the latency of those that its clients wait for. The history is not persistent: it
+//! starts empty when the node starts.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -53,7 +54,7 @@ impl Minute {
     }
 
     /// Returns the time within which this share of the jobs finished, in milliseconds, to within
-    /// five percent. `None` if no job finished.
+    /// five percent. `None` if no job was sampled.
     #[must_use]
     pub fn latency_ms(&self, share: f64) -> Option<u64> {
         let all: u32 = self.latencies.iter().sum();
@@ -127,9 +128,16 @@ impl History {
         (history, Box::pin(sample(observed, finished, consensus)))
     }
 
+    /// Counts finished jobs without their latency.
+    pub fn count(&self, jobs: u32, now_ms: u64) {
+        if jobs > 0 {
+            self.locked().minute(now_ms).finished += u64::from(jobs);
+        }
+    }
+
     /// Counts a job that has finished.
     pub fn finished(&self, job: JobId, now_ms: u64) {
-        self.locked().minute(now_ms).finished += 1;
+        self.count(1, now_ms);
         // If the queue is full, the jobs in it represent this one.
         let _ = self.samples.try_send(job);
     }

@@ -35,8 +35,8 @@ pub(super) struct Scrape {
     pub diverged: bool,
     /// Files on this node's disk.
     pub files: FileFigures,
-    /// Values from the ledger.
-    pub ledger: LedgerFigures,
+    /// Values from the ledger. `None` on an executor node that reaches no member.
+    pub ledger: Option<LedgerFigures>,
 }
 
 /// Values that a scrape reads from the ledger.
@@ -44,6 +44,8 @@ pub(super) struct Scrape {
 pub(super) struct LedgerFigures {
     /// This node's record, if it exists.
     pub node: Option<Node>,
+    /// Age of the oldest attempt in a slot of this node, in seconds.
+    pub oldest_attempt_s: u64,
     /// Number of jobs of the cluster that wait for the file storage.
     pub waiting_for_storage: u64,
     /// Number of the rules that the ledger applies.
@@ -54,6 +56,68 @@ pub(super) struct LedgerFigures {
     pub callbacks_pending: u64,
     /// Time for which the earliest of them has been due, in seconds.
     pub callbacks_overdue_s: u64,
+}
+
+impl LedgerFigures {
+    fn write(&self, page: &mut Page<'_>) -> fmt::Result {
+        let node = self.node.as_ref();
+        for (name, help, value) in [
+            (
+                "quorun_jobs_waiting_for_storage",
+                "Jobs of the cluster that wait for the file storage, before their run or after it",
+                self.waiting_for_storage,
+            ),
+            (
+                "quorun_slots",
+                "Attempts that this node executes at one time at most",
+                node.map_or(0, |n| n.slots.into()),
+            ),
+            (
+                "quorun_results_storing",
+                "Results on this node that wait for the file storage without a slot",
+                node.map_or(0, |n| n.storing.len() as u64),
+            ),
+            (
+                "quorun_slots_busy",
+                "Attempts that hold a slot of this node",
+                node.map_or(0, |n| n.busy.into()),
+            ),
+            (
+                "quorun_oldest_attempt_seconds",
+                "Age of the oldest attempt that holds a slot of this node; 0 if there is none",
+                self.oldest_attempt_s,
+            ),
+            (
+                "quorun_session_runs_active",
+                "Runs under way in the live sessions of this node; they hold no slots",
+                node.map_or(0, |n| n.hosting.runs.len() as u64),
+            ),
+            (
+                "quorun_ledger_callbacks_pending",
+                "Callbacks of finished jobs that are to be sent, for the first time or again; 20000 are that many or more",
+                self.callbacks_pending,
+            ),
+            (
+                "quorun_ledger_callbacks_overdue_seconds",
+                "For how long the callback has been due that should have been sent first; 0 if none is due",
+                self.callbacks_overdue_s,
+            ),
+            ("quorun_ledger_files", "Stored files", self.files.files),
+            (
+                "quorun_ledger_file_bytes",
+                "Size of all stored files",
+                self.files.bytes,
+            ),
+            (
+                "quorun_ledger_rules",
+                "Number of the rules that the ledger applies; newer ones begin when all nodes know them",
+                u64::from(self.rules),
+            ),
+        ] {
+            page.gauge(name, help, value)?;
+        }
+        Ok(())
+    }
 }
 
 /// Encoder that writes one metric family after the other.
@@ -96,8 +160,10 @@ impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut page = Page(encoder);
         self.phases(&mut page)?;
-        self.jobs(&mut page)?;
-        self.callbacks(&mut page)?;
+        self.clients(&mut page)?;
+        if let Some(ledger) = &self.ledger {
+            ledger.write(&mut page)?;
+        }
         self.files(&mut page)?;
         self.ledger(&mut page)?;
         self.clocks(&mut page)?;
@@ -121,6 +187,7 @@ impl Scrape {
             ("commit", &consensus.commit),
             ("apply", &consensus.apply),
             ("reply", &consensus.reply),
+            ("read", &consensus.read),
             ("start", &self.metrics.start),
             ("sandbox", self.executor.waits()),
             ("program", &self.metrics.program),
@@ -136,6 +203,7 @@ impl Scrape {
              commit: from handing a batch to Raft until a majority has it (leader); \
              apply: applying a group of entries; \
              reply: from the commit of a batch until its replies are there (leader); \
+             read: one read from the ledger of a member (executor nodes); \
              start: from an assignment in the ledger to the executor; \
              sandbox: waiting for a sandbox; \
              program: the program itself; \
@@ -146,13 +214,8 @@ impl Scrape {
         )
     }
 
-    /// Writes what the jobs and their clients occupy.
-    fn jobs(&self, page: &mut Page<'_>) -> fmt::Result {
-        page.gauge(
-            "quorun_jobs_waiting_for_storage",
-            "Jobs of the cluster that wait for the file storage, before their run or after it",
-            self.ledger.waiting_for_storage,
-        )?;
+    /// Writes what the clients occupy.
+    fn clients(&self, page: &mut Page<'_>) -> fmt::Result {
         let admission = &self.admission;
         page.gauge(
             "quorun_waiting_clients",
@@ -168,36 +231,6 @@ impl Scrape {
             "quorun_body_bytes",
             "Bodies of submissions that the cluster does not have yet",
             admission.now(Resource::BodyBytes),
-        )?;
-        let node = self.ledger.node.as_ref();
-        page.gauge(
-            "quorun_slots",
-            "Attempts that this node executes at one time at most",
-            node.map_or(0, |n| n.slots.into()),
-        )?;
-        page.gauge(
-            "quorun_results_storing",
-            "Results on this node that wait for the file storage without a slot",
-            node.map_or(0, |n| n.storing.len() as u64),
-        )?;
-        page.gauge(
-            "quorun_slots_busy",
-            "Attempts that hold a slot of this node",
-            node.map_or(0, |n| n.busy.into()),
-        )
-    }
-
-    /// Writes the callbacks that are still to be sent.
-    fn callbacks(&self, page: &mut Page<'_>) -> fmt::Result {
-        page.gauge(
-            "quorun_ledger_callbacks_pending",
-            "Callbacks of finished jobs that are to be sent, for the first time or again; 20000 are that many or more",
-            self.ledger.callbacks_pending,
-        )?;
-        page.gauge(
-            "quorun_ledger_callbacks_overdue_seconds",
-            "For how long the callback has been due that should have been sent first; 0 if none is due",
-            self.ledger.callbacks_overdue_s,
         )
     }
 
@@ -212,16 +245,6 @@ impl Scrape {
             disk_free_bytes,
         } = self.files;
         for (name, help, value) in [
-            (
-                "quorun_ledger_files",
-                "Stored files",
-                self.ledger.files.files,
-            ),
-            (
-                "quorun_ledger_file_bytes",
-                "Size of all stored files",
-                self.ledger.files.bytes,
-            ),
             (
                 "quorun_files",
                 "Files on this node's disk; a voter should have all of them",
@@ -289,11 +312,6 @@ impl Scrape {
             "quorun_ledger_fenced",
             "Results of attempts that were no longer current, since the cluster was formed",
             figures.fenced(),
-        )?;
-        page.gauge(
-            "quorun_ledger_rules",
-            "Number of the rules that the ledger applies; newer ones begin when all nodes know them",
-            u64::from(self.ledger.rules),
         )?;
         page.gauge(
             "quorun_known_rules",

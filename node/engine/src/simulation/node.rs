@@ -183,7 +183,9 @@ async fn dispatch(
                 let known = membership.all_changed().await;
                 known.and(worker.reconcile().await)
             }
-            Notice::Nodes | Notice::Watching(_) => unreachable!("all nodes are members"),
+            Notice::Nodes | Notice::Watching(_) | Notice::Omitted(_) => {
+                unreachable!("all nodes are members")
+            }
         };
         if let Err(error) = handled {
             let mut history = observer.history.lock().unwrap();

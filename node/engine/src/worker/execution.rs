@@ -52,6 +52,9 @@ impl Inner {
         });
         if let Report::Result(result) = &mut report {
             result.output.attempt_us = u64::try_from(began.elapsed().as_micros()).ok();
+            if let Some(saved) = &result.output.saved {
+                self.metrics.session_run(saved.failure.is_none());
+            }
         }
         report
     }

@@ -57,6 +57,15 @@ impl Dispatcher {
                 jobs.into_iter().for_each(|job| self.watchers.missed(job));
                 Ok(())
             }
+            Notice::Omitted(omitted) => {
+                let (throughput, now) = (&services.throughput, Instant::now());
+                throughput.count(Counted::Started, omitted.assigned, now);
+                throughput.count(Counted::Finished, omitted.finished, now);
+                services.history.count(omitted.finished, now_ms());
+                services.metrics.retried(omitted.retried);
+                services.metrics.finished(omitted.finished);
+                Ok(())
+            }
             Notice::Reset => {
                 info!("the ledger was replaced by a snapshot");
                 self.all_changed().await
@@ -69,8 +78,8 @@ impl Dispatcher {
     fn count(&self, event: &Event, at: Instant) {
         let services = &self.services;
         match event {
-            Event::Assigned { attempt: 2.., .. } => services.metrics.retried(),
-            Event::Finished { .. } => services.metrics.finished(),
+            Event::Assigned { attempt: 2.., .. } => services.metrics.retried(1),
+            Event::Finished { .. } => services.metrics.finished(1),
             _ => {}
         }
         // Events that are replayed after a start do not count in rates and in the history.
@@ -78,9 +87,9 @@ impl Dispatcher {
             return;
         }
         match *event {
-            Event::Assigned { .. } => services.throughput.count(Counted::Started, at),
+            Event::Assigned { .. } => services.throughput.count(Counted::Started, 1, at),
             Event::Finished { job } => {
-                services.throughput.count(Counted::Finished, at);
+                services.throughput.count(Counted::Finished, 1, at);
                 services.history.finished(job, now_ms());
             }
             Event::Revoked { job, attempt, node } => {
