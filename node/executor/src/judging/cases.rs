@@ -3,6 +3,9 @@
 //! Several sandboxes can run cases of the same job at the same time. Their results are recorded in the
 //! order of the cases, so they are the same as if one case had run after the other: what a failed case
 //! would have skipped counts as skipped, even if it has run.
+//!
+//! The subtasks of a problem often include the cases of easier ones. Such a case runs once, as in
+//! problemtools, so that a program near a limit cannot pass it in one group and fail it in another.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -43,6 +46,8 @@ pub(crate) struct Cases<'a> {
 struct Progress {
     /// Results of the first cases.
     recorded: Vec<TestResult>,
+    /// Those of them that other groups can reuse, by their indices, with the checker's own points.
+    reusable: Vec<(usize, TestResult)>,
     /// Cases that ended before one that comes earlier.
     waiting: BTreeMap<usize, Ended>,
     /// Index of the first case that has not begun.
@@ -154,6 +159,10 @@ impl<'a> Cases<'a> {
         }
         progress.waiting.insert(index, ended);
         while let Some(ended) = progress.take_next() {
+            if self.task.spec.problem.is_some() && self.task.spec.groups.len() > 1 {
+                let own = (progress.recorded.len(), ended.result.clone());
+                progress.reusable.push(own);
+            }
             self.record(&mut progress, ended.result);
             if ended.last || self.skip(&mut progress) {
                 progress.over = true;
@@ -165,7 +174,15 @@ impl<'a> Cases<'a> {
         self.changed.notify_waiters();
     }
 
-    fn record(&self, progress: &mut Progress, result: TestResult) {
+    fn record(&self, progress: &mut Progress, mut result: TestResult) {
+        if let Some(points) = result.points.take()
+            && let Some(case) = self.task.spec.tests.get(progress.recorded.len())
+            && let Some(worth) = self.groups.worth(case)
+            && worth > Points::default()
+        {
+            result.score = Some(points.score(worth));
+            result.points = Some(points);
+        }
         // The output may be secret.
         self.output.push_case(TestResult {
             stdout: Bytes::new(),
@@ -175,15 +192,55 @@ impl<'a> Cases<'a> {
         progress.recorded.push(result);
     }
 
-    /// Skips the cases that are not to be run because of their groups. Returns whether none is left.
+    /// Records the next cases that are skipped or have a result already. Returns whether none is left.
     fn skip(&self, progress: &mut Progress) -> bool {
         while let Some(case) = self.task.spec.tests.get(progress.recorded.len()) {
-            if !self.groups.skips_next(&progress.recorded) {
+            if self.groups.skips_next(&progress.recorded) {
+                self.record(progress, TestResult::skipped(case));
+            } else if let Some(result) = self.reused(progress, case) {
+                self.record(progress, result);
+            } else {
                 return false;
             }
-            self.record(progress, TestResult::skipped(case));
         }
         true
+    }
+
+    /// Returns the result that the next case had in another group. A case that its own group repeats
+    /// runs again, because that is how juries test random programs.
+    fn reused(&self, progress: &Progress, case: &'a TestCase) -> Option<TestResult> {
+        let earlier = &self.task.spec.tests[..progress.recorded.len()];
+        let mut reusable = progress.reusable.iter();
+        let (_, result) = reusable.find(|(index, _)| self.is_same(case, &earlier[*index]))?;
+        let is_repeated = earlier
+            .iter()
+            .any(|other| other.group == case.group && self.is_same(case, other));
+        (!is_repeated).then(|| TestResult {
+            name: case.name.clone(),
+            group: case.group,
+            ..result.clone()
+        })
+    }
+
+    /// Returns whether two cases are run and checked alike.
+    fn is_same(&self, case: &'a TestCase, other: &'a TestCase) -> bool {
+        let key = |case: &'a TestCase| {
+            let TestCase {
+                stdin,
+                expected,
+                hidden,
+                cpu_ms,
+                wall_ms,
+                args,
+                files,
+                checker_args: _,
+                name: _,
+                weight: _,
+                group: _,
+            } = case;
+            (stdin, expected, hidden, cpu_ms, wall_ms, args, files)
+        };
+        key(case) == key(other) && self.groups.checker_args(case) == self.groups.checker_args(other)
     }
 
     fn give_back(&self, index: usize) {
@@ -228,13 +285,7 @@ impl<'a> Cases<'a> {
             ended.returned = checked.returned;
             ended.checker = checked.checker_message;
             ended.team_message = checked.team_message;
-            let worth = self.groups.worth(case);
-            if let (Some(points), Some(worth)) = (checked.points, worth)
-                && worth > Points::default()
-            {
-                ended.score = Some(points.score(worth));
-                ended.points = Some(points);
-            }
+            ended.points = checked.points;
         }
         ended
     }

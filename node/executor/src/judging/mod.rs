@@ -28,7 +28,8 @@
 //!    A checker or interactor can ask for further [`passes`], which repeat steps 2 to 4 with an input
 //!    of its making.
 //! 5. **Record.** [`cases`] records the result, announces it to clients that follow the job, and
-//!    skips the cases that the groups or `stop_on_failure` rule out.
+//!    skips the cases that the groups or `stop_on_failure` rule out. In a problem, a case that has
+//!    run in another group takes that result.
 //!
 //! The job then takes the outcome of its first failed case, and the highest times and memory of all.
 //! [`Judged::of`](quorun_ledger::Judged::of) adds up scores and points, in integers, so that every
