@@ -199,7 +199,7 @@ impl<'a> Judge<'a> {
             data.extend(self.feedback.files());
         }
         RunParams {
-            collect: None,
+            collect: (self.protocol == Protocol::Kattis).then(|| Feedback::collect(self.task)),
             stdin: Content::default(),
             limits: self.task.spec.limits,
             args: args.to_vec(),

@@ -2,7 +2,8 @@ import os
 import sys
 
 answer, feedback = sys.argv[2:4]
-seen = os.path.join(feedback, "letters")
+# Hidden files must be kept between the passes too.
+seen = os.path.join(feedback, ".letters")
 words = sys.stdin.read().split()
 if len(words) != 1:
     sys.exit(43)

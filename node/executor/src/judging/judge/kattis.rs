@@ -4,15 +4,26 @@
 use bytes::Bytes;
 use quorun_ledger::job::{JobResult, OutputFile, Party, Points, Reason, Score};
 use quorun_ledger::{Content, SourceFile};
+use quorun_warden::protocol::Collect;
 
 use super::check_result::{CheckResult, exit_code, printed_message, truncated};
-use crate::task::CHECKER_FEEDBACK;
+use crate::task::{CHECKER_FEEDBACK, Task, compared_bytes};
 
 /// Content of the feedback folder. It is kept between the passes of a test case.
 #[derive(Debug, Default)]
 pub(super) struct Feedback(Vec<SourceFile>);
 
 impl Feedback {
+    /// Returns the files to read after a run. Validators keep their state in hidden ones too, which
+    /// need a pattern of their own.
+    pub(super) fn collect(checker: &Task) -> Collect {
+        Collect {
+            names: [checker.outputs(), &[path("**/.*")]].concat(),
+            bytes: compared_bytes(&checker.spec.limits, 0),
+            ..Collect::default()
+        }
+    }
+
     /// Returns the files to write before the next run.
     pub(super) fn files(&self) -> Vec<SourceFile> {
         if self.0.is_empty() {
