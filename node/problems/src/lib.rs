@@ -137,7 +137,7 @@ impl Package {
 
     /// Returns the path and the text of the statement, if it is not only a PDF.
     pub fn statement(&self, warnings: &mut Vec<String>) -> Option<(String, String)> {
-        statement::read(&self.files, warnings)
+        statement::read(&self.files, &self.settings, warnings)
     }
 
     fn new(mut files: Files, settings: ProblemSettings) -> Self {

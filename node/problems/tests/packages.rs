@@ -44,6 +44,12 @@ fn solutions(package: &Package) -> Vec<String> {
 }
 
 #[test]
+fn statement_gets_the_constants() {
+    let (_, text) = read("sum").statement(&mut Vec::new()).unwrap();
+    assert_eq!(text, "Print the sum of at most 1000 numbers.\n");
+}
+
+#[test]
 fn pass_fail_package_is_read() {
     let package = read("sum");
     assert!(!package.settings.is_legacy && !package.settings.scoring);

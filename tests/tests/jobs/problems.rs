@@ -125,10 +125,12 @@ async fn push_sets_limits_within_the_maxima() {
     assert_eq!(problem["limits"]["memory_kb"], 2048 << 10);
     assert_eq!(problem["checker"]["limits"]["cpu_ms"], 20_000);
     bench.expect("verify", 0, &["1 of 1 solutions"]).await;
+    bench.write("README.md", "Print anything.");
+    let readme = format!("{}/README.md", bench.folder.path().display());
     bench.expect("push --output 64", 2, &["at most 4096"]).await;
     bench
         .expect(
-            "push --memory 100 --wall 7 --code 3 --validator-time 4",
+            &format!("push --memory 100 --wall 7 --code 3 --validator-time 4 --statement {readme}"),
             0,
             &[],
         )
@@ -138,6 +140,7 @@ async fn push_sets_limits_within_the_maxima() {
     assert_eq!(problem["limits"]["wall_ms"], 7000);
     assert_eq!(problem["limits"]["stack_kb"], 100 << 10);
     assert_eq!(problem["source_kb"], 3);
+    assert_eq!(problem["statement"], "Print anything.");
     assert_eq!(problem["checker"]["limits"]["cpu_ms"], 4000);
 }
 
@@ -313,6 +316,29 @@ async fn verify_only_warns_of_permitted_failures() {
     bench.write("data/secret/testdata.yaml", "grader_flags: first_error");
     bench.write("data/testdata.yaml", "grader_flags: always_accept");
     bench.expect("verify", 0, &["permits"]).await;
+}
+
+#[test]
+async fn case_of_several_groups_runs_once() {
+    let cluster = SharedCluster::join().await;
+    let case = |group: &str, stdin: &str| json!({ "group": group, "name": format!("{group}{stdin}"), "stdin": stdin });
+    let problem = json!({
+        "checker": { "type": "program", "protocol": "kattis", "language": "bash", "source": "echo 5 > $3/score.txt; exit 42" },
+        "groups": [
+            { "name": "a", "points": 10, "aggregation": "pass_fail" },
+            { "name": "b", "points": 30 },
+            { "name": "c", "points": 10, "checker_args": ["strict"] },
+        ],
+        "tests": [case("a", "1"), case("b", "1"), { "group": "b", "stdin": "1" }, case("b", "2"), case("c", "1")],
+    });
+    put(cluster.any(), "subtasks", &problem).await.expect(201);
+    let job = json!({ "problem": "subtasks", "language": "bash", "source": "date +%s%N" });
+    let job = cluster.any().run(&job).await;
+    let tests = &job["tests"];
+    let reused = [1, 2, 3, 4].map(|n: usize| tests[n]["stdout"] == tests[0]["stdout"]);
+    assert_eq!(reused, [true, false, false, false], "{job}");
+    assert_eq!(tests[1]["name"], "b1");
+    assert_eq!(job["groups"][1]["points"], 15.0, "{job}");
 }
 
 async fn put(client: &Client, name: &str, problem: &Value) -> Answer {

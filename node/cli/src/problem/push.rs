@@ -1,6 +1,7 @@
 //! `quorun problem push`.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use super::limits::{ALL_RUNS_MS, LimitOptions, milliseconds, runs, set_time, wit
 use super::request::request;
 use super::upload::upload;
 use super::{content, delete, path, temporary_name, timing};
+use crate::run::test_files::text_of;
 
 /// CPU time with which the reference solutions run while the problem has no limit.
 const TIMING_MS: u64 = 10_000;
@@ -27,6 +29,9 @@ const TIMING_MS: u64 = 10_000;
 pub struct PushOptions {
     #[command(flatten)]
     limits: LimitOptions,
+    /// Text file with the task [default: the package's problem.md, .txt, .tex or .html]
+    #[arg(long, value_name = "FILE")]
+    statement: Option<PathBuf>,
     /// Give a language more time, for example python=3
     #[arg(long, value_name = "LANGUAGE=FACTOR")]
     time_factor: Vec<String>,
@@ -51,11 +56,24 @@ pub async fn push(
 ) -> anyhow::Result<ExitCode> {
     let client = target.client()?;
     let mut warnings = Vec::new();
-    let (kept, statement) = package.statement(&mut warnings).unzip();
+    let (kept, statement) = match &options.statement {
+        Some(path) => (None, Some(text_of(path).map_err(|error| usage(&error))?)),
+        None => package.statement(&mut warnings).unzip(),
+    };
+    if statement.is_none() && !options.share.is_empty() {
+        warnings.push("the package has no statement as text; name one with --statement".to_owned());
+    }
+    let is_statement = |name: &String| {
+        Some(name) == kept.as_ref()
+            || options
+                .statement
+                .as_ref()
+                .is_some_and(|path| path.ends_with(name))
+    };
     let unused = package
         .unused
         .iter()
-        .filter(|name| Some(*name) != kept.as_ref())
+        .filter(|name| !is_statement(name))
         .map(|name| match &kept {
             Some(kept) if kept.starts_with(&format!("{name}/")) => {
                 format!("{name} (but for the text of {kept})")
