@@ -3,7 +3,7 @@
 //! Nothing is unpacked to disk, and no link is followed. What one student has handed in cannot keep the
 //! others from being read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{Cursor, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -59,12 +59,15 @@ pub fn read(paths: &[PathBuf]) -> Vec<HandIn> {
             && (paths.len() == 1
                 || 2 * parts.keys().filter_map(|top| student(top)).count() > parts.len());
         if is_class {
-            parts
-                .into_iter()
-                .for_each(|(top, files)| add(&mut all, &top, &top, files, true));
+            let has_short_ids = has_short_ids(&parts);
+            for (top, files) in parts {
+                let owner = student(&top).or_else(|| canvas(&top, true).filter(|_| has_short_ids));
+                add(&mut all, &top, &top, files, owner);
+            }
         } else {
             // Any file can have numbers in its name, as those of Canvas do.
-            add(&mut all, &label, &name, files, name.contains(MOODLE));
+            let owner = student(&name).filter(|_| name.contains(MOODLE));
+            add(&mut all, &label, &name, files, owner);
         }
     }
     all
@@ -89,9 +92,21 @@ fn entries(files: Tree) -> BTreeMap<String, Tree> {
     }
 }
 
-/// Returns the student, the student's number and the original name of an entry of an export.
-fn student(entry: &str) -> Option<(String, &str, String)> {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+/// The student, the student's number and the original name of an entry of an export.
+type Origin<'a> = (String, &'a str, String);
+
+/// Returns whether entries are an export of Canvas even if its numbers are short. Names such as
+/// `week_1_2_ann.py` have that form too, but not several students with a number of their own.
+fn has_short_ids(parts: &BTreeMap<String, Tree>) -> bool {
+    let found = Vec::from_iter(parts.keys().filter_map(|top| canvas(top, true)));
+    let students = BTreeSet::from_iter(found.iter().map(|(name, number, _)| (name, number)));
+    let names = BTreeSet::from_iter(students.iter().map(|(name, _)| name));
+    let numbers = BTreeSet::from_iter(students.iter().map(|(_, number)| number));
+    2 * found.len() > parts.len() && names.len() > 1 && numbers.len() == students.len()
+}
+
+/// Returns the origin of an entry whose name alone shows that it is from an export.
+fn student(entry: &str) -> Option<Origin<'_>> {
     // Moodle: `NAME_NUMBER_assignsubmission_PLUGIN`, with `_FILE` if it makes no folders.
     if let Some((who, rest)) = entry.split_once(MOODLE) {
         let (name, number) = who.rsplit_once('_')?;
@@ -101,10 +116,17 @@ fn student(entry: &str) -> Option<(String, &str, String)> {
             rest.split_once('_').unwrap_or_default().1.to_owned(),
         ));
     }
-    // Canvas: `NAME_[LATE_]NUMBER_ATTACHMENT_FILE`, where a second upload of `a.py` is `a-1.py`.
+    canvas(entry, false)
+}
+
+/// Reads Canvas' `NAME_[LATE_]NUMBER_ATTACHMENT_FILE`, where a second upload of `a.py` is `a-1.py`.
+fn canvas(entry: &str, may_be_short: bool) -> Option<Origin<'_>> {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let parts = Vec::from_iter(entry.split('_'));
     let at = parts.windows(4).position(|own| {
-        is_number(own[1]) && own[1].len() > 2 && is_number(own[2]) && own[2].len() > 3
+        is_number(own[1])
+            && is_number(own[2])
+            && (may_be_short || own[1].len() > 2 && own[2].len() > 3)
     })? + 1;
     let name = parts[at + 2..].join("_");
     let (stem, extension) = name.rsplit_once('.')?;
@@ -120,8 +142,8 @@ fn student(entry: &str) -> Option<(String, &str, String)> {
 }
 
 /// Adds an entry as a hand-in, or to that of its student.
-fn add(all: &mut Vec<HandIn>, label: &str, entry: &str, files: Tree, may_join: bool) {
-    let (name, number, original) = student(entry).filter(|_| may_join).map_or_else(
+fn add(all: &mut Vec<HandIn>, label: &str, entry: &str, files: Tree, owner: Option<Origin<'_>>) {
+    let (name, number, original) = owner.map_or_else(
         || (label.to_owned(), None, entry.to_owned()),
         |(name, number, original)| (name, Some(number.to_owned()), original),
     );

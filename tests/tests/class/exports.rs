@@ -52,6 +52,31 @@ async fn export_of_canvas_gets_the_files_of_the_teacher() {
 }
 
 #[test]
+async fn short_ids_of_canvas_differ_from_numbered_files() {
+    let script = r#"put x/a_7_31_main.py 'import part'; put x/a_7_32_part.py "$right"; put x/b_8_33_main.py 'print(0)'
+        put y/week_1_2_a.py "$right"; put y/week_1_2_b.py 'print(0)'; put y/week_1_2_a.py~ x; grade x; grade y"#;
+    assert_eq!(
+        graded(script).await,
+        "a,accepted\nb,wrong_answer\nweek_1_2_a.py,accepted\nweek_1_2_b.py,wrong_answer\n"
+    );
+}
+
+#[test]
+async fn bad_weight_blames_no_student() {
+    let script = r#"put student.py "$right"
+        for weight in many 99999999999; do
+            put cases.csv "input,expected,weight\n4,8,$weight"; "$0" run --each --tests cases.csv student.py 2>&1 | cat
+        done"#;
+    let printed = graded(script).await;
+    assert!(
+        printed.contains("cases.csv: test 1: the weight"),
+        "{printed}"
+    );
+    assert!(printed.contains("tests[0].weight"), "{printed}");
+    assert!(!printed.contains("student.py"), "{printed}");
+}
+
+#[test]
 async fn checkers_look_anywhere() {
     let cluster = SharedCluster::join().await;
     let job = |checker: &str, right: &str, wrong: &str| json!({ "language": "bash", "source": "printf 'n? 18 \\nbye'", "checker": checker, "tests": [{ "expected": right }, { "expected": wrong, "weight": 3 }] });

@@ -181,6 +181,7 @@ impl Batch<'_> {
                     }),
                 )
             }
+            Err(error) if self.is_of_tests(&error) => return Err(error),
             Err(error) => return Err(error.context(name)),
         };
         json["file"] = name.as_str().into();
@@ -213,6 +214,13 @@ impl Batch<'_> {
         let mut request = request.await?;
         uploads.replace_large(&mut request).await?;
         submit_and_wait(self.client, &request, &self.unfinished).await
+    }
+
+    /// Returns whether an error concerns the tests, so that no student is to blame.
+    fn is_of_tests(&self, error: &anyhow::Error) -> bool {
+        let field = error.downcast_ref().and_then(ErrorResponse::field);
+        let member = field.and_then(|field| field.split(['.', '[']).next());
+        member.is_some_and(|member| self.judging.get(member).is_some())
     }
 
     /// Returns whether an error concerns one file only, so that the others can still be judged.

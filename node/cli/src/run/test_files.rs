@@ -233,7 +233,12 @@ fn table(text: &str) -> anyhow::Result<Value> {
             );
         }
     }
-    let cases = rows.zip(2..).map(|(mut row, number)| {
+    let mut rows = Vec::from_iter(rows);
+    if ends_with_totals(&head, &rows) {
+        eprintln!("quorun: the last row has totals, and is not a test case");
+        rows.pop();
+    }
+    let cases = rows.into_iter().zip(2..).map(|(mut row, number)| {
         ensure!(
             row.iter().skip(head.len()).all(String::is_empty),
             "row {number} has more cells than the first one"
@@ -258,6 +263,28 @@ fn table(text: &str) -> anyhow::Result<Value> {
         ))
     });
     cases.collect()
+}
+
+/// Returns whether the last row adds up a column, and has no other text than a label for that.
+fn ends_with_totals(head: &[String], rows: &[Vec<String>]) -> bool {
+    let Some((last, above)) = rows.split_last() else {
+        return false;
+    };
+    let number = |cell: &String| typed(cell.as_str().into()).as_f64();
+    let cells = || head.iter().zip(last);
+    let texts = cells().filter(|(name, _)| matches!(name.as_str(), "name" | "stdin" | "expected"));
+    let label: String = texts.map(|(_, cell)| cell.trim().to_lowercase()).collect();
+    let has_label = matches!(
+        label.trim_end_matches(':'),
+        "total" | "totals" | "sum" | "summe" | "gesamt"
+    );
+    cells().enumerate().any(|(n, (name, cell))| {
+        let parts = Vec::from_iter(above.iter().filter_map(|row| number(row.get(n)?)));
+        let sum: f64 = parts.iter().sum();
+        (has_label || label.is_empty() && name == "weight")
+            && parts.len() > 1
+            && number(cell).is_some_and(|own| (own - sum).abs() < 1e-6)
+    })
 }
 
 /// Returns the member of a test case that a column or a key stands for.
@@ -344,6 +371,12 @@ fn members(value: Value) -> anyhow::Result<Value> {
                 other => other,
             });
         *test = own.collect();
+        if let Some(weight) = test.get("weight").filter(|weight| !weight.is_null()) {
+            ensure!(
+                weight.as_f64().is_some_and(|weight| weight >= 0.0),
+                "test {number}: the weight must be a number from 0 on, not {weight}"
+            );
+        }
     }
     make_weights_whole(tests);
     Ok(members.into())
@@ -436,6 +469,26 @@ mod tests {
             ("a.csv", "input,expected\n1,2,3"),
         ] {
             assert!(read(name, wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn row_of_totals_is_no_case() {
+        assert!(table("id,input,expected\n1,a,b\n2,c,d\n3,,").unwrap()[2].is_object());
+        for (last, cases) in [
+            ("Total,,,3.5", 2),
+            (",Sum:,,3.5", 2),
+            (",,,3.5", 2),
+            ("sum,,0,3.5", 3),
+            ("c,total,0,3.5", 3),
+            ("empty,,,3.5", 3),
+        ] {
+            let text = format!("name,input,expected,weight\na,1,2,1\nb,2,4,2.5\n{last}\n");
+            assert_eq!(
+                table(&text).unwrap().as_array().unwrap().len(),
+                cases,
+                "{last}"
+            );
         }
     }
 
