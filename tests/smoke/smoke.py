@@ -4,8 +4,10 @@
     tests/smoke/smoke.py target/release/quorun
 
 It starts one node with a data folder of its own, runs ordinary jobs and jobs that reach every limit, looks whether one
-job leaves anything to the next, defines a language with an image that is built here, builds that image again, and ends
-the node. It needs python3 and an engine with an image that has python3, gcc and bash. The exit code is 0 if everything
+job leaves anything to the next, uses a session, defines a language with an image that is built here, builds that image
+again, and ends the node. For Podman, set DOCKER_HOST and ENGINE_CLIENT=podman.
+
+It needs python3 and an engine with an image that has python3, gcc and bash. The exit code is 0 if everything
 was as expected, 1 if something was not, and 2 if it could not be tried.
 """
 
@@ -13,6 +15,7 @@ from __future__ import annotations
 
 import argparse
 import dataclasses
+import hashlib
 import json
 import os
 import re
@@ -90,6 +93,7 @@ for _ in range(2):
     send(file)
 """
 )
+CLIENT = os.environ.get("ENGINE_CLIENT", "docker")
 FREE = "stat -f -c '%n %f %d' /box /tmp /dev/shm"
 SUM = '#include <stdio.h>\nint main(void) { int a, b; return scanf("%d%d", &a, &b) == 2 ? printf("%d\\n", a + b) < 0 : 1; }'
 
@@ -182,6 +186,10 @@ def programs(suite: Suite) -> None:
     loopback = "import socket\nprint(socket.create_server(('127.0.0.1', 8000)).getsockname()[1], len(open('/proc/net/route').readlines()))"
     suite.job("only loopback", "python", loopback, verdict="accepted", stdout="8000 1\n")
     suite.job("read-only image", "bash", "touch /x /etc/x /usr/x 2> /dev/null || echo refused", verdict="accepted", stdout="refused\n")
+    writable = "find /run /var/tmp /etc -writable -not -type l"
+    suite.job("nothing else is writable", "bash", f"{writable} 2> /dev/null; find /box -prune -writable", stdout="/box\n")
+    rights = "grep -E '^(CapEff|NoNewPrivs|Seccomp):' /proc/self/status"
+    suite.job("no privileges", "bash", rights, stdout="CapEff:\t0000000000000000\nNoNewPrivs:\t1\nSeccomp:\t2\n")
 
 
 def limits(suite: Suite) -> None:
@@ -202,6 +210,8 @@ def limits(suite: Suite) -> None:
     suite.job("too much output", "bash", "while :; do echo xxxxxxxxxxxxxxxx; done", output, verdict="output_limit")
     forks = "import os, time\ntry:\n  while os.fork(): pass\n  time.sleep(30)\nexcept OSError as error: print(error.errno)"
     suite.job("too many processes", "python", forks, verdict="accepted", stdout="11\n")
+    cgroup = "cd /sys/fs/cgroup; cat pids.max cpu.max || cat pids/pids.max cpu/cpu.cfs_{quota,period}_us"
+    suite.job("the container has its limits", "bash", cgroup, stdout=Matches(r"^1024\s100000\s100000\s$"))
 
 
 def leftovers(suite: Suite) -> None:
@@ -220,11 +230,35 @@ def leftovers(suite: Suite) -> None:
         suite.job("has all of its memory", "python", "x = b'x' * (100 << 20)", verdict="accepted")
 
 
+def sessions(suite: Suite) -> None:
+    """Checks a session: its variables, root, limits, and a restore in another container."""
+    created = suite.call("/v1/sessions", {"limits": {"memory_kb": 128 << 10}})
+    session = suite.expect("a session", created, http=201).get("id")
+
+    def run(name: str, request: dict[str, object], **expected: object) -> None:
+        suite.expect(name, suite.call(f"/v1/sessions/{session}/runs?wait=290", request), **expected)
+
+    run("sets a variable", {"code": "x = 6 * 7"}, verdict="accepted")
+    run("keeps it", {"code": "print(x)"}, stdout="42\n")
+    change = "echo kept > /etc/note && chown 1234 /etc/note && rm /usr/bin/tac"
+    run("root changes the image", {"command": change, "user": "root"}, verdict="accepted")
+    # Ctrl-P Ctrl-Q detaches a terminal from a container.
+    data = "\x10\x11 some data" * 20000
+    digest = hashlib.sha256(data.encode()).hexdigest()
+    run("input arrives unchanged", {"command": "sha256sum", "stdin": data}, stdout=f"{digest}  -\n")
+    large = {"command": "python3 -c 'x = b\"x\" * (160 << 20)'"}
+    run("too much memory in a session", large, verdict="memory_limit")
+    run("a run raises the limit", {**large, "limits": {"memory_kb": 256 << 10}}, verdict="accepted")
+    session = suite.expect("a fork", suite.call(f"/v1/sessions/{session}/fork", {}), http=201).get("id")
+    run("restores the variable", {"code": "print(x)"}, stdout="42\n")
+    run("restores the files", {"command": "cat /etc/note; stat -c %u /etc/note; ls /usr/bin/tac"}, stdout="kept\n1234\n")
+
+
 def docker(*arguments: str) -> str:
     """Returns the output of the engine's client."""
-    done = subprocess.run(["docker", *arguments], capture_output=True, text=True, check=False)
+    done = subprocess.run([CLIENT, *arguments], capture_output=True, text=True, check=False)
     if done.returncode != 0:
-        raise SystemExit(f"docker {' '.join(arguments)}: {done.stderr.strip()}")
+        raise SystemExit(f"{CLIENT} {' '.join(arguments)}: {done.stderr.strip()}")
     return done.stdout.strip()
 
 
@@ -232,6 +266,8 @@ def build(image: str, name: str, word: str) -> None:
     """Builds an image with a variable, and with a health check that would start processes next to the jobs."""
     container = docker("create", "--network=none", image, "true")
     changes = [f"ENV BUILT={word}", 'HEALTHCHECK --interval=1s CMD ["sleep", "600"]']
+    # Podman's own format has no health checks, and its commit takes none.
+    changes = changes[:1] if CLIENT == "podman" else changes
     docker("commit", *(word for change in changes for word in ("--change", change)), container, name)
     docker("rm", container)
 
@@ -256,7 +292,7 @@ def own_image(suite: Suite, image: str) -> None:
         suite.job("goes on with the new image", "own", "echo $BUILT", verdict="accepted", stdout=either)
         suite.call("/v1/languages/own", None, "DELETE")
     finally:
-        subprocess.run(["docker", "rmi", "--force", name], capture_output=True, check=False)
+        subprocess.run([CLIENT, "rmi", "--force", name], capture_output=True, check=False)
 
 
 def until(happens: Callable[[], bool], seconds: int) -> bool:
@@ -273,6 +309,11 @@ def machine() -> None:
     """Prints the properties of the engine."""
     print("kernel:", os.uname().release)
     info = json.loads(docker("info", "--format", "{{json .}}"))
+    if CLIENT == "podman":
+        host = info["host"]
+        print("Podman", info["version"]["Version"], host["ociRuntime"]["version"].splitlines()[0])
+        print("cgroups", host["cgroupVersion"], host["cgroupManager"], "rootless:", host["security"]["rootless"])
+        return
     for field in ("ServerVersion", "Driver", "DriverStatus", "CgroupVersion", "CgroupDriver", "SecurityOptions", "Warnings"):
         print(f"{field}: {json.dumps(info.get(field))}")
 
@@ -325,6 +366,7 @@ def main() -> int:
             programs(suite)
             limits(suite)
             leftovers(suite)
+            sessions(suite)
             own_image(suite, options.image)
             sandboxes = suite.call("/v1/cluster")["nodes"][0]["sandboxes"]
             unclean = sum(sandboxes["discarded_by"].get(reason, 0) for reason in ("unclean", "hung", "broken"))
