@@ -116,15 +116,12 @@ impl Docker {
 
     /// Checks that the engine answers and, once per connection, that it is suitable for sandboxes.
     pub(crate) async fn check(&self) -> Result<(), String> {
-        let there = async {
-            match self.current() {
-                Some(client) => client.ping().await.map(|_| client),
-                None => self.connect().await,
-            }
-        };
+        // Only the ping is quick: Podman asks the package manager before it tells its version.
+        let there = async { self.current().map_or_else(connect, Ok)?.ping().await };
+        let supported = async { self.check_support(&self.client().await?).await };
         let asked = match tokio::time::timeout(PING_TIMEOUT, there).await {
             Ok(Ok(_)) if self.is_suitable.load(Ordering::Relaxed) => return Ok(()),
-            Ok(Ok(client)) => tokio::time::timeout(INFO_TIMEOUT, self.check_support(&client))
+            Ok(Ok(_)) => tokio::time::timeout(INFO_TIMEOUT, Box::pin(supported))
                 .await
                 .map_err(|_| INFO_TIMEOUT),
             Ok(Err(error)) => Ok(Err(error)),
