@@ -246,7 +246,7 @@ def sessions(suite: Suite) -> None:
     data = "\x10\x11 some data" * 20000
     digest = hashlib.sha256(data.encode()).hexdigest()
     run("input arrives unchanged", {"command": "sha256sum", "stdin": data}, stdout=f"{digest}  -\n")
-    large = {"command": "python3 -c 'x = b\"x\" * (160 << 20)'"}
+    large: dict[str, object] = {"command": "python3 -c 'x = b\"x\" * (160 << 20)'"}
     run("too much memory in a session", large, verdict="memory_limit")
     run("a run raises the limit", {**large, "limits": {"memory_kb": 256 << 10}}, verdict="accepted")
     session = suite.expect("a fork", suite.call(f"/v1/sessions/{session}/fork", {}), http=201).get("id")
