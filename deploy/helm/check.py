@@ -47,7 +47,7 @@ ALTERNATIVES: Values = {
     "existingSecret": "own",
     "envFrom": [{"secretRef": {"name": "storage"}}],
     "settings": {"runtime": "runsc"},
-    "voters": {"replicas": 5, "storageClass": "fast", "antiAffinity": "preferred", "rejoin": True},
+    "voters": {"replicas": 5, "storageClass": "fast", "antiAffinity": "preferred", "rejoin": True, "serviceAccountName": "storage"},
     "engine": {"hostSocket": "/run/user/1000/docker.sock"},
     "autoscaling": {"kind": "hpa"},
     "networkPolicy": {"clients": [{"podSelector": {}}], "egress": []},
@@ -63,14 +63,14 @@ INVALID: dict[str, Values] = {
 }
 
 
-def helm(values: Values) -> subprocess.CompletedProcess[str]:
-    command = ["helm", "template", "quorun", str(HERE / "quorun"), "-n", "test", "--kube-version", KUBERNETES_VERSIONS[0], "-f", "-"]
+def helm(values: Values, release: str = "quorun") -> subprocess.CompletedProcess[str]:
+    command = ["helm", "template", release, str(HERE / "quorun"), "-n", "test", "--kube-version", KUBERNETES_VERSIONS[0], "-f", "-"]
     text = json.dumps({"image": {"registry": "registry.example"}} | values)
     return subprocess.run(command, input=text, text=True, capture_output=True, check=False)
 
 
-def render(values: Values) -> Objects:
-    result = helm(values)
+def render(values: Values, release: str = "quorun") -> Objects:
+    result = helm(values, release)
     assert result.returncode == 0, result.stderr
     return {f"{item['kind']}/{item['metadata']['name']}": item for item in yaml.safe_load_all(result.stdout) if item}
 
@@ -81,6 +81,8 @@ def validate() -> None:
             if item["kind"] not in CUSTOM_KINDS:
                 for version in KUBERNETES_VERSIONS:
                     kubernetes_validate.validate(item, version, strict=True)
+    small = yaml.safe_load((HERE / "quorun/values-small.yaml").read_text())
+    assert "Service/quorun-1-a" in render(small, "1.a"), "the name of a Service must begin with a letter and have no dot"
     for word, values in INVALID.items():
         result = helm(values)
         assert result.returncode != 0 and word in result.stderr, f"{values} is not rejected: {result.stderr}"

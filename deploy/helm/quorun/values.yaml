@@ -1,3 +1,6 @@
+# These values need three machines with 4 cores, 4 GiB of memory and 20 GiB of free disk, and one more
+# for each executor. values-small.yaml fits one machine with 2 cores.
+
 image:
   # Required: HOST/PATH below which the images `node` and `sandbox` are.
   registry: ""
@@ -16,12 +19,15 @@ tokens: []
 settings: {}
 # More sources of variables, such as a Secret with the keys of an object storage.
 envFrom: []
+# Time in which a container must answer a probe of the kubelet.
+probeTimeoutSeconds: 5
 
 voters:
   # 3 or 5. It cannot change after the installation.
   replicas: 3
   # Lets a voter with an empty volume join the running cluster. A new cluster does not form with it.
   rejoin: false
+  # Size and class cannot change after the installation. To grow a volume, edit its claim.
   storage: 20Gi
   storageClass: ""
   settings: { slots: 2 }
@@ -29,6 +35,8 @@ voters:
   antiAffinity: required
   resources:
     requests: { cpu: 500m, memory: 512Mi }
+  # Existing service account, such as one with a cloud role. Default: that of the namespace.
+  serviceAccountName: ""
   nodeSelector: {}
   tolerations: []
 
@@ -41,6 +49,8 @@ executors:
   antiAffinity: preferred
   resources:
     requests: { cpu: 250m, memory: 512Mi }
+  # Existing service account, such as one with a cloud role. Default: that of the namespace.
+  serviceAccountName: ""
   nodeSelector: {}
   tolerations: []
 
@@ -48,13 +58,18 @@ engine:
   # Socket of an engine on each machine, which may be rootless. Default: each pod has its own
   # daemon, in a privileged container.
   hostSocket: ""
-  # Image with dockerd and the client.
-  image: docker:28-dind
+  # Image with dockerd, the client and a shell.
+  image: docker:29-dind
   # More options of dockerd, such as --add-runtime=runsc=/usr/local/bin/runsc.
   args: []
-  # Programs run below the daemon: request a core and the memory of a job for each slot.
+  # Programs count towards this container: request a core and the memory of a job for each slot, and
+  # the memory of sessions. Its storage holds the sandbox image and what sessions write.
   resources:
-    requests: { cpu: 2, memory: 2Gi }
+    requests: { cpu: 2, memory: 2Gi, ephemeral-storage: 10Gi }
+  # For the client that asks the daemon to pull the sandbox image.
+  pullResources:
+    requests: { cpu: 50m, memory: 64Mi }
+    limits: { cpu: 1, memory: 256Mi }
 
 autoscaling:
   # none, hpa (with the Prometheus adapter) or keda

@@ -1,6 +1,7 @@
-{{/* Prefix of all names. The name of a StatefulSet has at most 52 characters. */}}
+{{/* Prefix of all names. That of a StatefulSet has at most 52 characters. That of a Service begins with a letter and has no dot. */}}
 {{- define "quorun.name" -}}
-{{- contains "quorun" .Release.Name | ternary .Release.Name (print .Release.Name "-quorun") | trunc 43 | trimSuffix "-" -}}
+{{- $name := regexReplaceAll "^([0-9])" .Release.Name "quorun-${1}" | replace "." "-" -}}
+{{- contains "quorun" $name | ternary $name (print $name "-quorun") | trunc 43 | trimSuffix "-" -}}
 {{- end }}
 
 {{/* Domain below which each pod has its name. */}}

@@ -5,6 +5,7 @@
 {{- $engine := .Values.engine -}}
 {{- $socket := print "unix:///run/engine/" ($engine.hostSocket | default "docker.sock" | base) -}}
 {{- $voter := eq .role "voter" -}}
+{{- $probe := .Values.probeTimeoutSeconds | default 5 -}}
 automountServiceAccountToken: false
 # A Service named quorun would add variables that look like settings.
 enableServiceLinks: false
@@ -12,6 +13,9 @@ terminationGracePeriodSeconds: {{ add 45 (.group.drainSeconds | default 0) }}
 {{- with .Values.image.pullSecret }}
 imagePullSecrets:
   - name: {{ . }}
+{{- end }}
+{{- with .group.serviceAccountName }}
+serviceAccountName: {{ quote . }}
 {{- end }}
 nodeSelector: {{ toJson .group.nodeSelector }}
 tolerations: {{ toJson .group.tolerations }}
@@ -33,43 +37,22 @@ topologySpreadConstraints:
     whenUnsatisfiable: ScheduleAnyway
     labelSelector:
       matchLabels: {{ toJson $labels }}
+{{- if not $engine.hostSocket }}
 initContainers:
-  {{- if not $engine.hostSocket }}
-  # A sidecar starts before the node, and stops after the node has finished its jobs.
+  # A sidecar stops after the node has finished its jobs. The node waits for it by itself.
   - name: engine
     image: {{ $engine.image }}
     restartPolicy: Always
+    command: [sh, -c, {{ .Files.Get "scripts/engine.sh" | toJson }}, engine]
     # Sandboxes have no network, and the daemon has no TCP port.
-    args: {{ concat (list "dockerd" (print "--host=" $socket) "--bridge=none" "--iptables=false" "--ip6tables=false") $engine.args | toJson }}
+    args: {{ concat (list (print "--host=" $socket) "--bridge=none" "--iptables=false" "--ip6tables=false") $engine.args | toJson }}
     securityContext:
       privileged: true
-    startupProbe:
-      exec:
-        command: [docker, "--host={{ $socket }}", version]
-      periodSeconds: 2
-      timeoutSeconds: 10
-      failureThreshold: 60
     resources: {{ toJson $engine.resources }}
     volumeMounts:
       - { name: engine-socket, mountPath: /run/engine }
       - { name: engine-data, mountPath: /var/lib/docker }
-  {{- end }}
-  # Nodes never pull the image of the built-in languages.
-  - name: sandbox-image
-    image: {{ $engine.image }}
-    command: [sh, -c, 'docker pull -q "$RELEASED" && docker tag "$RELEASED" "$LOCAL"']
-    env:
-      - { name: RELEASED, value: "{{ $registry }}/sandbox:{{ $tag }}" }
-      - { name: LOCAL, value: "quorun/sandbox:{{ $tag }}" }
-      - { name: DOCKER_HOST, value: {{ quote $socket }} }
-      - { name: DOCKER_CONFIG, value: /etc/registry }
-    securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
-    resources: {{ toJson .group.resources }}
-    volumeMounts:
-      - { name: engine-socket, mountPath: /run/engine }
-      {{- if .Values.image.pullSecret }}
-      - { name: registry, mountPath: /etc/registry, readOnly: true }
-      {{- end }}
+{{- end }}
 containers:
   - name: node
     image: {{ $registry }}/node:{{ $tag }}
@@ -126,15 +109,16 @@ containers:
     startupProbe:
       httpGet: { path: /healthz, port: http }
       periodSeconds: 2
+      timeoutSeconds: {{ $probe }}
       failureThreshold: 900
     livenessProbe:
       httpGet: { path: /healthz, port: http }
-      timeoutSeconds: 5
+      timeoutSeconds: {{ $probe }}
       failureThreshold: 6
     readinessProbe:
       httpGet: { path: /readyz, port: http }
       periodSeconds: 2
-      timeoutSeconds: 2
+      timeoutSeconds: {{ $probe }}
     securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
     resources: {{ toJson .group.resources }}
     volumeMounts:
@@ -144,6 +128,30 @@ containers:
       {{- if not $engine.hostSocket }}
       # for the sockets between the node and its sandboxes
       - { name: engine-data, mountPath: /var/lib/docker/volumes, subPath: volumes }
+      {{- end }}
+  # It runs beside the node, so that a voter votes without the registry. The pod is not ready
+  # without the image, or an update would go on until no node has it.
+  - name: sandbox-image
+    image: {{ $engine.image }}
+    command: [sh, -c, {{ .Files.Get "scripts/sandbox-image.sh" | toJson }}]
+    env:
+      - { name: RELEASED, value: "{{ $registry }}/sandbox:{{ $tag }}" }
+      - { name: LOCAL, value: "quorun/sandbox:{{ $tag }}" }
+      - { name: DOCKER_HOST, value: {{ quote $socket }} }
+      - { name: DOCKER_CONFIG, value: /etc/registry }
+    startupProbe:
+      exec:
+        command: [test, -e, /dev/shm/pulled]
+      initialDelaySeconds: 35
+      periodSeconds: 15
+      timeoutSeconds: {{ $probe }}
+      failureThreshold: 5760
+    securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
+    resources: {{ toJson $engine.pullResources }}
+    volumeMounts:
+      - { name: engine-socket, mountPath: /run/engine }
+      {{- if .Values.image.pullSecret }}
+      - { name: registry, mountPath: /etc/registry, readOnly: true }
       {{- end }}
 volumes:
   - name: secret

@@ -37,7 +37,7 @@ spec:
       labels: {{- $selector | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: node
-    spec: {{- include "quorun.pod" (dict "Values" $.Values "Release" $.Release "Chart" $.Chart "role" $role "group" $group) | nindent 6 }}
+    spec: {{- include "quorun.pod" (dict "Values" $.Values "Release" $.Release "Chart" $.Chart "Files" $.Files "role" $role "group" $group) | nindent 6 }}
   {{- if eq $role "voter" }}
   volumeClaimTemplates:
     - apiVersion: v1

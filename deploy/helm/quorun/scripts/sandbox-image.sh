@@ -1,0 +1,17 @@
+#!/bin/sh
+# Gives the engine the image RELEASED under the name LOCAL, because nodes never pull the image of the
+# built-in languages. Then it waits for the end of the pod.
+trap 'exit 0' TERM
+{
+    until [ -S "${DOCKER_HOST#unix://}" ]; do sleep 1; done
+    # If the pull fails, a copy that the engine already has will do.
+    until
+        docker pull -q "$RELEASED"
+        docker tag "$RELEASED" "$LOCAL"
+    do sleep 15; done
+    # A node takes up to this long to notice a new image, and its /readyz does not show it.
+    sleep 35
+    touch /dev/shm/pulled
+    exec sleep 2147483647
+} &
+wait
