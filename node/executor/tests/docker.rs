@@ -543,3 +543,14 @@ fn inner_executor_recovers_when_engine_returns() {
 fn main() -> std::process::ExitCode {
     quorun_harness::run(common::docker::AT_ONCE)
 }
+
+#[test]
+fn descriptors_of_the_warden_reveal_no_archive() {
+    with(|executor| async move {
+        // The warden holds the compiled program while it runs.
+        let source = "#include <stdlib.h>\nint main(void) { return system(\"\
+            for f in /proc/1/fd/*; do readlink $f | grep -q memfd && head -c 1 $f; done; echo end\"); }";
+        let result = common::run(&executor, common::task(common::c(), source)).await;
+        common::assert_prints(&result, b"end\n");
+    });
+}

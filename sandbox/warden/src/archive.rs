@@ -16,7 +16,7 @@ use quorun_warden::protocol::archive::Entry;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags};
 use rustix::io::Errno;
 
-use crate::files::{self, FOLDER, WriteError};
+use crate::files::{self, WriteError, folder_at};
 use crate::memory;
 
 /// Maximum number of files, folders and links in an archive.
@@ -79,8 +79,11 @@ impl From<Errno> for ArchiveError {
 impl Archive {
     /// Creates an empty archive.
     pub(crate) fn new() -> io::Result<Self> {
+        let file = memory::file(c"archive")?;
+        // gVisor lets programs open the descriptors of the warden if their modes permit it.
+        rustix::fs::fchmod(&file, Mode::empty())?;
         Ok(Self {
-            file: memory::file(c"archive")?.into(),
+            file: file.into(),
             length: 0,
         })
     }
@@ -89,7 +92,7 @@ impl Archive {
     /// size in bytes.
     pub(crate) fn of(root: &Path, limit: u64) -> Result<Self, ArchiveError> {
         let mut archive = Self::new()?;
-        let fd = rustix::fs::openat(CWD, root, FOLDER, Mode::empty())?;
+        let fd = folder_at(CWD, root)?;
         let mut walk = Walk {
             archive: &mut archive,
             limit,
@@ -231,7 +234,7 @@ impl Walk<'_> {
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::Directory => {
                 self.archive.push(&Entry::Folder { path: path.clone() })?;
-                let folder = rustix::fs::openat(parent, name, FOLDER, Mode::empty())?;
+                let folder = folder_at(parent, name)?;
                 self.folder(&folder, path, depth + 1)?;
             }
             FileType::RegularFile => {
@@ -362,11 +365,11 @@ mod tests {
         assert!(matches!(special, Err(ArchiveError::Special(name)) if name == "fifo"));
         // The depth is allowed, but the path does not fit into an entry.
         let long = tempfile::tempdir().unwrap();
-        let mut folder = rustix::fs::openat(CWD, long.path(), FOLDER, Mode::empty()).unwrap();
+        let mut folder = folder_at(CWD, long.path()).unwrap();
         let name = "n".repeat(255);
         for _ in 0..MAX_DEPTH {
             rustix::fs::mkdirat(&folder, &name, Mode::from_raw_mode(0o700)).unwrap();
-            folder = rustix::fs::openat(&folder, &name, FOLDER, Mode::empty()).unwrap();
+            folder = folder_at(&folder, &name).unwrap();
         }
         let held = Archive::of(long.path(), 1 << 20);
         assert!(matches!(held, Err(ArchiveError::TooMany)), "{held:?}");

@@ -17,10 +17,19 @@ use rustix::io::Errno;
 
 use crate::user::User;
 
-pub(crate) const FOLDER: OFlags = OFlags::RDONLY
-    .union(OFlags::DIRECTORY)
-    .union(OFlags::NOFOLLOW)
-    .union(OFlags::CLOEXEC);
+/// Opens a folder, but not a link to one.
+pub(crate) fn folder_at(parent: impl AsFd, name: impl rustix::path::Arg) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    if !crate::gvisor::is_kernel() {
+        return rustix::fs::openat(parent, name, flags | OFlags::DIRECTORY, Mode::empty());
+    }
+    // gVisor follows a link if it is asked for a folder.
+    let found = rustix::fs::openat(parent, name, flags | OFlags::PATH, Mode::empty())?;
+    match FileType::from_raw_mode(rustix::fs::fstat(&found)?.st_mode) {
+        FileType::Directory => rustix::fs::openat(found, ".", flags, Mode::empty()),
+        _ => Err(Errno::NOTDIR),
+    }
+}
 
 /// Acts as the job's user until it is dropped. The process keeps root as its real and saved user
 /// id. No process of the job's user exists meanwhile, except possibly the interpreter that waits
@@ -68,7 +77,7 @@ pub(crate) enum WriteError {
 
 /// Opens the folder into which a job's files are written.
 pub(crate) fn open_root(root: &Path) -> Result<OwnedFd, WriteError> {
-    rustix::fs::openat(CWD, root, FOLDER, Mode::empty())
+    folder_at(CWD, root)
         .map_err(|error| WriteError::Sandbox(format!("{}: {error}", root.display())))
 }
 
@@ -153,9 +162,9 @@ pub(crate) fn open(root: &Path, name: &str) -> Result<(OwnedFd, u64), String> {
 
 /// Opens a folder below `root`.
 fn open_folder(root: &Path, parts: &[CString]) -> Result<OwnedFd, Errno> {
-    let mut folder = rustix::fs::openat(CWD, root, FOLDER, Mode::empty())?;
+    let mut folder = folder_at(CWD, root)?;
     for part in parts {
-        folder = rustix::fs::openat(&folder, part, FOLDER, Mode::empty())?;
+        folder = folder_at(&folder, part)?;
     }
     Ok(folder)
 }
@@ -187,7 +196,7 @@ pub(crate) fn make_folders(root: &OwnedFd, parts: &[CString]) -> Result<Option<O
             Ok(()) | Err(Errno::EXIST) => {}
             Err(error) => return Err(error),
         }
-        let child = rustix::fs::openat(parent, part, FOLDER, Mode::empty())?;
+        let child = folder_at(parent, part)?;
         folder = Some(child);
     }
     Ok(folder)
@@ -218,7 +227,7 @@ pub(crate) fn link(root: &OwnedFd, parts: &[CString], target: &CStr) -> Result<(
 /// It never works deeper than two levels: before a folder is removed, the folders in it are moved
 /// up to `root`. So neither the depth of the job's folders nor the length of its paths matters.
 pub(crate) fn wipe(root: &Path) -> io::Result<()> {
-    let root_fd = match rustix::fs::openat(CWD, root, FOLDER, Mode::empty()) {
+    let root_fd = match folder_at(CWD, root) {
         Ok(fd) => fd,
         // A folder that the job's user cannot read contains nothing of the job.
         Err(Errno::ACCESS | Errno::NOENT) => return Ok(()),
@@ -277,7 +286,7 @@ fn remove(parent: BorrowedFd<'_>, name: &CStr, moved: &mut u64) -> Result<(), Er
     // No process of the job is left, so the folder cannot have been replaced, and chmod follows no
     // link.
     rustix::fs::chmodat(parent, name, Mode::from_raw_mode(0o700), AtFlags::empty())?;
-    let folder = rustix::fs::openat(parent, name, FOLDER, Mode::empty())?;
+    let folder = folder_at(parent, name)?;
     for child in entries(folder.as_fd())? {
         match rustix::fs::unlinkat(&folder, &child, AtFlags::empty()) {
             Ok(()) | Err(Errno::NOENT) => continue,
@@ -310,7 +319,7 @@ fn remove(parent: BorrowedFd<'_>, name: &CStr, moved: &mut u64) -> Result<(), Er
 
 /// Returns `true` if the folder is empty or does not exist.
 pub(crate) fn is_empty(root: &Path) -> io::Result<bool> {
-    match rustix::fs::openat(CWD, root, FOLDER, Mode::empty()) {
+    match folder_at(CWD, root) {
         Ok(fd) => Ok(entries(fd.as_fd())?.is_empty()),
         Err(Errno::NOENT) => Ok(true),
         Err(error) => Err(error.into()),
@@ -461,11 +470,11 @@ mod tests {
         .unwrap();
         // The path is longer than the kernel allows, and each level has a folder without
         // permissions.
-        let mut folder = rustix::fs::openat(CWD, &base, FOLDER, Mode::empty()).unwrap();
+        let mut folder = folder_at(CWD, &base).unwrap();
         for _ in 0..600 {
             rustix::fs::mkdirat(&folder, "ddddddd", Mode::from_raw_mode(0o700)).unwrap();
             rustix::fs::mkdirat(&folder, "other", Mode::from_raw_mode(0o000)).unwrap();
-            let child = rustix::fs::openat(&folder, "ddddddd", FOLDER, Mode::empty()).unwrap();
+            let child = folder_at(&folder, "ddddddd").unwrap();
             rustix::fs::symlinkat("/", &child, "root").unwrap();
             folder = child;
         }

@@ -24,6 +24,18 @@ pub(crate) fn memory_kb() -> Option<u64> {
     is_kernel().then(|| figure(&read_kernel_file("/proc/meminfo"), "AnonPages:", 0))?
 }
 
+/// Returns the number of TCP and UDP sockets. Returns `None` in Linux, which has counters for them.
+pub(crate) fn internet_sockets() -> Option<u64> {
+    // Each list has a heading.
+    let count = |name| {
+        read_kernel_file(&format!("/proc/net/{name}"))
+            .lines()
+            .skip(1)
+            .count() as u64
+    };
+    is_kernel().then(|| count("tcp") + count("tcp6") + count("udp"))
+}
+
 /// Returns whether jobs have left something that the warden cannot remove: garbage on gVisor's heap,
 /// or closed connections, which keep their ports for a minute.
 pub(crate) fn is_worn() -> bool {

@@ -11,9 +11,9 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 
 use quorun_warden::protocol::is_pattern;
-use rustix::fs::{AtFlags, CWD, FileType, Mode};
+use rustix::fs::{AtFlags, CWD, FileType};
 
-use crate::files::{self, FOLDER, entries};
+use crate::files::{self, entries, folder_at};
 
 /// Maximum number of folder entries examined for one pattern.
 const ENTRIES: usize = 10_000;
@@ -42,7 +42,7 @@ pub(crate) fn find(root: &Path, pattern: &str) -> Found {
         found: Found::new(),
         left: ENTRIES,
     };
-    if let Ok(root) = rustix::fs::openat(CWD, root, FOLDER, Mode::empty()) {
+    if let Ok(root) = folder_at(CWD, root) {
         walk.folder(&root, "", &parts, 0);
     }
     walk.found
@@ -92,7 +92,7 @@ impl Walk {
                 }
                 FileType::Directory if !behind.is_empty() && depth < DEPTH => {
                     let below = if any_folders { parts } else { behind };
-                    if let Ok(folder) = rustix::fs::openat(folder, &name, FOLDER, Mode::empty()) {
+                    if let Ok(folder) = folder_at(folder, &name) {
                         self.folder(&folder, &format!("{path}/"), below, depth + 1);
                     }
                 }

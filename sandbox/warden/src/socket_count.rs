@@ -19,6 +19,9 @@ pub(crate) fn tcp() -> u64 {
 /// Returns whether there are more internet sockets than `most`. Those without a port count too: a
 /// connection that has ended keeps what it has received.
 pub(crate) fn exceeds(most: u64) -> bool {
+    if let Some(count) = crate::gvisor::internet_sockets() {
+        return count > most;
+    }
     let most = match counter("UDP: inuse ") {
         0 => most,
         udp => most.saturating_sub(udp * (udp_buffer_kb().unwrap_or(0) / SOCKET_KB)),

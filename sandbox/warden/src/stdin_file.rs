@@ -42,7 +42,8 @@ impl StdinFile {
                 return Ok(Self { file, is_named });
             }
         }
-        let file = memory::file(c"stdin")?.into();
+        let file: File = memory::file(c"stdin")?.into();
+        rustix::fs::fchmod(&file, Mode::RUSR)?;
         let is_named = false;
         Ok(Self { file, is_named })
     }

@@ -102,6 +102,11 @@ pub fn is_gvisor() -> bool {
     std::env::var_os("NEXTEST_PROFILE").is_some_and(|name| name == "gvisor")
 }
 
+/// Returns what the kernel of the sandboxes makes a test expect.
+pub fn by_kernel<T>(linux: T, gvisor: T) -> T {
+    if is_gvisor() { gvisor } else { linux }
+}
+
 /// Returns the container runtime of the tests, unless it is the engine's default.
 #[must_use]
 pub fn runtime() -> Option<String> {

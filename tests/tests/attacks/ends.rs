@@ -63,7 +63,10 @@ fn every_signal() {
         let before = sandbox.discarded();
         let of_real_time = [34, 35, 50, 63, 64];
         for signal in (1..=31).chain(of_real_time) {
-            if signal == libc_signal::STOP {
+            // gVisor also stops a process without a terminal.
+            if signal == libc_signal::STOP
+                || quorun_harness::is_gvisor() && OF_A_TERMINAL.contains(&signal)
+            {
                 continue;
             }
             let result = sandbox.run(&Job::dash(KILL_ITSELF).arg(signal));

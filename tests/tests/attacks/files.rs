@@ -191,10 +191,13 @@ chgrp 0 own 2> /dev/null && echo given away
 echo done
 "#;
         let printed = sandbox.attack_prints(After::Kept, &Job::bash(attack));
+        // gVisor has no ambient capabilities, and never gives new privileges.
+        let more = quorun_harness::by_kernel("CapAmb:0000000000000000\nNoNewPrivs:1\n", "");
         assert_eq!(
             printed,
-            "same\nCapInh:0000000000000000\nCapPrm:0000000000000000\nCapEff:0000000000000000\n\
-             CapAmb:0000000000000000\nNoNewPrivs:1\ndone\n"
+            format!(
+                "same\nCapInh:0000000000000000\nCapPrm:0000000000000000\nCapEff:0000000000000000\n{more}done\n"
+            )
         );
     });
 }

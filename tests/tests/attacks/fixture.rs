@@ -487,11 +487,13 @@ impl Sandbox {
     /// Runs an attack, then checks the state of the sandbox and runs an ordinary job.
     #[track_caller]
     pub(crate) fn attack(&self, after: After, job: &Job) -> JobResult {
-        let before = self.discarded();
+        let (before, worn) = (self.discarded(), self.count("discarded.worn"));
         let result = self.run(job);
+        // Connections and garbage wear a sandbox of gVisor.
+        let worn = quorun_harness::by_kernel(0, self.count("discarded.worn") - worn);
         let discarded = self.discarded() - before;
         let right = match after {
-            After::Kept => discarded == 0,
+            After::Kept => discarded == worn,
             After::Discarded => discarded == 1,
             After::Either => discarded <= 1,
         };
@@ -522,9 +524,16 @@ impl Sandbox {
     pub(crate) fn next_job_is_normal(&self) {
         let before = self.discarded();
         let result = self.run(&Job::perl(NORMAL).stdin("stdin\n"));
+        // gVisor has no files for queues and for the objects of System V.
+        let in_gvisor = NORMAL_PRINTS
+            .replace("queues: ", "queues: none")
+            .replace("0 0 0", "none none none");
         assert_eq!(
             (result.outcome.verdict, text(&result).as_str()),
-            (Verdict::Accepted, NORMAL_PRINTS),
+            (
+                Verdict::Accepted,
+                quorun_harness::by_kernel(NORMAL_PRINTS, &in_gvisor)
+            ),
             "{}",
             show(&result)
         );

@@ -286,11 +286,8 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
 
 /// Returns the number of TCP and UDP sockets. A kernel without IPv6 lacks the second file.
 fn sockets() -> io::Result<u64> {
-    if gvisor::is_kernel() {
-        // It has only lists, each with a heading.
-        let lists = ["tcp", "tcp6", "udp"]
-            .map(|name| processes::read_kernel_file(&format!("/proc/net/{name}")));
-        return Ok(lists.iter().flat_map(|list| list.lines().skip(1)).count() as u64);
+    if let Some(count) = gvisor::internet_sockets() {
+        return Ok(count);
     }
     let text = std::fs::read_to_string("/proc/net/sockstat")?
         + &std::fs::read_to_string("/proc/net/sockstat6").unwrap_or_default();

@@ -200,6 +200,8 @@ impl ChildSetup<'_> {
             match last_errno() {
                 Errno::NOENT | Errno::NOTDIR => {}
                 Errno::ACCESS => result = Errno::ACCESS,
+                // gVisor says this of an argument.
+                Errno::NAMETOOLONG if gvisor::is_kernel() => return Errno::TOOBIG,
                 error => return error,
             }
         }

@@ -11,6 +11,8 @@ use std::path::Path;
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, openat, statat};
 use rustix::io::{Errno, Result};
 
+use crate::files::folder_at;
+
 /// Names in the root that are not part of the disk.
 const FOREIGN: [&[u8]; 4] = [b"proc", b"sys", b"dev", b".quorun"];
 const SAFELY: OFlags = OFlags::NOFOLLOW
@@ -83,7 +85,7 @@ impl Root {
             .count();
         self.trail.truncate(same);
         for name in names().skip(same) {
-            let folder = openat(self.last(), name, SAFELY | OFlags::DIRECTORY, Mode::empty())?;
+            let folder = folder_at(self.last(), name)?;
             self.trail.push((name.to_vec(), folder));
         }
         Ok(self.last())
@@ -121,9 +123,12 @@ impl Root {
     /// Returns the names in a folder, each with whether it is a folder.
     pub(super) fn list(&mut self, path: &[u8]) -> Result<Vec<(Vec<u8>, bool)>> {
         let mut names = Vec::new();
-        for entry in if_there(self.open(path, OFlags::DIRECTORY).and_then(Dir::new))?
-            .into_iter()
-            .flatten()
+        for entry in if_there(
+            self.at(path, |folder, name| folder_at(folder, name))
+                .and_then(Dir::new),
+        )?
+        .into_iter()
+        .flatten()
         {
             let Some(entry) = if_there(entry)? else { break };
             let name = entry.file_name().to_bytes();
