@@ -273,11 +273,6 @@ impl Machine {
         let (status, kernel) = (self.status().await?, self.kernel.try_lock());
         match kernel {
             Ok(mut kernel) if status.processes.is_empty() => {
-                if !self.can_have(wanted.memory_kb) {
-                    // The next attempt of the run restores the session in a larger one.
-                    self.container.end.cancel();
-                    return Err(io::Error::other("the session needs a larger machine"));
-                }
                 if status.memory_bytes > wanted.memory_kb << 10
                     && let Some(kernel) = kernel.take()
                 {
@@ -309,6 +304,16 @@ impl Machine {
     /// the size with which it was made.
     fn can_have(&self, memory_kb: u64) -> bool {
         memory_kb <= self.container.first_memory_kb || !self.container.pool.backend().is_gvisor()
+    }
+
+    /// Returns whether a run with this much memory needs a new machine, and no program would be lost
+    /// with this one.
+    pub async fn is_outgrown(&self, memory_kb: u64) -> bool {
+        !self.can_have(memory_kb)
+            && self
+                .status()
+                .await
+                .is_ok_and(|status| status.processes.is_empty())
     }
 
     /// Has the warden enforce the limits of a machine in gVisor.

@@ -201,9 +201,6 @@ impl Run<'_> {
             .resize(MachineSize::of(&self.task.spec.limits))
             .await
         {
-            if machine.ended().is_cancelled() {
-                return Err(error);
-            }
             return Ok(self.refused(&error.to_string()));
         }
         let refused = machine.state().refused_connections;

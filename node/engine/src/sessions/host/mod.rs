@@ -330,8 +330,10 @@ impl Host {
                 .iter()
                 .any(|file| Some(&file.content) == exported.as_ref())
                 && hosted.started.elapsed() < CHAIN_REUSE;
+            let is_outgrown = session.active.len() <= 1
+                && hosted.machine.is_outgrown(task.spec.limits.memory_kb).await;
             match hosted.epoch.cmp(&session.epoch) {
-                std::cmp::Ordering::Equal if hosted.epoch > 0 || continues => {
+                std::cmp::Ordering::Equal if (hosted.epoch > 0 || continues) && !is_outgrown => {
                     return Ok(InUse::new(hosted));
                 }
                 std::cmp::Ordering::Greater => {
