@@ -232,12 +232,32 @@ async fn requirement_of_token_holds_for_all_its_programs() {
     assert_eq!(free.run(&job(&[])).await["node"], 1);
 
     let problem = json!({ "tests": [{ "expected": "done" }] });
-    bound
-        .send(bound.request(Method::PUT, "/v1/problems/p").json(&problem))
-        .await
-        .expect(201);
+    let store = async |client: &Client| {
+        client
+            .send(client.request(Method::PUT, "/v1/problems/p").json(&problem))
+            .await
+    };
     let mut submission = job(&[]);
     submission["problem"] = json!("p");
+    store(&free).await.expect(201);
+    let earlier = free.run(&submission).await;
+    store(&bound).await.expect(200);
+    let rejudging = bound
+        .post_json("/v1/rejudgings", &json!({ "jobs": [earlier["id"]] }))
+        .await;
+    assert!(rejudging.status.is_success(), "{}", rejudging.text());
+    let again = eventually("the job of the rejudging waits", async || {
+        let list = free.get("/v1/jobs?state=queued").await.expect(200);
+        let mut ids = list["jobs"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter_map(|job| job["id"].as_str());
+        ids.find(|id| *id != own)
+            .map(str::to_owned)
+            .ok_or_else(|| list.to_string())
+    })
+    .await;
     let judged = waits(&free, &submission, unmet).await;
 
     let path =
@@ -260,7 +280,7 @@ async fn requirement_of_token_holds_for_all_its_programs() {
     settings.args.push("--label=walled".to_owned());
     settings.env.push(("QUORUN_JOIN_TOKEN".to_owned(), admin));
     assert_eq!(cluster.start_joining(settings).await, 2);
-    for id in [own, judged] {
+    for id in [own, judged, again] {
         assert_eq!(ran_on(&free, &id).await, 2);
     }
     // The session is parked after each run, and would go to the nodes in turn.

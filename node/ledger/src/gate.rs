@@ -86,7 +86,6 @@ unchanged_since! { ALWAYS:
 
 unchanged_since! { RULES_FILES:
     Commands { compile, run }
-    NewJob { id, of, manifest, limits }
     Selection { owner, jobs, problems, languages, labels, verdicts, from_ms, until_ms }
     TestGroup { name, points, aggregation, require_pass, stop_on_failure, checker_args }
     Words { tolerance, ignore_case, same_space }
@@ -384,6 +383,19 @@ impl Gated for InSession {
             machine,
         } = self;
         newest([recorded.rules(), machine.rules(), RULES_FILES])
+    }
+}
+
+impl Gated for NewJob {
+    fn rules(&self) -> u32 {
+        let Self {
+            id: _,
+            of: _,
+            manifest: _,
+            limits: _,
+            requires,
+        } = self;
+        if_used(!requires.is_empty(), RULES_KEEPING).max(RULES_FILES)
     }
 }
 

@@ -88,6 +88,22 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    /// Returns its requirements on nodes. A job that takes only its tests has them if programs of the
+    /// problem judge it.
+    #[must_use]
+    pub fn requires(&self, tests_only: bool) -> &[String] {
+        let JobSpec {
+            checker,
+            grader,
+            requires,
+            ..
+        } = &self.judging;
+        if tests_only && checker.program().is_none() && grader.is_none() {
+            return &[];
+        }
+        requires
+    }
+
     /// Returns the stored files that the manifest refers to. The same file may occur several times.
     pub fn stored_files(&self) -> impl Iterator<Item = &StoredContent> {
         let included = self.included.values().flatten();

@@ -161,4 +161,7 @@ pub struct NewJob {
     /// Limits, if they follow from that version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
+    /// Requirements of that version, which the job gets in addition to its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requires: Vec<String>,
 }

@@ -307,6 +307,9 @@ impl Rejudgings {
             return Ok(None);
         };
         *open = counted;
+        let rules = ledger::read_few(&self.consensus, quorun_ledger::View::counters)
+            .await?
+            .rules;
         let mut jobs = Vec::with_capacity(found.len());
         for (job, spec, problem) in found {
             let mut new = NewJob {
@@ -314,12 +317,16 @@ impl Rejudgings {
                 of: job.id,
                 manifest: None,
                 limits: None,
+                requires: Vec::new(),
             };
             if let (Some(problem), Some(own)) = (problem, &spec.problem) {
                 let stored = problem.content.manifest;
                 new.manifest = Some(stored);
+                let manifest = self.problems.manifest(stored).await?;
+                if rules >= quorun_ledger::RULES_KEEPING {
+                    new.requires = manifest.requires(own.tests_only).to_vec();
+                }
                 if !own.tests_only && !own.own_limits {
-                    let manifest = self.problems.manifest(stored).await?;
                     let limits = submissions
                         .rules()
                         .limits_by_problem(&spec.language, &manifest);

@@ -214,6 +214,9 @@ impl Rules<'_> {
                 "files: a submission to a shared problem cannot have stored files, and so must fit --max-source-kb",
             ));
         }
+        draft
+            .requires
+            .extend_from_slice(manifest.requires(field == "test_set"));
         if field == "problem" {
             self.apply(draft, manifest)?;
         }
@@ -273,8 +276,6 @@ impl Rules<'_> {
             );
             return Err(Invalid::new("language", detail).with_value(language.as_str()));
         }
-        let requires = manifest.judging.requires.iter().cloned();
-        draft.requires.extend(requires);
         let own = &manifest.limits;
         self.add_limits(&mut draft.limits, own, language);
         if let Some(source_kb) = own.source_kb {

@@ -66,6 +66,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             jobs: vec![NewJob {
                 id: id(3),
                 of: id(2),
+                requires: Vec::new(),
                 manifest: Some(StoredContent {
                     hash: file(7),
                     size: 300,

@@ -79,6 +79,7 @@ fn new_job(of: u8) -> NewJob {
         of: id(of),
         manifest: Some(manifest(2)),
         limits: None,
+        requires: Vec::new(),
     }
 }
 
