@@ -41,6 +41,8 @@ pub async fn check(judge: &Judge<'_>, validator: &PackageProgram) -> anyhow::Res
     let mut contents = Contents::new(package);
     let mut request = validators::program(validator, &mut contents)?;
     request["limits"] = LimitOptions::default().of_validator(package)?;
+    // Some print a line for each item that they check.
+    request["limits"]["output_kb"] = 4096.into();
     let success = if package.files.layout == Layout::Polygon {
         0
     } else {

@@ -31,7 +31,7 @@ pub fn line(test: &TestEvent) -> String {
     let mut line = format!("{title}: {}", test.verdict);
     if let Some(message) = &test.message {
         line += ": ";
-        line += &printable::line(message);
+        line += &printable::line(&message.trim_end().replace('\n', " "));
     }
     line
 }
