@@ -268,6 +268,7 @@ run_tests() {
         skipped "deployment"
         skipped "console"
         skipped "package, chart, monitoring and proxies"
+        skipped "installed program"
     fi
     beside "tests and lints are built" build_tests
     finish "scripts and links"
@@ -277,6 +278,7 @@ run_tests() {
         ((! STEP_OK)) || TEST_PROJECT=
         # after the console, because both use apt
         step "package, chart, monitoring and proxies" deploy/check.sh "$(cat "$WORK/program")"
+        step "installed program" tests/scripts/installed.sh "$(cat "$WORK/program")"
     fi
     if ((program)); then
         step "clients" clients/test.sh "$(cat "$WORK/program")"

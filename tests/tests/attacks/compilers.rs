@@ -279,7 +279,7 @@ fn a_compile_step_that_leaves_something_else_to_run() {
             "rm run.sh; mkfifo run.sh; chmod 0 run.sh",
             "rm -rf /box/* /box/.*",
         ] {
-            let result = sandbox.attack(After::Kept, &Job::scripts(build, "echo ran"));
+            let result = sandbox.attack(After::Kept, &Job::scripts(build.to_owned(), "echo ran"));
             assert_verdict(&result, Verdict::RuntimeError);
             assert_eq!(text(&result), "", "{build}");
         }
