@@ -243,7 +243,7 @@ async fn requirement_of_token_holds_for_all_its_programs() {
     let earlier = free.run(&submission).await;
     store(&bound).await.expect(200);
     let rejudging = bound
-        .post_json("/v1/rejudgings", &json!({ "jobs": [earlier["id"]] }))
+        .post_json("/v1/rejudgings", &json!({ "ids": [earlier["id"]] }))
         .await;
     assert!(rejudging.status.is_success(), "{}", rejudging.text());
     let again = eventually("the job of the rejudging waits", async || {
@@ -278,7 +278,7 @@ async fn requirement_of_token_holds_for_all_its_programs() {
 
     let mut settings = cluster.joining();
     settings.args.push("--label=walled".to_owned());
-    settings.env.push(("QUORUN_JOIN_TOKEN".to_owned(), admin));
+    settings.env.push(("QUORUN_TOKEN".to_owned(), admin));
     assert_eq!(cluster.start_joining(settings).await, 2);
     for id in [own, judged, again] {
         assert_eq!(ran_on(&free, &id).await, 2);

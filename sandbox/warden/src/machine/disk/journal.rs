@@ -236,7 +236,11 @@ impl Journal {
         Ok(Some(Inode {
             mode: found.st_mode,
             owner: (found.st_uid, found.st_gid),
-            modified: (found.st_mtime, found.st_mtime_nsec as u32),
+            modified: match found.st_mtime_nsec as i32 {
+                // gVisor counts backwards before 1970.
+                before @ ..0 => (found.st_mtime - 1, (before + 1_000_000_000).cast_unsigned()),
+                after => (found.st_mtime, after.cast_unsigned()),
+            },
             ..inode
         }))
     }
