@@ -293,6 +293,6 @@ async fn requirement_of_token_holds_for_all_its_programs() {
             .post_json(&path(copy.clone(), "runs"), &command)
             .await
             .expect(200);
-        assert_eq!(client.job(run["job"].as_str().unwrap()).await["node"], 2);
+        assert_eq!(run["node"], 2, "{run}");
     }
 }

@@ -270,6 +270,7 @@ impl Tracker {
         let mut buffer = [MaybeUninit::uninit(); 16 << 10];
         let mut events = inotify::Reader::new(instance, &mut buffer);
         let (mut created, mut replaced) = (BTreeSet::new(), BTreeSet::new());
+        let mut linked = BTreeSet::new();
         // Programs may cause events as fast as they are read. The queue holds fewer than this.
         for _ in 0..100_000 {
             let Ok(event) = events.next() else { break };
@@ -294,7 +295,22 @@ impl Tracker {
             {
                 replaced.insert(path.clone());
             }
+            // In gVisor, a write through a mapping leaves all times of the file as they are.
+            if kind.contains(ReadFlags::CLOSE_WRITE)
+                && crate::gvisor::is_kernel()
+                && let Some(Seen::Present(stamp)) = self.seen.get_mut(&path)
+            {
+                stamp.is_fresh = true;
+                linked.extend(stamp.has_other_names.then_some(stamp.inode));
+            }
             self.suspects.insert(path);
+        }
+        if !linked.is_empty() {
+            for seen in self.seen.values_mut() {
+                if let Seen::Present(stamp) = seen {
+                    stamp.is_fresh |= linked.contains(&stamp.inode);
+                }
+            }
         }
         replaced
             .iter()
