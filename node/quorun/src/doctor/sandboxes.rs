@@ -34,7 +34,7 @@ pub(super) async fn engine(report: &mut Report) -> bool {
     report.ok("engine", &engine.title);
     match &engine.support {
         Ok(warnings) if warnings.is_empty() => {
-            report.ok("limits", "memory, swap, processes and processors")
+            report.ok("limits", "memory, swap, processes and processors");
         }
         Ok(warnings) => {
             for warning in warnings {

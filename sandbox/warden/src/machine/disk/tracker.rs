@@ -295,8 +295,8 @@ impl Tracker {
             {
                 replaced.insert(path.clone());
             }
-            // In gVisor, a write through a mapping leaves all times of the file as they are.
-            if kind.contains(ReadFlags::CLOSE_WRITE)
+            // In gVisor, mappings and extended attributes change a file without changing its times.
+            if kind.intersects(ReadFlags::CLOSE_WRITE | ReadFlags::ATTRIB)
                 && crate::gvisor::is_kernel()
                 && let Some(Seen::Present(stamp)) = self.seen.get_mut(&path)
             {
