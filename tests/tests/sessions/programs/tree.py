@@ -18,7 +18,7 @@ def walk(top: bytes) -> list[bytes]:
     return sorted(os.path.join(folder, name) for folder, folders, files in os.walk(top) for name in folders + files)
 
 
-def describe(path: bytes, first_names: dict[int, bytes]) -> object:
+def describe(path: bytes, first_names: dict[tuple[int, int], bytes]) -> object:
     found = os.lstat(path)
     about: list[object] = [path, oct(found.st_mode), found.st_uid, found.st_gid, found.st_mtime_ns]
     if stat.S_ISLNK(found.st_mode):
@@ -26,7 +26,8 @@ def describe(path: bytes, first_names: dict[int, bytes]) -> object:
     elif stat.S_ISREG(found.st_mode):
         with open(path, "rb") as file:
             about += [hashlib.file_digest(file, "md5").hexdigest(), found.st_size - found.st_blocks * 512 > 1 << 20]
-        about += [first_names.setdefault(found.st_ino, path), [(name, os.getxattr(path, name)) for name in os.listxattr(path)]]
+        first_name = first_names.setdefault((found.st_dev, found.st_ino), path)
+        about += [first_name, [(name, os.getxattr(path, name)) for name in os.listxattr(path)]]
     return about
 
 
@@ -86,5 +87,5 @@ if len(sys.argv) > 1:
     for _ in range(random.choice([1, 1, 3, 30])):
         change()
 else:
-    names: dict[int, bytes] = {}
+    names: dict[tuple[int, int], bytes] = {}
     print(*(describe(path, names) for top in TOPS for path in walk(top)), sep="\n")
