@@ -66,7 +66,7 @@ pub(crate) struct Docker {
     labels: Labels,
     cpus: f64,
     runtime: Option<String>,
-    /// That runtime, or else the default one of the engine, is gVisor.
+    /// True if the configured runtime, or else the default one of the engine, is gVisor.
     gvisor: AtomicBool,
     /// The connected engine has been found suitable for sandboxes.
     is_suitable: AtomicBool,

@@ -8,7 +8,7 @@ mod podman;
 
 use bollard::models::{ContainerCreateBody, SystemInfo, SystemVersion};
 
-/// What sandboxes have to do differently on an engine.
+/// Properties of an engine to which sandboxes must adapt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Host {
     /// The engine rejects containers with a processor limit, so the limit must be omitted.
