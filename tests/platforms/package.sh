@@ -54,8 +54,7 @@ installation() {
     ok "the installation starts and enables the unit"
     quorun images
     ready
-    # the node looks for a missing image every 5 s
-    eventually submit true
+    eventually api "/readyz?image=true"
     first_job
     ok "first job"
     as_node 'quorun doctor'

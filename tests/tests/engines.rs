@@ -158,6 +158,7 @@ impl Engine {
             "/info" => (200, lock(&self.info).clone()),
             "/images/create" => refused(404, &format!("pull access denied for {query}")),
             "/containers/json" => (200, json!([])),
+            "/containers/create" if lock(&self.images).is_empty() => refused(404, "No such image"),
             // The container that copies the warden into its volume is not a sandbox.
             "/containers/create" if query.contains("helper") => {
                 (201, json!({ "Id": "helper", "Warnings": [] }))
@@ -255,6 +256,66 @@ async fn have(client: &Client, contents: [char; 3]) {
         }
     })
     .await;
+}
+
+async fn has_image(client: &Client) {
+    eventually("the node notices its image", async || {
+        match client.get("/readyz?image=true").await.status.as_u16() {
+            200 => Ok(()),
+            status => Err(status),
+        }
+    })
+    .await;
+}
+
+#[test]
+async fn readiness_can_include_the_image() {
+    let mut all = Engines::start().await;
+    lock(&all.engines[1].images).clear();
+    all.cluster.node(2).stop().await;
+    all.cluster.node(2).restart().await;
+    all.cluster.ready().await;
+    let client = all.cluster.client(2);
+    let answer = client.get("/readyz?image=true").await.expect(503);
+    assert_eq!(
+        answer["reasons"],
+        json!(["this node lacks the standard sandbox image"])
+    );
+
+    all.engines[1].build(STANDARD, '0');
+    has_image(client).await;
+    all.cluster.stop().await;
+}
+
+#[test]
+async fn jobs_leave_a_node_that_has_lost_its_image() {
+    let (folder, mut tasks) = (tempfile::tempdir().expect("a folder"), JoinSet::new());
+    let engine = Engine::new(&Registry::default());
+    let url = engine.listen(&folder.path().join("engine.sock"), &mut tasks);
+    // The other nodes have the real engine.
+    let mut cluster = Cluster::start(Plan::new(Executor::Docker).slots(1)).await;
+    cluster
+        .node(2)
+        .settings()
+        .env
+        .push(("DOCKER_HOST".to_owned(), url));
+    cluster.node(2).stop().await;
+    cluster.node(2).restart().await;
+    cluster.ready().await;
+    has_image(cluster.client(2)).await;
+
+    lock(&engine.images).clear();
+    // Each node gets one.
+    let job = json!({ "language": "bash", "source": "echo 1" });
+    let jobs = futures::future::join_all([1, 2, 3].map(|_| cluster.client(1).run(&job))).await;
+    assert!(jobs.iter().all(|job| job["stdout"] == "1\n"), "{jobs:?}");
+    assert!(jobs.iter().any(|job| job["attempts"] == 2), "{jobs:?}");
+    cluster
+        .client(2)
+        .get("/readyz?image=true")
+        .await
+        .expect(503);
+    cluster.stop().await;
 }
 
 #[test]

@@ -140,7 +140,7 @@ def deleted_voter(client: Client) -> None:
         wait("the voter applies new entries", lambda: (client.nodes()[pod].get("applied_index") or 0) > index)
         node = client.nodes()[pod]
         assert (node["id"], node["role"]) == (leader, "voter"), node
-        assert not containers(pod)["sandbox-image"]["ready"]
+        assert not containers(pod)["node"]["ready"]
         on_machine("systemctl start test-docker-registry")
         wait_until_ready(pod)
 

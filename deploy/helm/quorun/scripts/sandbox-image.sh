@@ -9,9 +9,6 @@ trap 'exit 0' TERM
         docker pull -q "$RELEASED"
         docker tag "$RELEASED" "$LOCAL"
     do sleep 15; done
-    # A node takes up to this long to notice a new image, and its /readyz does not show it.
-    sleep 35
-    touch /dev/shm/pulled
     exec sleep 2147483647
 } &
 wait

@@ -116,7 +116,8 @@ containers:
       timeoutSeconds: {{ $probe }}
       failureThreshold: 6
     readinessProbe:
-      httpGet: { path: /readyz, port: http }
+      # Without the image in it, an update would go on until no node has one.
+      httpGet: { path: "/readyz?image=true", port: http }
       periodSeconds: 2
       timeoutSeconds: {{ $probe }}
     securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
@@ -129,8 +130,7 @@ containers:
       # for the sockets between the node and its sandboxes
       - { name: engine-data, mountPath: /var/lib/docker/volumes, subPath: volumes }
       {{- end }}
-  # It runs beside the node, so that a voter votes without the registry. The pod is not ready
-  # without the image, or an update would go on until no node has it.
+  # It runs beside the node, so that a voter votes without the registry.
   - name: sandbox-image
     image: {{ $engine.image }}
     command: [sh, -c, {{ .Files.Get "scripts/sandbox-image.sh" | toJson }}]
@@ -139,13 +139,6 @@ containers:
       - { name: LOCAL, value: "quorun/sandbox:{{ $tag }}" }
       - { name: DOCKER_HOST, value: {{ quote $socket }} }
       - { name: DOCKER_CONFIG, value: /etc/registry }
-    startupProbe:
-      exec:
-        command: [test, -e, /dev/shm/pulled]
-      initialDelaySeconds: 35
-      periodSeconds: 15
-      timeoutSeconds: {{ $probe }}
-      failureThreshold: 5760
     securityContext: {{- include "quorun.securityContext" . | nindent 6 }}
     resources: {{ toJson $engine.pullResources }}
     volumeMounts:

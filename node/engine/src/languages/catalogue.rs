@@ -163,6 +163,21 @@ pub(super) fn find<'a>(
 }
 
 impl Catalogue {
+    /// Returns whether this node has the image of the first language of its file, and the cluster knows it.
+    #[must_use]
+    pub fn has_standard_image(&self) -> bool {
+        let Parts {
+            node,
+            registry,
+            images,
+            ..
+        } = &*self.parts;
+        let now = registry.current();
+        registry.file().first().is_none_or(|language| {
+            images.has(&language.name) && now.runners(&language.name).any(|runner| runner == *node)
+        })
+    }
+
     /// Creates the service.
     #[must_use]
     pub fn new(parts: Parts) -> Self {

@@ -151,6 +151,15 @@ impl Inner {
         let (input, interaction) = (is_interactive || spec.session.is_some())
             .then(|| self.inputs.open((job, attempt), spec.terminal))
             .unzip();
+        let version = spec
+            .definition
+            .as_ref()
+            .map(|definition| definition.version);
+        // The ledger moves a session whose machine does not start.
+        let needs = spec
+            .session
+            .is_none()
+            .then(|| needed(&spec.language, version).into_owned());
         let task = Task {
             job,
             attempt,
@@ -187,6 +196,12 @@ impl Inner {
             never = self.vacate_at_prompt((job, attempt), &printed, memory_kb), if is_interactive => match never {},
         };
         drop(input);
+        if let (Ok(result), Some(needs)) = (&result, needs)
+            && result.outcome.verdict == Verdict::InternalError
+            && let Some(reason) = self.images.leave_to_others(&needs).await
+        {
+            return Report::Release(format!("it cannot run {needs}: {reason}"));
+        }
         match result {
             Ok(result) => Report::Result(Box::new(result)),
             Err(not_run) => not_run.into(),

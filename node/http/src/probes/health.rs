@@ -7,11 +7,13 @@ use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
 use quorun_engine::cluster::Cluster;
 use quorun_engine::cluster::membership::Membership;
+use quorun_engine::languages::Catalogue;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::Json;
+use crate::request::query::{Parameters, RawQuery};
 
 /// Readiness of a node.
 #[derive(Debug, Serialize, ToSchema)]
@@ -42,6 +44,7 @@ pub async fn healthz() -> &'static str {
 #[utoipa::path(
     get, path = "/readyz", operation_id = "get_readiness", tag = "cluster",
     description = "Whether this node has a leader, has caught up, and executes jobs; and if not, why.",
+    params(("image" = Option<bool>, Query, description = "With `true`, the node must also have the standard sandbox image.")),
     responses(
         (status = 200, description = "It can", body = Readiness,
             example = json!({ "ready": true, "reasons": [], "node": 1, "leader": 2, "applied_index": 117 })),
@@ -50,9 +53,18 @@ pub async fn healthz() -> &'static str {
         })),
     ),
 )]
-pub async fn readyz(State(cluster): State<Cluster>) -> (StatusCode, Json<Readiness>) {
+pub async fn readyz(
+    State(cluster): State<Cluster>,
+    State(catalogue): State<Catalogue>,
+    query: RawQuery,
+) -> (StatusCode, Json<Readiness>) {
     let readiness = cluster.readiness().await;
-    let reasons = readiness.reasons;
+    let mut reasons = readiness.reasons;
+    // Probes add parameters of their own, so no query is an error.
+    let needs_image = Parameters::new(query).and_then(|query| query.flag("image"));
+    if matches!(needs_image, Ok(Some(true))) && !catalogue.has_standard_image() {
+        reasons.push("this node lacks the standard sandbox image".to_owned());
+    }
     let code = if reasons.is_empty() {
         StatusCode::OK
     } else {

@@ -33,10 +33,12 @@ use crate::ledger;
 
 /// Interval between two checks, unless something changes.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// Time for which the result of an image check is reused. It is shorter for an image referenced by
-/// digest, which may disappear at any time because its name can be given to another image.
+/// Time for which the result of an image check is reused. It is shorter for a missing image that the
+/// node needs, and for one referenced by digest, which disappears when another one gets its name.
 const CHECK_VALID_FOR: Duration = Duration::from_secs(30);
-const DIGEST_CHECK_VALID_FOR: Duration = Duration::from_secs(4);
+const BRIEF_CHECK_VALID_FOR: Duration = Duration::from_secs(4);
+/// Maximum time for the ledger to learn that this node has lost an image.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent pulls.
 const MAX_PULLS: usize = 2;
 /// Maximum number of combinations of image and memory limit for which a sandbox is kept warm. Other
@@ -261,6 +263,32 @@ impl ImageManager {
         })
     }
 
+    /// Checks a language again after its job has failed. If its image is missing and another node has
+    /// it, waits until this node gets no more such jobs, and returns the reason.
+    pub fn leave_to_others<'a>(&'a self, needs: &'a str) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move {
+            let inner = &self.inner;
+            let now = inner.registry.current();
+            now.runners(needs).find(|node| *node != inner.node)?;
+            let target = inner
+                .targets(&now)
+                .into_iter()
+                .find(|target| target.needs == needs)?;
+            let reason = self.is_missing(&target.language).await?;
+            inner
+                .states()
+                .entry(inner.key(&target))
+                .or_default()
+                .checked = None;
+            inner.wake.notify_one();
+            let mut registry = inner.registry.subscribe();
+            let withdrawn =
+                registry.wait_for(|now| now.runners(needs).all(|node| node != inner.node));
+            let _ = tokio::time::timeout(WITHDRAW_TIMEOUT, withdrawn).await;
+            Some(reason)
+        })
+    }
+
     /// Reports the state of every language on this node.
     #[must_use]
     pub fn report(&self) -> Vec<LanguageReport> {
@@ -351,9 +379,10 @@ impl Inner {
         let is_pulled_first = {
             let states = self.states();
             let state = states.get(&key);
-            let valid_for = match target.name {
-                Some(_) => DIGEST_CHECK_VALID_FOR,
-                None => CHECK_VALID_FOR,
+            let is_awaited = target.wanted && state.is_some_and(|state| state.missing.is_some());
+            let valid_for = match target.name.is_some() || is_awaited {
+                true => BRIEF_CHECK_VALID_FOR,
+                false => CHECK_VALID_FOR,
             };
             let lately = |at: Instant| at.elapsed() < valid_for;
             if state.is_some_and(|s| s.pulling.is_some() || s.checked.is_some_and(lately)) {
