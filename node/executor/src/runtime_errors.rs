@@ -123,7 +123,7 @@ struct Interpreter {
     messages: &'static [&'static str],
     /// Arguments before the name of the source.
     check: &'static [&'static str],
-    /// The interpreter can check several files at once, including the program's other files.
+    /// The interpreter can check several files at once. Others check the one that the error names.
     checks_all: bool,
 }
 
@@ -167,6 +167,13 @@ const INTERPRETERS: &[Interpreter] = &[
         check: &["-l"],
         checks_all: false,
     },
+    Interpreter {
+        name: "lua",
+        messages: &[" near "],
+        // Before 5.3, `arg` is not set this early.
+        check: &["-e", "os.exit((not arg or loadfile(arg[0])) and 0 or 1)"],
+        checks_all: false,
+    },
 ];
 
 /// Returns a command that determines whether a program that ended like this has a syntax error, or
@@ -196,22 +203,27 @@ pub(crate) fn syntax_check(
     (runs_source && failed && (reports_error(stderr) || reports_error(stdout))).then(|| {
         let entrypoint = &task.spec.entrypoint;
         let extension = |name: &str| name.rsplit_once('.').map(|(_, end)| end.to_owned());
-        let others = task
-            .spec
-            .files
-            .iter()
-            .map(|file| &file.name)
-            .filter(|name| {
-                interpreter.checks_all
-                    && *name != entrypoint
-                    && extension(name) == extension(entrypoint)
-            });
+        let names = task.spec.files.iter().map(|file| &file.name);
+        let others =
+            names.filter(|name| *name != entrypoint && extension(name) == extension(entrypoint));
         let mut command = vec![program.clone()];
         command.extend(interpreter.check.iter().map(|word| (*word).to_owned()));
-        command.push(entrypoint.clone());
-        command.extend(others.cloned());
+        if interpreter.checks_all {
+            command.push(entrypoint.clone());
+            command.extend(others.cloned());
+        } else {
+            let message = end(stderr) + end(stdout);
+            let named = others.filter_map(|name| Some((place_of_error(&message, name)?, name)));
+            command.push(named.min().map_or(entrypoint, |(_, name)| name).clone());
+        }
         command
     })
+}
+
+/// Returns where a message first names a line of a file.
+fn place_of_error(message: &str, file: &str) -> Option<usize> {
+    let places = [":", " line ", " on line "].map(|next| message.find(&format!("/{file}{next}")));
+    places.into_iter().flatten().min()
 }
 
 #[cfg(test)]
@@ -318,5 +330,12 @@ mod tests {
         assert_eq!(command[3..], ["main.py", "other.py"]);
         assert_eq!(check(&task, 0, error), None);
         assert_eq!(check(&task, 1, b"ValueError: x"), None);
+
+        task.language.run[0] = "node".into();
+        for name in ["main.py", "other.py"] {
+            let error = format!("file:///box/{name}:4\nimport './other.py' x\nSyntaxError: x");
+            let command = check(&task, 1, error.as_bytes()).unwrap();
+            assert_eq!(command, ["node", "--check", name]);
+        }
     }
 }

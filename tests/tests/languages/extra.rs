@@ -44,7 +44,7 @@ async fn check(client: &Client, language: &toml::Value) -> Vec<String> {
         (text(programs.get("sum")), "accepted", Some("7\n")),
         (text(programs.get("crash")), "runtime_error", None),
     ];
-    if language.get("compile").is_some() {
+    if language.get("compile").is_some() || programs.contains_key("mistake") {
         runs.push((text(programs.get("mistake")), "compile_error", None));
     }
     // A test framework reports on stderr.
