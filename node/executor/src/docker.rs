@@ -256,6 +256,7 @@ impl Docker {
             machine::configure(&mut body, size, self.is_gvisor());
             None
         } else if self.is_gvisor() {
+            gvisor::reveal_cpus(&mut body);
             // Descriptors cannot be passed into it.
             None
         } else {

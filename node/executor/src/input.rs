@@ -55,6 +55,8 @@ pub(crate) struct Input {
     pub(crate) busy: Option<mpsc::Sender<u64>>,
     /// Times that do not count against the program's wall-clock limit, in microseconds.
     pub(crate) excused: Option<mpsc::Receiver<u64>>,
+    /// Cancelled when the program closes its stdout.
+    pub(crate) stdout_closed: Option<tokio_util::sync::CancellationToken>,
 }
 
 impl Input {

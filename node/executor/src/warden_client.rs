@@ -225,6 +225,9 @@ impl Link {
         if input.busy.is_some() {
             protocol::encode(&Request::ReportBusy, &mut waiting)?;
         }
+        if input.stdout_closed.is_some() {
+            protocol::encode(&Request::ReportStdoutClosed, &mut waiting)?;
+        }
         let mut written = 0;
         let interactive = input.is_open();
         let mut network = self.network.clone().map(Connections::new);
@@ -273,6 +276,10 @@ impl Link {
                     match event? {
                         Event::Fed { bytes } => input.fed(bytes),
                         Event::Busy { us } => input.was_busy(us),
+                        Event::StdoutClosed => {
+                            output.finish();
+                            input.stdout_closed.iter().for_each(CancellationToken::cancel);
+                        }
                         event @ Event::Network(_) => match (event, &mut network) {
                             (Event::Network(traffic), Some(network)) => network.receive(traffic)?,
                             (event, _) => return Err(unexpected(&event)),
@@ -406,6 +413,7 @@ fn unexpected(event: &Event) -> SandboxError {
         Event::Clean { .. } => "Clean",
         Event::Network(_) => "Network",
         Event::Busy { .. } => "Busy",
+        Event::StdoutClosed => "StdoutClosed",
     };
     SandboxError::Unexpected(format!("{kind} at the wrong time"))
 }

@@ -2,7 +2,7 @@
 
 use std::os::unix::ffi::OsStringExt;
 
-use quorun_warden::protocol::SOCKET_VARIABLE;
+use quorun_warden::protocol::{CPUS_VARIABLE, SOCKET_VARIABLE};
 
 /// Name and value of a variable.
 pub(crate) type Variable = (String, Vec<u8>);
@@ -10,13 +10,14 @@ pub(crate) type Variable = (String, Vec<u8>);
 /// Variables that are not taken from the image, because they describe a folder or a user that jobs
 /// do not have. The warden sets them for each program as needed. The engine adds `HOSTNAME` by
 /// itself.
-const JOB_SPECIFIC: [&str; 7] = [
+const JOB_SPECIFIC: [&str; 8] = [
     "HOME",
     "HOSTNAME",
     "LOGNAME",
     "PATH",
     "TMPDIR",
     "USER",
+    CPUS_VARIABLE,
     SOCKET_VARIABLE,
 ];
 

@@ -172,6 +172,9 @@ impl Filter {
             })
             .collect::<Result<_, _>>()?;
         forbidden.insert(libc::SYS_clone, namespaces);
+        if crate::gvisor::is_kernel() {
+            forbidden.extend(unchecked_by_gvisor()?);
+        }
 
         let other_family = argument(0, SeccompCmpOp::Ne, libc::AF_UNIX.cast_unsigned().into())?;
         // It would load further protocols into the kernel, such as TLS.
@@ -276,6 +279,32 @@ fn other_sockets(
         )?);
     }
     Ok(rules)
+}
+
+/// Returns rules that match calls for which Linux asks for rights, and gVisor does not. Later programs
+/// would inherit the priority and the processors of the warden.
+fn unchecked_by_gvisor() -> Result<Rules, seccompiler::Error> {
+    const SIGN: u64 = 1 << 31;
+    let masked =
+        |index, mask, value| rule(vec![argument(index, SeccompCmpOp::MaskedEq(mask), value)?]);
+    let of_warden = |index| rule(vec![argument(index, SeccompCmpOp::Eq, 1)?]);
+    let devices = |index| {
+        let kinds = [libc::S_IFCHR, libc::S_IFBLK].into_iter();
+        kinds
+            .map(|kind| masked(index, libc::S_IFMT.into(), kind.into()))
+            .collect::<Result<_, _>>()
+    };
+    Ok(BTreeMap::from([
+        #[cfg(target_arch = "x86_64")]
+        (libc::SYS_mknod, devices(1)?),
+        (libc::SYS_mknodat, devices(2)?),
+        (
+            libc::SYS_setpriority,
+            vec![of_warden(1)?, masked(2, SIGN, SIGN)?],
+        ),
+        (libc::SYS_sched_setaffinity, vec![of_warden(0)?]),
+        (libc::SYS_sched_setscheduler, vec![of_warden(0)?]),
+    ]))
 }
 
 /// Returns rules that match requests for larger buffers of a socket than the container's settings give.

@@ -5,11 +5,14 @@
 //! figures. gVisor's own control groups count CPU time and processes, but do not limit memory.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
-use crate::processes::read_kernel_file;
+use quorun_warden::protocol::CPUS_VARIABLE;
 
-/// Size of gVisor's heap from which a sandbox serves no further job, in KiB.
-const WORN_HEAP_KB: u64 = 96 << 10;
+use crate::processes::{processors, read_kernel_file};
+
+/// Size of gVisor's heap that no job is charged for, in KiB. Beyond it, a sandbox serves no further job.
+const OWN_HEAP_KB: u64 = 64 << 10;
 
 /// Returns whether gVisor is the kernel. All its versions claim the same time of their build.
 pub(crate) fn is_kernel() -> bool {
@@ -22,6 +25,30 @@ pub(crate) fn is_kernel() -> bool {
 /// Returns the memory of all processes and of the files in memory, in KiB. Returns `None` in Linux.
 pub(crate) fn memory_kb() -> Option<u64> {
     is_kernel().then(|| figure(&read_kernel_file("/proc/meminfo"), "AnonPages:", 0))?
+}
+
+/// Returns the part of gVisor's heap that a job has caused, in KiB. Pipes, sockets and inodes are there.
+pub(crate) fn excess_heap_kb() -> u64 {
+    let heap_kb = figure(&read_kernel_file("/proc/sentry-meminfo"), "Alloc:", 0);
+    heap_kb.unwrap_or(0).saturating_sub(OWN_HEAP_KB)
+}
+
+/// Lowers a CPU time to what the container can have got in the time that has passed. gVisor also
+/// counts the time for which threads wait for a processor.
+pub(crate) fn possible_cpu_us(counted_us: u64, passed: Duration) -> u64 {
+    static CPUS: LazyLock<f64> = LazyLock::new(|| {
+        let quota = std::env::var(CPUS_VARIABLE)
+            .ok()
+            .and_then(|cpus| cpus.parse().ok());
+        quota
+            .filter(|cpus| *cpus > 0.0)
+            .unwrap_or(f64::MAX)
+            .min(processors().into())
+    });
+    match is_kernel() {
+        true => counted_us.min(passed.mul_f64(*CPUS).as_micros() as u64),
+        false => counted_us,
+    }
 }
 
 /// Returns the number of TCP and UDP sockets. Returns `None` in Linux, which has counters for them.
@@ -41,7 +68,7 @@ pub(crate) fn internet_sockets() -> Option<u64> {
 pub(crate) fn is_worn() -> bool {
     const PASSIVE_OPENS: usize = 5;
     is_kernel()
-        && (figure(&read_kernel_file("/proc/sentry-meminfo"), "Alloc:", 0) > Some(WORN_HEAP_KB)
+        && (excess_heap_kb() > 0
             || figure(&read_kernel_file("/proc/net/snmp"), "Tcp:", PASSIVE_OPENS) > Some(0))
 }
 

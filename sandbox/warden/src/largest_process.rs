@@ -31,6 +31,8 @@ pub(crate) struct LargestProcess {
     files_kb: Option<u64>,
     /// Memory of a gVisor sandbox before the step, in KiB.
     before_kb: Option<u64>,
+    /// Smallest excess of gVisor's heap in the samples, in KiB.
+    least_heap_kb: u64,
 }
 
 impl LargestProcess {
@@ -40,6 +42,7 @@ impl LargestProcess {
             own_kb: 0,
             files_kb: None,
             before_kb,
+            least_heap_kb: u64::MAX,
         }
     }
 
@@ -47,7 +50,10 @@ impl LargestProcess {
     /// limit.
     pub(crate) fn sample(&mut self, template: Option<Pid>) -> bool {
         if let Some((before_kb, now_kb)) = self.before_kb.zip(gvisor::memory_kb()) {
-            self.own_kb = now_kb.saturating_sub(before_kb);
+            // The compile step may have left garbage there.
+            let heap_kb = gvisor::excess_heap_kb();
+            self.least_heap_kb = self.least_heap_kb.min(heap_kb);
+            self.own_kb = now_kb.saturating_sub(before_kb) + heap_kb - self.least_heap_kb;
             return self.own_kb > self.limit_kb;
         }
         let pids = processes::others(template).unwrap_or_default().into_iter();
@@ -64,7 +70,9 @@ impl LargestProcess {
 
     /// Returns the time until the next sample.
     pub(crate) fn pause(&self) -> Duration {
-        Duration::from_micros(self.limit_kb.saturating_sub(self.own_kb) / GROWTH).max(SOONEST)
+        // A sample stops all of gVisor for a moment.
+        let soonest = self.before_kb.map_or(SOONEST, |_| 10 * SOONEST);
+        Duration::from_micros(self.limit_kb.saturating_sub(self.own_kb) / GROWTH).max(soonest)
     }
 
     /// Returns whether the kernel's record of the peak shows that the limit was exceeded.

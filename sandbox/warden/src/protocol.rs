@@ -54,12 +54,15 @@ pub use frame::{Decoder, FrameError, HEADER, MAX_FRAME, encode};
 use network::Traffic;
 
 /// Version of the protocol. It changes whenever one of its types changes.
-pub const VERSION: u32 = 14;
+pub const VERSION: u32 = 15;
 
 /// Environment variable with a token and the path of a socket, separated by a blank. The warden sends
 /// the token there, and receives a connection ([`handover`]) that it uses in place of its stdin and
 /// stdout. If this fails, it keeps using those.
 pub const SOCKET_VARIABLE: &str = "QUORUN_SOCKET";
+
+/// Environment variable with the container's share of processors, which gVisor does not reveal.
+pub const CPUS_VARIABLE: &str = "QUORUN_CPUS";
 
 /// Maximum length of the output in one [`Event::Output`], in bytes.
 pub const MAX_OUTPUT: usize = 64 << 10;
@@ -122,6 +125,8 @@ pub enum Request {
         /// The time, in microseconds.
         us: u64,
     },
+    /// Send [`Event::StdoutClosed`] during this run.
+    ReportStdoutClosed,
 }
 
 /// Initial content of the box.
@@ -408,6 +413,8 @@ pub enum Event {
         /// The time since the last such event that it has spent so, in microseconds.
         us: u64,
     },
+    /// The program has closed its stdout, and all of it has been sent.
+    StdoutClosed,
 }
 
 /// First message of the warden.

@@ -358,7 +358,8 @@ impl RunningStep {
     fn cgroup_cpu(&self, meters: &Meters) -> Option<u64> {
         let all = meters.cgroup.cpu_us()?.saturating_sub(self.cgroup_cpu_us?);
         let own = meters.own_cpu_us().saturating_sub(self.own_cpu_us);
-        Some(all.saturating_sub(own) + self.ahead_cpu_us)
+        let used = gvisor::possible_cpu_us(all.saturating_sub(own), self.started.elapsed());
+        Some(used + self.ahead_cpu_us)
     }
 
     /// Returns `true` if the kernel has killed a process of the cgroup for lack of memory since the

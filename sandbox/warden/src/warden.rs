@@ -114,6 +114,7 @@ struct Job {
     /// Stdin and stdout of the program until it has started, if the node has sent them.
     pipes: Option<[OwnedFd; 2]>,
     reports_busy: bool,
+    reports_stdout_closed: bool,
     /// Files that existed before the program started, except hidden ones. Patterns of [`Collect`]
     /// match them only if they have changed.
     before: pattern::Found,
@@ -257,6 +258,7 @@ impl Warden {
             }
             self.advance()?;
             self.report_busy()?;
+            self.report_stdout_closed()?;
             self.report_input_taken()?;
             self.send_archive()?;
             self.out.flush()?;
@@ -455,6 +457,10 @@ impl Warden {
                 job.reports_busy = true;
                 Ok(())
             }
+            (Request::ReportStdoutClosed, Some(job)) => {
+                job.reports_stdout_closed = true;
+                Ok(())
+            }
             (Request::Excuse { us }, Some(job)) => {
                 if let Some(active) = &mut job.active
                     && active.kind == StepKind::Run
@@ -487,6 +493,18 @@ impl Warden {
             0 => Ok(()),
             us => self.send(&Event::Busy { us }),
         }
+    }
+
+    fn report_stdout_closed(&mut self) -> io::Result<()> {
+        if let Some(job) = &mut self.job
+            && let Some(active) = &job.active
+            && active.kind == StepKind::Run
+            && active.stdout.fd().is_none()
+            && std::mem::take(&mut job.reports_stdout_closed)
+        {
+            self.send(&Event::StdoutClosed)?;
+        }
+        Ok(())
     }
 
     /// Reports to the node how much stdin the program has taken. The node limits the input in

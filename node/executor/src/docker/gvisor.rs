@@ -5,7 +5,8 @@
 
 use std::sync::atomic::Ordering;
 
-use bollard::models::HostConfig;
+use bollard::models::{ContainerCreateBody, HostConfig};
+use quorun_warden::protocol::CPUS_VARIABLE;
 
 use super::Docker;
 
@@ -27,6 +28,16 @@ pub(super) fn widen(host: &mut HostConfig) {
         .map(|bytes| bytes.saturating_add(bytes / 2 + KERNEL_BYTES));
     host.memory_swap = host.memory;
     host.pids_limit = host.pids_limit.map(|tasks| HOST_THREADS.max(3 * tasks));
+}
+
+/// Tells the warden how many processors its container may use.
+pub(super) fn reveal_cpus(container: &mut ContainerCreateBody) {
+    let nanos = container
+        .host_config
+        .as_ref()
+        .and_then(|host| host.nano_cpus);
+    let variable = nanos.map(|nanos| format!("{CPUS_VARIABLE}={nanos}e-9"));
+    container.env.get_or_insert_default().extend(variable);
 }
 
 /// Adds the remedy to an error of `runsc` that has one.

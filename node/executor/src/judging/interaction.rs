@@ -130,15 +130,31 @@ fn direct<'a>(
 fn relayed<'a>(ends: &'a Ends, output: &'a OutputLog, replies: &'a OutputLog) -> Connection<'a> {
     let (to_program, from_interactor) = mpsc::channel(CHUNKS);
     let (to_interactor, from_program) = mpsc::channel(CHUNKS);
+    let relay = move |own: &mut Input, log: &'a OutputLog, ended: &CancellationToken, from, to| {
+        let closed = own.stdout_closed.insert(ended.child_token()).clone();
+        async move {
+            let order = closed.cancelled().map(|()| ends.first.get_or_init(|| from));
+            tokio::join!(order, forward(log, &closed, to));
+        }
+    };
+    let (mut input, mut heard) = (Input::piped(from_interactor), Input::piped(from_program));
     let work = futures::future::join(
-        forward(output, &ends.program, to_interactor),
-        forward(replies, &ends.interactor, to_program),
+        relay(
+            &mut input,
+            output,
+            &ends.program,
+            Party::Program,
+            to_interactor,
+        ),
+        relay(
+            &mut heard,
+            replies,
+            &ends.interactor,
+            Party::Interactor,
+            to_program,
+        ),
     );
-    (
-        Input::piped(from_interactor),
-        Input::piped(from_program),
-        work.map(drop).boxed(),
-    )
+    (input, heard, work.map(drop).boxed())
 }
 
 /// Runs a program with the interactor of its job. Returns the program's input as well.

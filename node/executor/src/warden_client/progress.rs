@@ -109,6 +109,7 @@ impl RunProgress {
             | Event::Fed { .. }
             | Event::Wanted
             | Event::Busy { .. }
+            | Event::StdoutClosed
             | Event::Network(_)
             | Event::Archive { .. }) => return Err(unexpected(&event)),
         }

@@ -4,19 +4,20 @@ use std::io;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::state::Machine;
 use super::table;
 use crate::gvisor;
 
 /// Shortest and longest interval between two measurements, in microseconds.
-const MEASURE_EVERY: [u64; 2] = [20_000, 250_000];
+const MEASURE_EVERY: [u64; 2] = [20_000, 1_000_000];
 /// Time that a killed process gets to free its memory before another one is killed.
 const KILL_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) fn set(machine: &Machine, memory_kb: u64, tasks: u32) -> io::Result<()> {
     machine.memory_limit_kb.set(Some(memory_kb));
+    machine.resized.notify_one();
     std::fs::write("/sys/fs/cgroup/pids/pids.max", tasks.to_string())
 }
 
@@ -26,10 +27,8 @@ pub(super) async fn enforce(machine: &Machine) -> io::Result<()> {
         let limit_kb = machine.memory_limit_kb.get().unwrap_or(u64::MAX);
         if let Some(room_kb) = limit_kb.checked_sub(used_kb) {
             // A program fills about 1 KiB in a microsecond.
-            sleep(Duration::from_micros(
-                room_kb.clamp(MEASURE_EVERY[0], MEASURE_EVERY[1]),
-            ))
-            .await;
+            let pause = Duration::from_micros(room_kb.clamp(MEASURE_EVERY[0], MEASURE_EVERY[1]));
+            let _ = timeout(pause, machine.resized.notified()).await;
             continue;
         }
         if let Some((largest, _)) = table::all()

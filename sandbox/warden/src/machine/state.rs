@@ -27,6 +27,8 @@ pub(super) struct Machine {
     /// Limit that the warden enforces itself, and the number of processes that it has killed for it.
     pub(super) memory_limit_kb: Cell<Option<u64>>,
     pub(super) memory_kills: Cell<u64>,
+    /// Notified when that limit changes.
+    pub(super) resized: Notify,
     /// Notified when a process starts or gets work.
     pub(super) activity: Notify,
     /// Limit for which all processes were killed, until a client has learned of it.

@@ -88,6 +88,7 @@ impl Warden {
             input,
             pipes: std::mem::take(&mut self.pipes).try_into().ok(),
             reports_busy: false,
+            reports_stdout_closed: false,
             before: pattern::Found::new(),
             stdin: StdinBuffer::new(stdin, close_stdin, terminal.is_some()),
             active: None,
