@@ -98,6 +98,11 @@ impl SharedCluster {
         if quorun_harness::is_gvisor() {
             return Self::of(Executor::Docker, &CONTAINERS).await;
         }
+        Self::with_processes().await
+    }
+
+    /// Joins the cluster of processes in every profile, for programs that need files of this machine.
+    pub async fn with_processes() -> Self {
         Self::of(Executor::Process, &PROCESSES).await
     }
 

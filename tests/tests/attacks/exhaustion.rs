@@ -15,6 +15,12 @@ fn a_fork_bomb_is_held_to_its_processes_and_runs_out_of_time() {
         let bomb = "#include <unistd.h>\nint main(void) { for (;;) fork(); }";
         let result = sandbox.attack(After::Kept, &Job::c(bomb).cpu_ms(CPU_MS));
         assert_verdict(&result, Verdict::TimeLimit);
+        // gVisor by itself would also count the time of all that wait for the one processor.
+        let outcome = &result.outcome;
+        assert!(
+            !quorun_harness::is_gvisor() || outcome.cpu_us < 2 * outcome.wall_us,
+            "{outcome:?}"
+        );
     });
 }
 
@@ -45,7 +51,9 @@ fn a_thread_bomb_is_held_to_its_processes_and_runs_out_of_time() {
                 fflush(stdout);
                 for (;;) pthread_create(&thread, NULL, wait, NULL);
             }"#;
-        let result = sandbox.attack(After::Kept, &Job::c(bomb).cpu_ms(CPU_MS));
+        // A new thread costs gVisor much more time.
+        let cpu_ms = quorun_harness::by_kernel(CPU_MS, 10 * CPU_MS);
+        let result = sandbox.attack(After::Kept, &Job::c(bomb).cpu_ms(cpu_ms));
         assert_verdict(&result, Verdict::TimeLimit);
         let made: u32 = text(&result).trim().parse().expect("a number");
         assert!(made < PROCESSES, "{made} threads besides the first");
@@ -204,8 +212,10 @@ fn cached_paths_take_no_memory_from_the_next_job() {
         // The kernel also remembers that a path does not exist, once for each layer of the image
         // that has the folder. With many layers it would reach the limit, and forget most of them.
         let lookups = Job::perl("stat '/srv/' . 'x' x 240 . $_ for 1..40_000; print 'done'");
-        assert_eq!(sandbox.attack_prints(After::Discarded, &lookups), "done");
-        assert_eq!(sandbox.count("discarded.worn"), 1);
+        // The cache of gVisor has a limit.
+        let (after, worn) = quorun_harness::by_kernel((After::Discarded, 1), (After::Kept, 0));
+        assert_eq!(sandbox.attack_prints(after, &lookups), "done");
+        assert_eq!(sandbox.count("discarded.worn"), worn);
     });
 }
 

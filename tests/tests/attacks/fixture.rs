@@ -522,7 +522,10 @@ impl Sandbox {
     /// Runs a job that checks its sandbox for anything that does not belong to it.
     #[track_caller]
     pub(crate) fn next_job_is_normal(&self) {
-        let before = self.discarded();
+        // Any job can be the one at which gVisor's garbage reaches its limit.
+        let discarded =
+            || self.discarded() - quorun_harness::by_kernel(0, self.count("discarded.worn"));
+        let before = discarded();
         let result = self.run(&Job::perl(NORMAL).stdin("stdin\n"));
         // gVisor has no files for queues and for the objects of System V.
         let in_gvisor = NORMAL_PRINTS
@@ -537,7 +540,7 @@ impl Sandbox {
             "{}",
             show(&result)
         );
-        assert_eq!(self.discarded(), before, "a normal job keeps its sandbox");
+        assert_eq!(discarded(), before, "a normal job keeps its sandbox");
     }
 
     /// Stops the executor and checks that it left nothing.

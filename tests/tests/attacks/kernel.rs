@@ -559,20 +559,38 @@ fn rights_that_were_given_up() {
                     struct __user_cap_data_struct all[2] = { { -1, -1, -1 }, { -1, -1, -1 } };
                     syscall(SYS_capset, &head, all); })",
             ),
+            ("priority", "setpriority(PRIO_PROCESS, 0, -20)"),
+        ],
+    );
+}
+
+#[test]
+fn rights_that_only_linux_has() {
+    let ends = tried(
+        After::Kept,
+        &[
             (
                 "ambient capability",
                 "prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, CAP_KILL, 0, 0)",
             ),
             (
-                "first in line for memory",
-                r#"write(open("/proc/self/oom_score_adj", O_WRONLY), "-1000", 5)"#,
-            ),
-            ("priority", "setpriority(PRIO_PROCESS, 0, -20)"),
-            (
                 "real time",
                 "({ struct sched_param first = { 1 }; sched_setscheduler(0, SCHED_FIFO, &first); })",
             ),
+            // gVisor stores this number, and never uses it.
+            (
+                "first in line for memory",
+                r#"write(open("/proc/self/oom_score_adj", O_WRONLY), "-1000", 5)"#,
+            ),
         ],
+    );
+    let ends = Vec::from_iter(ends.iter().filter_map(|line| line.rsplit(": ").next()));
+    assert_eq!(
+        ends,
+        quorun_harness::by_kernel(
+            ["EPERM", "EPERM", "EACCES"],
+            ["EINVAL", "EINVAL", "allowed (5)"]
+        )
     );
 }
 

@@ -24,12 +24,16 @@ fn python(program: &str) -> Job {
 fn there_is_no_interface_but_the_loopback() {
     small(|sandbox| {
         let attack = r#"
-print(sorted(os.listdir("/sys/class/net")))
+print(sorted(os.listdir("/sys/class/net")) if os.path.exists("/sys/class/net") else None)
 print([line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in line])
 "#;
         let printed = sandbox.attack_prints(After::Kept, &python(attack));
         let lines: Vec<&str> = printed.lines().collect();
-        assert_eq!(lines[..2], ["['lo']", "['lo']"], "{printed}");
+        assert_eq!(
+            lines[..2],
+            [quorun_harness::by_kernel("['lo']", "None"), "['lo']"],
+            "{printed}"
+        );
     });
 }
 
@@ -39,7 +43,7 @@ print([line.split(":")[0].strip() for line in open("/proc/net/dev") if ":" in li
 fn assert_nobody(printed: &str) {
     let ends = [
         "ECONNREFUSED",
-        "ENETUNREACH",
+        quorun_harness::by_kernel("ENETUNREACH", "EHOSTUNREACH"),
         "EADDRNOTAVAIL",
         "EAFNOSUPPORT",
         "EPERM",

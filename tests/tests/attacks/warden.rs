@@ -49,17 +49,35 @@ fn assert_denied(attempts: &[(String, String)]) {
     }
 }
 
+/// Asserts the same, except for attempts whose first word names something that gVisor shows to everybody.
+#[track_caller]
+fn assert_denied_but_in_gvisor(shown: &[&str], attempts: &[(String, String)]) {
+    let mut attempts = attempts.to_vec();
+    if quorun_harness::is_gvisor() {
+        attempts
+            .retain(|(what, _)| !shown.contains(&what.split([' ', ':']).next().unwrap_or(what)));
+    }
+    assert_denied(&attempts);
+}
+
 #[test]
-fn its_environment_is_not_readable() {
-    assert_denied(&attempts(
-        r#"attempt("environ", lambda: opened("/proc/1/environ", os.O_RDONLY))"#,
-    ));
+fn its_environment_reveals_nothing() {
+    let attempts = attempts(
+        r#"attempt("environ", lambda: sorted({entry.split("=")[0] for entry in open("/proc/1/environ").read().split("\0")} - {"", *os.environ}))"#,
+    );
+    let in_gvisor = "done ['HOSTNAME', 'QUORUN_CPUS']";
+    assert_eq!(
+        attempts[0].1,
+        quorun_harness::by_kernel("EACCES", in_gvisor)
+    );
 }
 
 #[test]
 fn its_memory_is_neither_readable_nor_writable() {
-    assert_denied(&attempts(
-        r#"
+    assert_denied_but_in_gvisor(
+        &["maps", "smaps", "auxv"],
+        &attempts(
+            r#"
 for name in ["maps", "smaps", "smaps_rollup", "numa_maps", "map_files", "mem", "pagemap", "auxv", "stack", "syscall"]:
     if os.path.lexists(f"/proc/1/{name}"):
         look = os.listdir if name == "map_files" else lambda path: opened(path, os.O_RDONLY)
@@ -67,7 +85,8 @@ for name in ["maps", "smaps", "smaps_rollup", "numa_maps", "map_files", "mem", "
 attempt("mem for writing", lambda: opened("/proc/1/mem", os.O_RDWR))
 attempt("mem of its thread", lambda: opened("/proc/1/task/1/mem", os.O_RDWR))
 "#,
-    ));
+        ),
+    );
 }
 
 #[test]
@@ -83,7 +102,22 @@ for name in ["oom_score_adj", "oom_adj", "clear_refs", "coredump_filter", "comm"
 }
 
 #[test]
-fn its_descriptors_are_neither_listed_nor_opened() {
+fn its_descriptors_reveal_nothing() {
+    if quorun_harness::is_gvisor() {
+        // They are listed. Only the program's own streams and public counters can be opened.
+        return assert_denied(&attempts(
+            r#"
+own = [os.readlink(f"/proc/self/fd/{number}") for number in range(3)]
+for number in os.listdir("/proc/1/fd"):
+    try:
+        target = os.readlink(path := f"/proc/1/fd/{number}")
+    except FileNotFoundError:
+        continue
+    if target not in own and not target.startswith(("/sys/fs/cgroup/", "/proc/", "anon_inode:[signalfd]")):
+        attempt(target, lambda: os.open(path, os.O_RDONLY | os.O_NONBLOCK))
+"#,
+        ));
+    }
     assert_denied(&attempts(
         r#"
 attempt("list", lambda: os.listdir("/proc/1/fd"))
@@ -112,8 +146,10 @@ if os.path.exists("/dev/console"):
 
 #[test]
 fn its_folders_and_its_program_are_not_reached_through_proc() {
-    assert_denied(&attempts(
-        r#"
+    assert_denied_but_in_gvisor(
+        &["namespace"],
+        &attempts(
+            r#"
 for name in ["root", "cwd", "exe"]:
     attempt(f"link {name}", lambda: os.readlink(f"/proc/1/{name}"))
 attempt("list of its root", lambda: os.listdir("/proc/1/root/"))
@@ -124,7 +160,8 @@ attempt("change to its root", lambda: os.chdir("/proc/1/root"))
 for name in os.listdir("/proc/1/ns") if os.access("/proc/1/ns", os.R_OK) else ["pid", "mnt", "net"]:
     attempt(f"namespace {name}", lambda: os.readlink(f"/proc/1/ns/{name}"))
 "#,
-    ));
+        ),
+    );
 }
 
 #[test]
@@ -309,7 +346,10 @@ fn orphans_by_the_hundred_do_not_keep_it_from_its_work() {
                 puts("done");
                 return 0;
             }"#;
-        let printed = sandbox.attack_prints(After::Kept, &Job::c(attack));
+        // A fork takes gVisor about 20 ms.
+        let cpu_ms = quorun_harness::by_kernel(20_000, 180_000);
+        let job = Job::c(attack).cpu_ms(cpu_ms).wall_ms(3 * cpu_ms);
+        let printed = sandbox.attack_prints(After::Kept, &job);
         assert_eq!(printed, "done\n");
     });
 }

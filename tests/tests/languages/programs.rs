@@ -26,7 +26,8 @@ async fn check(programs: Vec<(Value, &str, &str)>) {
             (found != (Some(verdict), Some(stdout)))
                 .then(|| format!("expected {verdict} {stdout:?}:\n{job}\n{done}"))
         });
-    let runs = stream::iter(runs).buffer_unordered(AT_ONCE);
+    // gVisor counts the wait for a processor as CPU time.
+    let runs = stream::iter(runs).buffer_unordered(quorun_harness::by_kernel(AT_ONCE, 1));
     let wrong: Vec<String> = runs.filter_map(async |wrong| wrong).collect().await;
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }

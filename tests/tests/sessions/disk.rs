@@ -225,7 +225,7 @@ async fn diff_names_changes_to_the_image() {
 
 #[test]
 async fn diff_follows_the_order_in_which_runs_end() {
-    let cluster = SharedCluster::join().await;
+    let cluster = SharedCluster::with_processes().await;
     let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
     let gate = ExecutionRecorder::new();
     let slow = format!(

@@ -50,6 +50,9 @@ pub async fn check(client: &Client, language: &str, cases: &str) {
             !is_exact || case["shown"] == shown(&after),
             "{name}: {after}"
         );
+        for path in [session, copy] {
+            assert!(client.delete(&path).await.status.is_success());
+        }
     }
 }
 

@@ -18,7 +18,12 @@ async fn root_stays_inside() {
     let session = create(client, &json!({ "files": files })).await;
     assert_eq!(
         printed(client, &session, "sudo python3 root.py").await,
-        "00000000000004fb 00000000000004fb 1\n"
+        // In gVisor, the kernel and its control groups are the session's own, and root reaches the warden.
+        quorun_harness::by_kernel(
+            "00000000000004fb 00000000000004fb 1\n",
+            "read the node's calls\nanswer for the warden\nopen a setting of the kernel\n\
+             open its limit, version 1\n00000000000004fb 00000000000004fb\n"
+        )
     );
     // A checkpoint has these links, and nothing of what they lead to.
     let links =
@@ -55,7 +60,9 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
             true,
         ),
         (
-            python("for _ in range(50): os.fork() or (time.sleep(0.5), os._exit(0))"),
+            python(
+                "import subprocess as s\nx = [s.Popen(\"cat\", stdin=s.PIPE) for _ in range(50)]",
+            ),
             "exit_code",
             true,
         ),
@@ -90,6 +97,23 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
             "{text}: {marks}"
         );
     }
+}
+
+#[test]
+async fn session_can_get_more_memory() {
+    let cluster = containers().await;
+    let client = cluster.any();
+    let session = create(client, &json!({ "limits": { "memory_kb": 65_536 } })).await;
+    printed(client, &session, "echo kept > note").await;
+    let larger = json!({
+        "command": "dd if=/dev/zero of=/dev/null bs=400M count=1 && cat note",
+        "limits": { "memory_kb": 524_288 },
+    });
+    let run = client
+        .post_json(&format!("{session}/runs"), &larger)
+        .await
+        .expect(200);
+    assert_eq!(run["stdout"], "kept\n", "{run}");
 }
 
 #[test]

@@ -886,7 +886,8 @@ macro_rules! suite {
                 let printed = String::from_utf8_lossy(&result.output.stdout);
                 // The terminal echoes input when it arrives, which may be before or after the
                 // program's output.
-                for line in ["[True, True, True]\r\n", "12 34\r\n", "named\r\n", "typed\r\n", "got typed\r\n"] {
+                let named = quorun_harness::by_kernel("named\r\n", "none\r\n");
+                for line in ["[True, True, True]\r\n", "12 34\r\n", named, "typed\r\n", "got typed\r\n"] {
                     assert!(printed.contains(line), "{line:?} in {printed:?} {:?}", result.outcome);
                 }
                 assert!(result.output.stderr.is_empty(), "{result:?}");
