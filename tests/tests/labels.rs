@@ -276,6 +276,21 @@ async fn requirement_of_token_holds_for_all_its_programs() {
         refused.text()
     );
 
+    // A command that no node takes has an answer, by which its client can cancel it.
+    let waiting = bound
+        .post_json("/v1/sessions", &json!({}))
+        .await
+        .expect(201);
+    let background = json!({ "command": "true", "background": true });
+    let run = bound
+        .post_json(&path(waiting, "runs?wait=0"), &background)
+        .await
+        .expect(202);
+    assert_eq!(
+        bound.job(run["id"].as_str().unwrap()).await["waiting_for"],
+        unmet
+    );
+
     let mut settings = cluster.joining();
     settings.args.push("--label=walled".to_owned());
     settings.env.push(("QUORUN_TOKEN".to_owned(), admin));

@@ -446,7 +446,11 @@ impl Inner {
     /// longer queued.
     async fn waits(&self, job: Job) -> Result<Option<QueueWait>, Error> {
         let found = ledger::read_few(&self.consensus, move |view| {
-            let waiting_for = waiting_for::waiting_for(&job.needs(), &view.nodes()?);
+            let needs = match job.in_machine() {
+                Some(_) if !job.requires.is_empty() => job.needs_of_language(),
+                _ => job.needs(),
+            };
+            let waiting_for = waiting_for::waiting_for(&needs, &view.nodes()?);
             let position = view.queue_position(&job)?;
             Ok(position.map(|position| (position, waiting_for)))
         });

@@ -459,6 +459,20 @@ pub async fn watch(client: &Client, id: &str, json: bool) -> anyhow::Result<(Val
     }
 }
 
+/// Like [`watch`], and says why the job waits if it stays in the queue.
+pub async fn watch_from_queue(
+    client: &Client,
+    id: &str,
+    json: bool,
+) -> anyhow::Result<(Value, Option<i32>)> {
+    let unfinished = UnfinishedJobs::default();
+    unfinished.ids().push(id.to_owned());
+    tokio::select! {
+        ended = watch(client, id, json) => ended,
+        never = unfinished.explain_wait(client), if !json => match never {},
+    }
+}
+
 /// Cancels a job because of a signal. At the second signal, returns an error instead of waiting for
 /// the job to finish.
 async fn cancel(

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{exit_code, path, post_once, report, show};
 use crate::run::attach::{self, AttachOptions};
 use crate::run::input::StdinReader;
-use crate::run::{job, watch};
+use crate::run::{job, watch_from_queue};
 
 /// Command that starts Bash, or `sh` in an image without it.
 const SHELL: &str = r#"exec "${BASH:-sh}""#;
@@ -122,7 +122,9 @@ async fn follow(args: &ProcessArgs, command: &str, interactive: bool) -> anyhow:
         };
         attach::attach(&client, &id, options).await.map(|_| None)
     } else {
-        watch(&client, &id, json).await.map(|(_, signal)| signal)
+        watch_from_queue(&client, &id, json)
+            .await
+            .map(|(_, signal)| signal)
     };
     if ended.is_err() {
         // No time limit would end it. The first error is the one to report.

@@ -24,7 +24,7 @@ use self::files::SessionFilesCommand;
 use super::files::{receive, remove};
 use super::out;
 use super::outcome::{self, SIGNALLED, narrow};
-use super::run::{input, job, outputs, watch};
+use super::run::{input, job, outputs, watch_from_queue};
 use super::table::{cell, table};
 
 /// API path that lists the sessions of the user.
@@ -220,7 +220,7 @@ async fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     let request = json!({ "code": code(args).await?, "limits": job::limits(&args.limit)? });
     let begun = begin(&client, &session, &request).await?;
     let (json, id) = (args.target.json, begun.job.id.to_string());
-    let (_, signal) = watch(&client, &id, json).await?;
+    let (_, signal) = watch_from_queue(&client, &id, json).await?;
     let run = report(&client, &session, begun.run, json).await?;
     if let Some(folder) = &args.images {
         outputs::save(&client, &images(&run), folder).await?;

@@ -388,7 +388,11 @@ pub async fn run_code(
     let deadline = wait.map_or_else(sessions::deadline, |wait| Instant::now() + wait);
     let run = sessions.run(&client.user, &id, step, deadline).await?;
     let (mut pid, mut deadline) = (None, deadline);
-    if request.background {
+    // Without a node that can take the run, its start could outlast the client's `wait`.
+    if request.background
+        && (wait.is_none()
+            || sessions.wait(run, Instant::now()).await?.job.state != JobState::Queued)
+    {
         pid = sessions
             .pid(&sessions.find(&client.user.principal, &id).await?, run)
             .await?;
