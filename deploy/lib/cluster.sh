@@ -123,8 +123,9 @@ cluster_ids() {
 
 sandboxes_of() { docker ps -a -q --filter "label=quorun.cluster=$1"; }
 
-# The sandboxes' own program lies in a volume that all clusters of one version share; the engine keeps it while it is used.
+# The sandboxes' own program lies in a volume that all clusters of one version share; a node fills it again when needed.
 remove_warden() {
+    [[ -z "$(docker ps -q --filter label=quorun.cluster)" ]] || return 0
     docker volume ls -q --filter name=quorun-warden- | xargs -r -n 1 docker volume rm > /dev/null 2>&1 || true
 }
 
