@@ -168,6 +168,12 @@ const INTERPRETERS: &[Interpreter] = &[
         checks_all: false,
     },
     Interpreter {
+        name: "Rscript",
+        messages: &["Error: unexpected "],
+        check: &["-e", "invisible(parse(commandArgs(TRUE)))"],
+        checks_all: false,
+    },
+    Interpreter {
         name: "lua",
         messages: &[" near "],
         // Before 5.3, `arg` is not set this early.
