@@ -57,12 +57,11 @@ pub async fn readyz(
     State(cluster): State<Cluster>,
     State(catalogue): State<Catalogue>,
     query: RawQuery,
-) -> (StatusCode, Json<Readiness>) {
+) -> Result<(StatusCode, Json<Readiness>), ApiError> {
+    let needs_image = Parameters::new(query)?.flag("image")? == Some(true);
     let readiness = cluster.readiness().await;
     let mut reasons = readiness.reasons;
-    // Probes add parameters of their own, so no query is an error.
-    let needs_image = Parameters::new(query).and_then(|query| query.flag("image"));
-    if matches!(needs_image, Ok(Some(true))) && !catalogue.has_standard_image() {
+    if needs_image && !catalogue.has_standard_image() {
         reasons.push("this node lacks the standard sandbox image".to_owned());
     }
     let code = if reasons.is_empty() {
@@ -77,7 +76,7 @@ pub async fn readyz(
         leader: readiness.leader,
         applied_index: readiness.applied_index,
     };
-    (code, Json(body))
+    Ok((code, Json(body)))
 }
 
 /// Middleware that rejects the requests of clients while this node's ledger differs from the
