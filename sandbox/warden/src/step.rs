@@ -330,12 +330,7 @@ impl RunningStep {
         let used = self
             .cgroup_cpu(meters)
             .unwrap_or_else(|| self.processes_cpu(sample.cpu_us));
-        let Some(rest) = self
-            .limits
-            .cpu_us
-            .checked_sub(used)
-            .filter(|rest| *rest > 0)
-        else {
+        let Some(rest) = self.limits.cpu_us.checked_sub(used) else {
             return self.stop(LimitHit::Cpu, meters);
         };
         // The limit cannot be reached before all processors together have used up the rest.
