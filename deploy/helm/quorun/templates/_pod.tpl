@@ -116,7 +116,7 @@ containers:
       timeoutSeconds: {{ $probe }}
       failureThreshold: 6
     readinessProbe:
-      # Without the image in it, an update would go on until no node has one.
+      # A pod needs its sandbox image to be ready, or an update could leave no node that has it.
       httpGet: { path: "/readyz?image=true", port: http }
       periodSeconds: 2
       timeoutSeconds: {{ $probe }}

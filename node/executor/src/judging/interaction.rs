@@ -259,7 +259,7 @@ fn awaits_verdict(transcript: &Transcript, is_first: bool) -> bool {
     matches!(&transcript.end, End::Ran(report) if report.limit.is_none() && (report.exit_code == Some(0) || !is_first))
 }
 
-/// Passes the stdout of a program on until it has ended. Closes the channel then.
+/// Passes the stdout of a program on until that stream has ended. Closes the channel then.
 async fn forward(output: &OutputLog, ended: &CancellationToken, to: mpsc::Sender<Bytes>) {
     let mut reader = output.read([0, u64::MAX], 0);
     loop {
