@@ -16,7 +16,10 @@ mod network_suite;
 mod suite;
 mod common;
 
-use quorun_executor::{Executor, Kind};
+use quorun_executor::machines::{Order, Request};
+use quorun_executor::{Executor, Kind, OutputLog};
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::session::SessionSettings;
 
 fn with<F>(test: impl FnOnce(Executor) -> F + Send + 'static)
 where
@@ -41,4 +44,42 @@ mod network {
     use super::common;
 
     network!(super::with);
+}
+
+#[test]
+fn run_of_a_session_names_the_shutdown_that_ends_it() {
+    with(|executor| async move {
+        let task = common::task(common::bash(), "");
+        let order = Order {
+            image: task.language.image.clone(),
+            may_pull: false,
+            limits: task.spec.limits,
+            disk_bytes: 1 << 20,
+            may_be_root: false,
+            checkpoint: Checkpoint::default(),
+            files: task.files.clone(),
+            file_bytes: 1 << 20,
+        };
+        let machine = executor.machines().start(order).await.expect("a machine");
+        let request = Request {
+            command: Some("sleep 600".to_owned()),
+            cwd: ".".to_owned(),
+            ..Request::default()
+        };
+        let (settings, cancel) = (SessionSettings::default(), CancellationToken::new());
+        let streams = (OutputLog::default(), None);
+        let running = machine.run(&task, &request, &settings, streams, &cancel);
+        let stopping = async {
+            let mut pids = machine.pids();
+            let started = pids.wait_for(|pids| !pids.is_empty());
+            drop(
+                tokio::time::timeout(common::TIMEOUT, started)
+                    .await
+                    .expect("the command starts"),
+            );
+            executor.shutdown().await;
+        };
+        let (ran, ()) = tokio::join!(running, stopping);
+        assert_eq!(ran.unwrap_err().to_string(), "the node is shutting down");
+    });
 }

@@ -19,6 +19,7 @@ use crate::backend::Backend;
 use crate::backend_types::MachineSize;
 use crate::deadline::Step;
 use crate::files::{JobFiles, NewFile};
+use crate::health::Unavailable;
 use crate::pool::Pool;
 use crate::warden_client::Network;
 
@@ -48,6 +49,8 @@ pub(super) struct Container {
     pub(super) upcalls: Option<mpsc::UnboundedReceiver<Channel>>,
     pub(super) listing: Arc<Listing>,
     pub(super) end: CancellationToken,
+    /// Cancelled when the executor shuts down.
+    pub(super) closing: CancellationToken,
     pub(super) _guard: DropGuard,
 }
 
@@ -99,6 +102,15 @@ pub(super) async fn within<T>(
         ))
     };
     tokio::time::timeout(limit, call).await.map_err(late)?
+}
+
+/// Returns the cause of a machine's error. A shutdown ends all machines, which their calls notice only
+/// as a lost connection.
+pub(super) fn cause(error: io::Error, closing: &CancellationToken) -> io::Error {
+    match closing.is_cancelled() {
+        true => io::Error::other(Unavailable::shutting_down()),
+        false => error,
+    }
 }
 
 impl Machine {

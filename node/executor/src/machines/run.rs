@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::cells::WaitingKernel;
-use super::machine::{DISK_TIMEOUT, Machine};
+use super::machine::{DISK_TIMEOUT, Machine, cause};
 use super::printed::Printed;
 use super::process::{Process, Supervision, exited};
 use super::request::{Request, content_name};
@@ -119,7 +119,8 @@ impl Machine {
                 Err(error) => Err(error),
             };
             let (outcome, checkpoint) = saved.or_else(|error| {
-                let reason = self.state().ended.clone().ok_or(error)?;
+                let reason = self.state().ended.clone();
+                let reason = reason.ok_or_else(|| cause(error, &self.container.closing))?;
                 io::Result::Ok((
                     Outcome::without_run(Verdict::Cancelled, &reason),
                     Err(reason),

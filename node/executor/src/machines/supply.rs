@@ -6,6 +6,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use quorun_ledger::Limits;
 use quorun_ledger::checkpoint::Checkpoint;
@@ -16,10 +17,11 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::image_cache::ImageCache;
-use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, within};
+use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, cause, within};
 use crate::backend::Backend;
 use crate::backend_types::MachineSize;
 use crate::files::JobFiles;
+use crate::health::Unavailable;
 use crate::options::Options;
 use crate::pool::Pool;
 
@@ -100,7 +102,7 @@ impl MachineSupply {
     /// # Errors
     /// Returns an error if there is no such image, no container can be made, or the restore fails.
     pub fn start(&self, order: Order) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
-        Box::pin(async move {
+        let starting = async move {
             let image = match self.0.pool.backend() {
                 Backend::Docker(docker) => self
                     .0
@@ -159,7 +161,8 @@ impl MachineSupply {
             let surplus = spares.len().saturating_sub(SPARES);
             spares.drain(..surplus);
             Ok(machine)
-        })
+        };
+        Box::pin(starting.map_err(|error| cause(error, &self.0.closing)))
     }
 
     fn spares(&self) -> std::sync::MutexGuard<'_, VecDeque<Spare>> {
@@ -202,7 +205,7 @@ impl MachineSupply {
                 .closing
                 .run_until_cancelled(inner.makers.acquire())
                 .await;
-            let _turn = turn.ok_or_else(|| io::Error::other("the node is shutting down"))?;
+            let _turn = turn.ok_or_else(|| io::Error::other(Unavailable::shutting_down()))?;
             let mut handle = inner
                 .pool
                 .backend()
@@ -239,6 +242,7 @@ impl MachineSupply {
                 upcalls: Some(upcalls),
                 listing,
                 end,
+                closing: inner.closing.clone(),
                 _guard: guard,
             })
         })
