@@ -134,32 +134,27 @@ impl Inner {
             // The node was chosen for the language of the judged program. Another one may know all.
             (Err(reason), _) | (_, Err(reason)) => return Report::Release(reason),
         };
-        if let Some(definition) = &spec.definition {
-            // The language may have been changed or removed since, and its image with it.
-            let needs = needed(&spec.language, Some(definition.version));
-            if !self.images.has(&needs)
-                && let Some(reason) = self.images.is_missing(&language).await
-            {
-                return Report::Release(format!(
-                    "what the language {} was when the job was accepted cannot run on node {}: {reason}",
-                    spec.language, self.node
-                ));
-            }
-        }
-        // A run of a session can be interrupted. Its input stays open without a client.
-        let is_interactive = spec.interactive && spec.session.is_none();
-        let (input, interaction) = (is_interactive || spec.session.is_some())
-            .then(|| self.inputs.open((job, attempt), spec.terminal))
-            .unzip();
         let version = spec
             .definition
             .as_ref()
             .map(|definition| definition.version);
-        // The ledger moves a session whose machine does not start.
-        let needs = spec
-            .session
-            .is_none()
-            .then(|| needed(&spec.language, version).into_owned());
+        let needs = needed(&spec.language, version).into_owned();
+        // The language may have been changed or removed since, and its image with it.
+        if version.is_some()
+            && !self.images.has(&needs)
+            && let Some(reason) = self.images.is_missing(&language).await
+        {
+            return Report::Release(format!(
+                "what the language {} was when the job was accepted cannot run on node {}: {reason}",
+                spec.language, self.node
+            ));
+        }
+        let in_session = spec.session.is_some();
+        // A run of a session can be interrupted. Its input stays open without a client.
+        let is_interactive = spec.interactive && !in_session;
+        let (input, interaction) = (is_interactive || in_session)
+            .then(|| self.inputs.open((job, attempt), spec.terminal))
+            .unzip();
         let task = Task {
             job,
             attempt,
@@ -191,14 +186,16 @@ impl Inner {
         };
         let _execution = trace.map(|trace| trace.span("execute"));
         let result = tokio::select! {
-            result = self.executor.execute(task, streams, cancel) => result,
+            result = self.executor.execute(task, streams, cancel.clone()) => result,
             never = abandoned => match never {},
             never = self.vacate_at_prompt((job, attempt), &printed, memory_kb), if is_interactive => match never {},
         };
         drop(input);
-        if let (Ok(result), Some(needs)) = (&result, needs)
+        // The ledger moves a session whose machine does not start.
+        if !in_session
+            && let Ok(result) = &result
             && result.outcome.verdict == Verdict::InternalError
-            && let Some(reason) = self.images.leave_to_others(&needs).await
+            && let Some(reason) = self.images.leave_to_others(&needs, &cancel).await
         {
             return Report::Release(format!("it cannot run {needs}: {reason}"));
         }

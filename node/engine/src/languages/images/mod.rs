@@ -26,6 +26,7 @@ use quorun_ledger::requirement::parts_of_needs;
 use quorun_ledger::{Language, NodeId};
 use quorun_proto::v1::LanguageReport;
 use tokio::sync::{Notify, Semaphore, watch};
+use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use crate::languages::registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
@@ -264,8 +265,12 @@ impl ImageManager {
     }
 
     /// Checks a language again after its job has failed. If its image is missing and another node has
-    /// it, waits until this node gets no more such jobs, and returns the reason.
-    pub fn leave_to_others<'a>(&'a self, needs: &'a str) -> BoxFuture<'a, Option<String>> {
+    /// it, waits until this node gets no more such jobs or the job is cancelled, and returns the reason.
+    pub fn leave_to_others<'a>(
+        &'a self,
+        needs: &'a str,
+        cancel: &'a CancellationToken,
+    ) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move {
             let inner = &self.inner;
             let now = inner.registry.current();
@@ -284,7 +289,8 @@ impl ImageManager {
             let mut registry = inner.registry.subscribe();
             let withdrawn =
                 registry.wait_for(|now| now.runners(needs).all(|node| node != inner.node));
-            let _ = tokio::time::timeout(WITHDRAW_TIMEOUT, withdrawn).await;
+            let _ =
+                tokio::time::timeout(WITHDRAW_TIMEOUT, cancel.run_until_cancelled(withdrawn)).await;
             Some(reason)
         })
     }
