@@ -314,6 +314,31 @@ async fn ctrl_c_cancels_the_job() {
 }
 
 #[test]
+async fn ctrl_c_cancels_a_queued_command_of_a_session() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    cluster.last_rules().await;
+    let (client, folder) = (cluster.any(), tempfile::tempdir().expect("a folder"));
+    let session = client
+        .post_json("/v1/sessions", &json!({}))
+        .await
+        .expect(201);
+    let (id, url) = (session["id"].as_str().expect("an id"), client.url());
+    let drained = quorun(folder.path(), &["cluster", "drain", "1", "--url", url]).await;
+    assert!(drained.status.success(), "{drained:?}");
+
+    let args = ["session", "exec", "--url", url, id, "true"];
+    let mut child = command(folder.path(), &args).spawn().expect("start");
+    let mut said = BufReader::new(child.stderr.take().expect("its stderr")).lines();
+    let line = tokio::time::timeout(LONG, said.next_line()).await;
+    let line = line.expect("in time").expect("read").expect("a line");
+    assert!(line.contains("every node is drained"), "{line}");
+    signal(&child, Signal::INT);
+    assert_eq!(child.wait().await.expect("its end").code(), Some(130));
+    let newest = client.get("/v1/jobs?limit=1").await.json();
+    assert_eq!(newest["jobs"][0]["verdict"], "cancelled", "{newest}");
+}
+
+#[test]
 async fn run_fails_over_to_another_node() {
     let mut cluster = Cluster::of_processes().await;
     let folder = tempfile::tempdir().expect("a folder");
