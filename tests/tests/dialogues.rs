@@ -70,3 +70,24 @@ async fn every_pair_ends_with_its_verdict() {
     }
     eventually("all slots are free", async || slots::are_free(client).await).await;
 }
+
+#[test]
+async fn crash_counts_although_the_interactor_notices_it_first() {
+    // The kernel frees the files of a process after its exit, some of them after its stdout.
+    let source = "import os\n\
+        for place in 0, 9:\n\
+        \x20   file = os.memfd_create('slow'); os.posix_fallocate(file, 0, 200 << 20)\n\
+        \x20   os.dup2(file, place); os.close(file)\n\
+        os._exit(3)";
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let job = json!({
+        "language": "python", "source": source, "tests": [{}, {}, { "hidden": true }, { "hidden": true }],
+        "limits": { "memory_kb": 512 << 10, "cpu_ms": 20_000, "wall_ms": 60_000 },
+        "interactor": { "language": "bash", "source": "read line; exit 43" },
+    });
+    let done = cluster.any().run(&job).await;
+    assert_eq!(done["exit_code"], 3, "{done}");
+    for case in done["tests"].as_array().expect("cases") {
+        assert_eq!(case["verdict"], RE, "{done}");
+    }
+}

@@ -12,7 +12,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorun_ledger::Content;
 use quorun_ledger::job::{Outcome, Party, Reason, Verdict};
-use quorun_warden::protocol::End;
+use quorun_warden::protocol::{End, LimitHit};
+use rustix::process::Signal;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -249,6 +250,18 @@ pub(crate) async fn run(
     let mut transcript = ran?;
     if let End::Ran(report) = &mut transcript.end {
         report.stdout_truncated |= is_direct && pass.case.hidden;
+        // A process that exits closes its stdout before it can be reaped. The interactor may have
+        // answered that in between, with a kill that has changed nothing.
+        if report.limit == Some(LimitHit::Cancelled)
+            && (report.exit_code.is_some()
+                || report
+                    .signal
+                    .is_some_and(|signal| signal != Signal::KILL.as_raw()))
+            && !dialogue.interactor_first
+            && !cancel.is_cancelled()
+        {
+            report.limit = None;
+        }
     }
     Ok((transcript, dialogue, input))
 }
