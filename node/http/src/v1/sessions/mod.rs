@@ -388,10 +388,9 @@ pub async fn run_code(
     let deadline = wait.map_or_else(sessions::deadline, |wait| Instant::now() + wait);
     let run = sessions.run(&client.user, &id, step, deadline).await?;
     let (mut pid, mut deadline) = (None, deadline);
-    // Without a node that can take the run, its start could outlast the client's `wait`.
+    // With `wait`, a run that is still queued then has no process to wait for.
     if request.background
-        && (wait.is_none()
-            || sessions.wait(run, Instant::now()).await?.job.state != JobState::Queued)
+        && (wait.is_none() || sessions.wait(run, deadline).await?.job.state == JobState::Running)
     {
         pid = sessions
             .pid(&sessions.find(&client.user.principal, &id).await?, run)
