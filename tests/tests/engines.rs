@@ -310,11 +310,17 @@ async fn jobs_leave_a_node_that_has_lost_its_image() {
     let jobs = futures::future::join_all([1, 2, 3].map(|_| cluster.client(1).run(&job))).await;
     assert!(jobs.iter().all(|job| job["stdout"] == "1\n"), "{jobs:?}");
     assert!(jobs.iter().any(|job| job["attempts"] == 2), "{jobs:?}");
-    cluster
+    let log = cluster.node(2).log();
+    assert!(log.contains("it cannot run bash"), "{log}");
+    let answer = cluster
         .client(2)
         .get("/readyz?image=true")
         .await
         .expect(503);
+    assert_eq!(
+        answer["reasons"],
+        json!(["this node lacks the standard sandbox image"])
+    );
     cluster.stop().await;
 }
 

@@ -333,7 +333,8 @@ async fn ctrl_c_cancels_a_queued_command_of_a_session() {
     let line = line.expect("in time").expect("read").expect("a line");
     assert!(line.contains("every node is drained"), "{line}");
     signal(&child, Signal::INT);
-    assert_eq!(child.wait().await.expect("its end").code(), Some(130));
+    let ended = tokio::time::timeout(LONG, child.wait()).await;
+    assert_eq!(ended.expect("in time").expect("its end").code(), Some(130));
     let newest = client.get("/v1/jobs?limit=1").await.json();
     assert_eq!(newest["jobs"][0]["verdict"], "cancelled", "{newest}");
 }
