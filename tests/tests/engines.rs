@@ -305,11 +305,15 @@ async fn jobs_leave_a_node_that_has_lost_its_image() {
     has_image(cluster.client(2)).await;
 
     lock(&engine.images).clear();
-    // Each node gets one.
-    let job = json!({ "language": "bash", "source": "echo 1" });
-    let jobs = futures::future::join_all([1, 2, 3].map(|_| cluster.client(1).run(&job))).await;
-    assert!(jobs.iter().all(|job| job["stdout"] == "1\n"), "{jobs:?}");
-    assert!(jobs.iter().any(|job| job["attempts"] == 2), "{jobs:?}");
+    // A node may be ready a moment before the leader knows it.
+    eventually("a job has moved", async || {
+        let job = json!({ "language": "bash", "source": "echo 1" });
+        let jobs = futures::future::join_all([1, 2, 3].map(|_| cluster.client(1).run(&job))).await;
+        assert!(jobs.iter().all(|job| job["stdout"] == "1\n"), "{jobs:?}");
+        let has_moved = jobs.iter().any(|job| job["attempts"] == 2);
+        has_moved.then_some(()).ok_or_else(|| json!(jobs))
+    })
+    .await;
     let log = cluster.node(2).log();
     assert!(log.contains("it cannot run bash"), "{log}");
     let answer = cluster
