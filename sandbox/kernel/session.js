@@ -96,6 +96,15 @@ function fail(error) {
   };
 }
 
+/** Resets the output streams, which must be idle. One that was interrupted in a write would wait for its end for ever. */
+function resetOutput() {
+  for (const stream of [process.stdout, process.stderr]) {
+    const state = stream._writableState;
+    const { constructor: State, decodeStrings, defaultEncoding, emitClose } = state;
+    stream._writableState = new State({ decodeStrings, defaultEncoding, emitClose }, stream, true);
+  }
+}
+
 function save(code, ended) {
   const shown = value === undefined ? null : util.inspect(value);
   writeSync(Number(done), "\n");
@@ -126,7 +135,12 @@ function run() {
         else value = valueOf(answer.result);
       },
     );
-  vm.runInThisContext("__passed__.run()", { breakOnSigint: true });
+  try {
+    vm.runInThisContext("__passed__.run()", { breakOnSigint: true });
+  } catch (interrupt) {
+    process.prependOnceListener("beforeExit", resetOutput);
+    throw interrupt;
+  }
 }
 
 variables.restore(`${folder}/state`).then((names) => {

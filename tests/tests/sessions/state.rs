@@ -53,6 +53,14 @@ async fn interrupts_keep_variables(clients: &[&Client]) {
             "let x = 7; setInterval(console.log, 100, 'begun')",
             "console.log(x)",
         ),
+        // The interrupt comes in the middle of a write.
+        (
+            "javascript",
+            "let x = 7; const out = process.stdout;
+            out._write = () => { delete out._write; require('fs').writeSync(1, 'begun\\n'); for (;;); };
+            console.log()",
+            "console.log(x)",
+        ),
         (
             "bash",
             "x=7; echo begun; while :; do sleep 0.1; done",
