@@ -8,7 +8,7 @@
 # For example: QUORUN_FILES=./conf and QUORUN_TOKENS=/etc/quorun/tokens.toml
 
 x-node: &node
-  image: ${QUORUN_NODE_IMAGE:-quorun/node:0.1.0}
+  image: ${QUORUN_NODE_IMAGE:-quorun/node:0.2.0}
   restart: unless-stopped
   # a node that is asked to stop finishes or hands back what it runs
   stop_grace_period: 30s

@@ -1,5 +1,5 @@
 # quorun/sandbox-haskell: GHC, on top of the standard image.
-ARG BASE=quorun/sandbox:0.1.0
+ARG BASE=quorun/sandbox:0.2.0
 FROM ${BASE}
 
 # Left out: GHC and Cabal as libraries, for programs that work on Haskell programs.

@@ -1,5 +1,5 @@
 # quorun/sandbox-jest: Jest for tests in TypeScript and JavaScript, on top of the standard image.
-ARG BASE=quorun/sandbox:0.1.0
+ARG BASE=quorun/sandbox:0.2.0
 FROM ${BASE}
 # certificates.crt is from deploy.sh; without it those of the image count
 COPY jest.config.js certificates.cr[t] /tmp/jest/

@@ -1,5 +1,5 @@
 # quorun/sandbox-light: small compilers and interpreters of Debian, on top of the standard image.
-ARG BASE=quorun/sandbox:0.1.0
+ARG BASE=quorun/sandbox:0.2.0
 FROM ${BASE}
 
 # While packages are installed, users that are in no file have no name: a package that makes one looks for a free id.

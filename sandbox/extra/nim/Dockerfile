@@ -1,5 +1,5 @@
 # quorun/sandbox-nim: Nim from Debian's backports, on top of the standard image.
-ARG BASE=quorun/sandbox:0.1.0
+ARG BASE=quorun/sandbox:0.2.0
 FROM ${BASE}
 
 RUN set -eu; \

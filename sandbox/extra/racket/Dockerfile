@@ -1,5 +1,5 @@
 # quorun/sandbox-racket: Racket, on top of the standard image.
-ARG BASE=quorun/sandbox:0.1.0
+ARG BASE=quorun/sandbox:0.2.0
 FROM ${BASE}
 
 # Left out, three quarters of the package: graphical programs, their libraries, and documentation.

@@ -1,5 +1,5 @@
 # quorun/sandbox-swift: Swift, and Objective-C with the compiler that comes with it, on top of the standard image.
-ARG BASE=quorun/sandbox:0.1.0
+ARG BASE=quorun/sandbox:0.2.0
 FROM ${BASE}
 
 # Left out, three quarters of the package: debugger, parts for editors, package manager, programs that link statically or

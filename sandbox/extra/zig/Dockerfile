@@ -1,5 +1,5 @@
 # quorun/sandbox-zig: Zig, on top of the standard image. Its makers publish it on PyPI.
-ARG BASE=quorun/sandbox:0.1.0
+ARG BASE=quorun/sandbox:0.2.0
 FROM ${BASE} AS packages
 LABEL quorun.stage=packages
 # certificates.crt is from deploy.sh; without it those of the image count

@@ -23,7 +23,7 @@ pub(crate) const SANDBOXES: usize = 4;
 
 const IMAGE: &str = match option_env!("QUORUN_TEST_IMAGE") {
     Some(image) => image,
-    None => "quorun/sandbox:0.1.0",
+    None => "quorun/sandbox:0.2.0",
 };
 
 /// Enough memory for interpreters and gcc, and small enough to exhaust quickly.
