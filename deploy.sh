@@ -8,35 +8,39 @@ usage() {
 Usage: ./deploy.sh [COMMAND] [OPTION]...
 
 Commands:
-  up          (the default) build what is missing, start three nodes, run a first job, print the URLs
+  up          (the default) start three nodes, run a first job, print the URLs, and go on until all standard languages work.
+              What is missing comes from the release of this version, if there is one, and is built otherwise
   rebuild     the same, with the program and all images built anew; data is kept
   upgrade     bring a running cluster to this version and these settings: drain and replace one node after the other,
               the leader last, and stop at the first problem
   down        stop and remove the nodes and their sandboxes; data is kept
-  images      build the images alone; --extra adds those of more languages (docs/reference/languages.md)
+  images      provide the images alone; --extra adds those of more languages (docs/reference/languages.md)
   replace N   start node N (1, 2 or 3) anew with an empty data folder, while the two others work: after it was removed
               from the cluster, or has lost its disk. It ends when the node votes
   test        formatting, lints, build, all tests, and a cluster of its own from start to end; what CI runs
+  test WORD...  only the tests of a crate, or those with this word in their name
 
 Options:
-  --install-engine   with up, rebuild, test: if no Docker engine answers, install and start one
-                     (Debian and Ubuntu; as root, or where sudo asks for no password)
+  --install-engine   with up, rebuild, images, test: if no Docker engine answers, install and start one, and add this user
+                     to the group docker (Debian and Ubuntu; as root, or with sudo)
   --rebuild          with up, images: build the images even if their recipes are unchanged
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
-  --long             with test: run the long suites too, and the others at their full size
+  --long             with test: run the long suites and the rolling upgrade too, and the others at their full size
+  --upgrade          with test: only the rolling upgrade from the last release, which it builds
   --volumes          with down: remove the nodes' data as well
   --help             this text
 
-Needed: a Docker engine with compose (or --install-engine), and cargo with a C compiler and make (or a registry of images, to build
-in a container); for test also cargo-nextest, python3 with venv, node with npm, and micromamba (or helm and Node.js 22).
-The base image is taken from the registry; where none is reached, it is made from Debian's packages.
+Needed: Linux or macOS, and a Docker engine with compose (or --install-engine). The program is compiled by cargo with a C compiler
+and make, or else in a container. test needs Linux, cargo-nextest, python3 with venv, node with npm, and micromamba (or helm and
+Node.js 22). Debian's image is taken from the registry; where none is reached, it is made from Debian's packages.
 
 From the environment, or from a file .env in this folder, all optional:
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
   QUORUN_PUBLISH               address of the ports: 127.0.0.1, or 0.0.0.0 for other machines as well, which needs tokens
   QUORUN_CLUSTER               name of the cluster (quorun); two clusters on one engine need two names
   COMPOSE_PROJECT_NAME         prefix of the containers (the name of this folder); two clusters need two
-  QUORUN_REGISTRY              where released images are, as HOST/PATH; what is not there is built
+  QUORUN_RELEASES              address of the releases (those of the repository that this checkout is from)
+  QUORUN_REGISTRY              a registry with released images, as HOST/PATH, to use instead; what is not there is built
   QUORUN_PROGRAM               a released program, to use instead of compiling one
   QUORUN_FILES                 a folder of this machine that the nodes see as /etc/quorun, such as ./conf
   QUORUN_TOKENS                API tokens, by their path there: /etc/quorun/tokens.toml
@@ -51,51 +55,61 @@ END
 
 cd "$(dirname "${BASH_SOURCE[0]}")"
 . deploy/lib/common.sh
+. deploy/lib/progress.sh
 . deploy/lib/engine.sh
+. deploy/lib/sources.sh
+. deploy/lib/debian.sh
 . deploy/lib/images.sh
+. deploy/lib/program.sh
+. deploy/lib/published.sh
 . deploy/lib/settings.sh
 . deploy/lib/cluster.sh
 . deploy/lib/upgrade.sh
-. deploy/lib/steps.sh
-. deploy/lib/guards.sh
-. deploy/lib/test.sh
 
 INSTALL=0
 FORCE=0
 VOLUMES=0
 EXTRA=
 WORK=
-BUILDER=
+# set while a cluster works and its standard image is not there yet
+INCOMPLETE=
 
 # Reads and checks the settings of the user's cluster.
 prepare_settings() {
     check_names
     require_engine
+    check_engine
     find_socket
-    [[ -z ${INSTALLED_QUORUN-} ]] || check_engine "$INSTALLED_QUORUN"
-    prepare_base
     read_settings
-    export QUORUN_NODE_IMAGE=${SETTING[QUORUN_NODE_IMAGE]:-quorun/node:$VERSION}
+    QUORUN_NODE_IMAGE=$(setting QUORUN_NODE_IMAGE)
+    export QUORUN_NODE_IMAGE=${QUORUN_NODE_IMAGE:-$NODE_IMAGE}
     check_host
     find_token
 }
 
+# Provides all that a first job needs. Whatever can be refused is refused before anything is built.
 prepare_deployment() {
-    [[ ${INSTALLED_QUORUN-} ]] || is_named QUORUN_REGISTRY || is_named QUORUN_PROGRAM || begin_program
     prepare_settings
-    pull_released "${SANDBOX_IMAGE#*/}" "$SANDBOX_IMAGE" || prepare_sandbox
-    if [[ ${SETTING[QUORUN_PROGRAM]-} ]]; then
-        prepare_node "${SETTING[QUORUN_PROGRAM]}"
-    elif [[ ${INSTALLED_QUORUN-} ]]; then
-        prepare_node "$INSTALLED_QUORUN"
-    elif ! pull_released "node:$VERSION" "$QUORUN_NODE_IMAGE"; then
-        finish_program
-        prepare_node "$(cat "$WORK/program")"
-    fi
+    find_release
+    begin_program
+    probe_if_building
+    prepare_python_image
+    # on fewer cores, this would delay the first result
+    is_published || (($(getconf _NPROCESSORS_ONLN) < 4)) || begin sandbox prepare_sandbox
+    provide_node_image
+}
+
+complete_sandbox() {
+    has_begun sandbox || begin sandbox prepare_sandbox
+    complete_or_exit sandbox
+    exec 8>&-
+    INCOMPLETE=
+    name_missing_parts
 }
 
 upgrade() {
     prepare_deployment
+    complete_sandbox
     start_cluster --rolling
     first_job node1
     say "all nodes run $QUORUN_NODE_IMAGE"
@@ -103,8 +117,34 @@ upgrade() {
 
 up() {
     prepare_deployment
+    # a cluster that works must not lose its languages meanwhile
+    if image_exists "$SANDBOX_IMAGE" || has_ready_node; then
+        complete_sandbox
+        start_cluster
+        first_job node1
+        provide_client
+        show_cluster
+        return
+    fi
+    announce_sandbox
     start_cluster
     first_job node1
+    INCOMPLETE=1
+    provide_client
+    show_cluster
+    printf '\n'
+    say "Python and Bash work. Jobs that need more wait for the standard image, which takes some minutes; Ctrl-C leaves the cluster running"
+    complete_sandbox
+    local answer
+    answer=$(AUTHORIZATION=$TOKEN http 120 POST "$(address_of node1)" /lang/ruby 'print 6 * 7') || true
+    if [[ $answer == $'200\n42' ]]; then
+        say "all standard languages work"
+    else
+        say "the standard image is ready, but a job in Ruby gave: ${answer:-nothing}"
+    fi
+}
+
+show_cluster() {
     local node urls=() name client=docker header=
     ! is_podman || client=podman
     for node in node1 node2 node3; do
@@ -125,7 +165,7 @@ Quorun is up: three nodes, one cluster, after $SECONDS s.
 
 Next, for example:
 
-    curl ${header}--data-binary 'puts 6 * 7' ${urls[1]}/lang/ruby
+    curl ${header}--data-binary 'print(6 * 7)' ${urls[1]}/lang/python
     curl ${header}${urls[2]}/v1/cluster
     $client kill ${name#/}     and later     $client start ${name#/}
     $DEPLOY down
@@ -153,12 +193,12 @@ images() {
         [[ -d sandbox/extra/$name ]] || misuse "there is no extra image $name, but $(extra_images)"
     done
     require_builder
-    if has_settings_file; then
-        require_compose
-        prepare_base
-    fi
     read_settings
-    pull_released "${SANDBOX_IMAGE#*/}" "$SANDBOX_IMAGE" || prepare_sandbox
+    find_release
+    probe_if_building
+    prepare_python_image
+    announce_sandbox
+    complete_sandbox
     prepare_extra "${names[@]}"
     say "the images are ready"
 }
@@ -197,37 +237,27 @@ down() {
 RESULT=
 
 clean_up() {
-    local code=$? mount
+    local code=$?
     trap - EXIT INT TERM HUP
     set +e
-    if ((${#STEP[@]} > 0)); then
-        stop_steps
-        RESULT="$PASSED passed, $((FAILED + ${#STEP[@]})) failed"
-    fi
     [[ -z $DRAINED ]] || set_draining "$DRAINED" false > /dev/null
-    if [[ $BUILDER ]]; then
-        kill -TERM -- "-$BUILDER" 2> /dev/null
-        wait "$BUILDER" 2> /dev/null
-    fi
-    if [[ $TEST_PROJECT ]]; then
-        (separate_deployment && stop_cluster --volumes) > /dev/null 2>&1
-    fi
-    [[ -z $TEST_IMAGE ]] || docker rmi -f "$TEST_IMAGE" > /dev/null 2>&1
-    [[ -z $TEST_TMPDIR ]] || rm -rf --one-file-system "$TEST_TMPDIR"
-    if [[ $WORK ]]; then
-        # an interrupted bootstrap leaves mounts
-        awk -v under="$WORK/" 'index($2, under) == 1 { print $2 }' /proc/mounts 2> /dev/null | sort -r \
-            | while read -r mount; do as_root umount -l "$mount"; done
-        rm -rf --one-file-system "$WORK" 2> /dev/null || as_root rm -rf --one-file-system "$WORK"
-    fi
+    stop_background
+    ! declare -F clean_up_tests > /dev/null || clean_up_tests
+    [[ -z $INCOMPLETE ]] || say "the cluster runs, with Python and Bash only. To add their libraries and the other languages: $DEPLOY images"
+    remove_work
     # a run of the tests ends with this line, whatever cleaning up had to say
     [[ -z $RESULT ]] || printf '%s\n' "$RESULT"
     exit "$code"
 }
 
 main() {
-    local command='' argument node=
+    local command='' argument node='' long=0 upgrade=0 filters=()
+    RESTART=$(printf '%q ' exec "$BASH" ./deploy.sh "$@")
     for argument in "$@"; do
+        if [[ $command == test && $argument != -* ]]; then
+            filters+=("$argument")
+            continue
+        fi
         case $argument in
             up | rebuild | upgrade | down | images | replace | test)
                 [[ -z $command ]] || misuse "one command at a time: $command or $argument"
@@ -239,7 +269,8 @@ main() {
                 ;;
             --install-engine) INSTALL=1 ;;
             --rebuild) FORCE=1 ;;
-            --long) TEST_PROFILE=long ;;
+            --long) long=1 ;;
+            --upgrade) upgrade=1 ;;
             --volumes) VOLUMES=1 ;;
             --extra) EXTRA=$(extra_images) ;;
             --extra=?*) EXTRA=${argument#*=} ;;
@@ -252,19 +283,28 @@ main() {
     done
     command=${command:-up}
     [[ $command == down ]] || ((! VOLUMES)) || misuse "--volumes goes with down only"
-    [[ $command == test || $TEST_PROFILE == default ]] || misuse "--long goes with test only"
+    [[ $command == test ]] || ((! long && ! upgrade)) || misuse "--long and --upgrade go with test only"
     [[ $command == @(up|images) ]] || ((! FORCE)) || misuse "--rebuild goes with up and images only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
     [[ $command != @(upgrade|down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
     [[ $command != replace || $node ]] || misuse "replace which node: 1, 2 or 3?"
 
-    ((BASH_VERSINFO[0] * 100 + BASH_VERSINFO[1] >= 404)) || die "bash 4.4 or later is needed, and this is $BASH_VERSION"
+    if [[ $command == test ]]; then
+        is_linux || die "the tests need Linux"
+        at_most 4.4 "$BASH_VERSION" || die "the tests need bash 4.4 or later"
+        . deploy/lib/steps.sh
+        . deploy/lib/guards.sh
+        . deploy/lib/test.sh
+        ((! long)) || TEST_PROFILE=long
+        TEST_UPGRADE=$upgrade
+        TEST_FILTERS=("${filters[@]}")
+    fi
 
+    WORK=$(mktemp -d "${TMPDIR:-/var/tmp}/quorun-deploy.XXXXXX")
     trap clean_up EXIT
     trap 'exit 129' HUP
     trap 'exit 130' INT
     trap 'exit 143' TERM
-    WORK=$(mktemp -d "${TMPDIR:-/var/tmp}/quorun-deploy.XXXXXX")
     find_proxies
     case $command in
         up) up ;;

@@ -1,4 +1,4 @@
-# Three identical nodes on one machine. `./deploy.sh` makes the images and brings this up.
+# Three identical nodes on one machine. `docker compose up` builds the images first. `./deploy.sh` has a first result sooner.
 #
 # Nothing here has to be edited. From the environment, or from a file .env beside this one, all optional:
 #   QUORUN_HTTP_PORT_1 to _3, QUORUN_CLUSTER, QUORUN_NODE_IMAGE, QUORUN_DOCKER_SOCKET
@@ -8,7 +8,8 @@
 # For example: QUORUN_FILES=./conf and QUORUN_TOKENS=/etc/quorun/tokens.toml
 
 x-node: &node
-  image: ${QUORUN_NODE_IMAGE:-quorun/node:0.2.0}
+  # no registry can have a name below .invalid, so nothing but a build provides this image
+  image: ${QUORUN_NODE_IMAGE:-quorun.invalid/node:0.2.0}
   restart: unless-stopped
   # a node that is asked to stop finishes or hands back what it runs
   stop_grace_period: 30s
@@ -149,6 +150,11 @@ x-environment: &environment
 services:
   node1:
     <<: *node
+    # for all three
+    build:
+      context: .
+      dockerfile: node/Dockerfile
+      network: host
     environment:
       <<: *environment
       QUORUN_ID: "1"
@@ -191,6 +197,25 @@ services:
       - cluster:/cluster
       - sockets:/run/quorun
       - ${QUORUN_FILES:-files}:/etc/quorun:ro
+
+  # Builds the image in which programs run, and gives it the name by which the nodes know it. Compose must not know that name,
+  # because it might pull it. Then this idles, because `up --wait` takes a container that ends for a failure.
+  sandbox-image:
+    image: quorun.invalid/sandbox:0.2.0
+    build:
+      context: sandbox/image
+      network: host
+    init: true
+    network_mode: none
+    security_opt: ["label=disable"]
+    volumes:
+      - ${QUORUN_DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
+    command:
+      - sh
+      - -c
+      - >-
+        curl -fsS -X POST --unix-socket /var/run/docker.sock
+        'http://localhost/images/quorun.invalid/sandbox:0.2.0/tag?repo=quorun/sandbox&tag=0.2.0' && exec sleep infinity
 
 volumes:
   cluster:

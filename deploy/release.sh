@@ -6,19 +6,26 @@ usage() {
     cat << 'END'
 Usage: deploy/release.sh STEP [ARGUMENT]...
 
-On a machine of each architecture:
-  version TAG           check that the tag, the program, the images, the chart and the clients have one version
+On Linux of each architecture:
+  version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
   program               build target/portable/quorun for glibc 2.31, in a container
-  packages [PROGRAM]    write the archive and the Debian package to target/dist
-  images [PROGRAM]      build the images node and sandbox, and push them as VERSION-ARCHITECTURE
+  images [PROGRAM]      build the images node, base and sandbox
+  jobs                  start three nodes from these images, and run a job in every standard language
+  packages [PROGRAM]    write the archive and the Debian package to target/assets
+  push                  push the images as VERSION-ARCHITECTURE
 
-Once, with the files of all machines in target/dist:
-  manifests [ARCH]...   push VERSION as a list of these images (default: amd64 arm64)
-  chart                 write the Helm chart to target/dist
-  clients [FOLDER]      write the packages for Python and npm to this folder or to target/dist
-  checksums             write target/dist/SHA256SUMS
+On macOS and Windows:
+  client                build the command line, and write its archive to target/assets
 
-QUORUN_REGISTRY is the HOST/PATH of the images. images, manifests and chart need it.
+Once, with the files of all machines in target/assets:
+  chart                 write the Helm chart
+  clients [FOLDER]      write the packages for Python and npm, there or to this folder
+  installer             write install.sh
+  manifests [ARCH]...   push VERSION as a list of these images (default: amd64 arm64), and write their digests to release.txt
+  checksums             write SHA256SUMS
+
+QUORUN_REGISTRY is the HOST/PATH of the images, for push, manifests and chart. QUORUN_RELEASES is the address of the
+releases, which program, client and installer remember.
 END
 }
 
@@ -26,18 +33,27 @@ CALLER=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . deploy/lib/common.sh
 . deploy/lib/archive.sh
+. deploy/lib/progress.sh
 . deploy/lib/engine.sh
+. deploy/lib/sources.sh
+. deploy/lib/debian.sh
 . deploy/lib/images.sh
+. deploy/lib/program.sh
 
 readonly PORTABLE_IMAGE=${RUST_IMAGE%%-*}-bullseye PORTABLE_GLIBC=2.31
-readonly PORTABLE=$PWD/target/portable/quorun DIST=target/dist
+readonly PORTABLE=$PWD/target/portable/quorun DIST=target/assets
 INSTALL=0
 FORCE=0
 
 registry() {
     [[ ${QUORUN_REGISTRY-} ]] || die "set QUORUN_REGISTRY to the HOST/PATH of the images"
-    echo "${QUORUN_REGISTRY%/}"
+    # the name of a repository may have capitals, and that of an image may not
+    tr '[:upper:]' '[:lower:]' <<< "${QUORUN_REGISTRY%/}"
 }
+
+# A release builds all of its images.
+is_published() { false; }
+pull_released() { false; }
 
 # Copies the program to $WORK/quorun, without its debugging information.
 take_program() { # [PROGRAM]
@@ -45,8 +61,8 @@ take_program() { # [PROGRAM]
     [[ "$("$WORK/quorun" --version | cut -d ' ' -f 2)" == "$VERSION" ]] || die "the program does not have the version $VERSION"
 }
 
-release_version() { # TAG
-    [[ ${1-} == "v$VERSION" ]] || die "the tag is \"${1-}\", but Cargo.toml asks for v$VERSION"
+release_version() { # [TAG]
+    [[ ${1-v$VERSION} == "v$VERSION" ]] || die "the tag is \"$1\", but Cargo.toml asks for v$VERSION"
     [[ $SANDBOX_IMAGE == *":$VERSION" ]] || die "the sandbox image is $SANDBOX_IMAGE, but the version $VERSION"
     [[ "$(grep -cxF -e "version: $VERSION" -e "appVersion: $VERSION" deploy/helm/quorun/Chart.yaml)" == 2 ]] \
         || die "version and appVersion of the chart should be $VERSION"
@@ -59,7 +75,7 @@ release_version() { # TAG
 release_program() {
     local glibc
     require_engine
-    build_in_container "$PORTABLE_IMAGE"
+    build_in_container "$PORTABLE_IMAGE" dist "$WORK/quorun" --build-arg "QUORUN_RELEASES=${QUORUN_RELEASES-}"
     glibc=$(needed_glibc "$WORK/quorun")
     at_most "$glibc" "$PORTABLE_GLIBC" || die "the program needs glibc $glibc"
     install -D "$WORK/quorun" "$PORTABLE"
@@ -76,30 +92,76 @@ release_packages() { # [PROGRAM]
 }
 
 release_images() { # [PROGRAM]
-    local registry tag
-    registry=$(registry)
     take_program "$@"
     require_engine
-    tag=$VERSION-$(docker version --format '{{.Server.Arch}}')
     # an attestation would make each image a list, and lists cannot be nested
     export BUILDX_NO_DEFAULT_ATTESTATIONS=1
-    prepare_sandbox
-    QUORUN_NODE_IMAGE=$registry/node:$tag prepare_node "$WORK/quorun"
-    docker run --rm --network none "$registry/node:$tag" --version
-    docker tag "$SANDBOX_IMAGE" "$registry/sandbox:$tag"
-    docker push -q "$registry/node:$tag"
-    docker push -q "$registry/sandbox:$tag"
+    prepare_images
+    [[ -z $(missing_parts) ]] || die "the image is incomplete: $(missing_parts)"
+    QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$WORK/quorun"
+}
+
+release_jobs() {
+    local language port
+    require_engine
+    unset "${!QUORUN_@}"
+    read -r port QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 < <(free_ports 3 | xargs)
+    export QUORUN_HTTP_PORT_1=$port QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 COMPOSE_PROJECT_NAME=release-$$ QUORUN_CLUSTER=release-$$
+    trap './deploy.sh down --volumes; remove_work' EXIT
+    compose up -d --no-build node1 node2 node3
+    local request=(curl -sS --fail-with-body --retry 60 --retry-delay 1 --retry-all-errors -m 120)
+    "${request[@]}" -o /dev/null "http://127.0.0.1:$port/readyz"
+    while read -r language; do
+        "${request[@]}" "http://127.0.0.1:$port/v1/languages/$language" | jq '{language: .name, source: .example}' \
+            | curl -sS -m 120 -d @- "http://127.0.0.1:$port/v1/jobs?wait=100" > "$WORK/job"
+        jq -e '.verdict == "accepted" and .stdout == "hello\n"' "$WORK/job" > /dev/null || die "$language does not work: $(cat "$WORK/job")"
+        say "$language works"
+    done < <(sed -n 's/^name = "\(.*\)"/\1/p' sandbox/image/languages.toml)
+}
+
+release_push() {
+    local registry tag image name
+    registry=$(registry)
+    tag=$VERSION-$(docker version --format '{{.Server.Arch}}')
+    for image in "$NODE_IMAGE" "$PYTHON_IMAGE" "$SANDBOX_IMAGE"; do
+        name=${image##*/}
+        name=$registry/${name%:*}:$tag
+        docker tag "$image" "$name"
+        docker push -q "$name"
+    done
+}
+
+release_client() {
+    local name system=windows program=quorun.exe
+    [[ "$(uname -s)" != Darwin ]] || system=macos program=quorun
+    name=quorun-$VERSION-$system-$(architecture)
+    cargo build --profile dist --locked -p quorun
+    mkdir -p "$WORK/$name" "$DIST"
+    cp "target/dist/$program" LICENSE CHANGELOG.md "$WORK/$name"
+    "$WORK/$name/$program" --version
+    (cd "$WORK" && tar -czf - "$name") > "$DIST/$name.tar.gz"
+}
+
+release_installer() {
+    [[ ${QUORUN_RELEASES-} == http?(s)://+([a-zA-Z0-9._:/-]) ]] || die "set QUORUN_RELEASES to the address of the releases"
+    mkdir -p "$DIST"
+    sed "s|@RELEASES@|${QUORUN_RELEASES%/}|; s|@VERSION@|$VERSION|" deploy/install.sh > "$DIST/install.sh"
 }
 
 release_manifests() { # [ARCHITECTURE]...
-    local registry image options=()
+    local registry name image digest options=()
     registry=$(registry)
     (($# > 0)) || set -- amd64 arm64
     # the engine makes the same exception
     [[ $registry != @(localhost|127.0.0.1):* ]] || options=(--insecure)
-    for image in "$registry"/{sandbox,node}:"$VERSION"; do
+    mkdir -p "$DIST"
+    echo "commit $(git rev-parse HEAD)" > "$DIST/release.txt"
+    for name in node base sandbox; do
+        image=$registry/$name:$VERSION
         docker manifest create "${options[@]}" --amend "$image" "${@/#/$image-}"
-        docker manifest push "${options[@]}" --purge "$image"
+        digest=$(docker manifest push "${options[@]}" --purge "$image" | tail -n 1)
+        [[ $digest == sha256:* ]] || die "the registry gave no digest for $image: $digest"
+        echo "$name $registry/$name@$digest" >> "$DIST/release.txt"
     done
 }
 
@@ -126,7 +188,9 @@ release_clients() { # [FOLDER]
 
 release_checksums() {
     cd "$DIST"
-    sha256sum quorun[-_]* | tee SHA256SUMS
+    rm -f SHA256SUMS
+    sha256sum -- * | tee "$WORK/sums"
+    cp "$WORK/sums" SHA256SUMS
 }
 
 if [[ ${1:--} == -* ]]; then
@@ -135,6 +199,6 @@ if [[ ${1:--} == -* ]]; then
 fi
 declare -F "release_$1" > /dev/null || misuse "there is no step \"$1\""
 WORK=$(mktemp -d "${TMPDIR:-/var/tmp}/quorun-release.XXXXXX")
-trap 'rm -rf --one-file-system "$WORK"' EXIT
+trap 'stop_background; remove_work' EXIT
 find_proxies
 "release_$1" "${@:2}"

@@ -1,8 +1,27 @@
-# quorun/node: a node of the cluster. The build context holds one file, the program `quorun`; deploy.sh puts it there.
+# A node of the cluster, from the top of the tree: `docker build -f node/Dockerfile .`
+# Where deploy.sh has the program already, it builds only the last stage.
 ARG BASE=debian:trixie-slim
-FROM ${BASE}
+# the same Debian, so that the C library fits
+ARG RUST=rust:1.95-slim-trixie
 
-COPY quorun /usr/local/bin/quorun
+FROM ${RUST} AS program
+WORKDIR /src
+# what jemalloc is built with, beside the compiler
+RUN command -v make > /dev/null \
+    || { apt-get update && apt-get install -y --no-install-recommends make && rm -rf /var/lib/apt/lists/*; }
+COPY . .
+ARG PROFILE=release
+# where a published program finds its release
+ARG QUORUN_RELEASES
+# target/host has the certificates of the machine that builds
+RUN set -eu; mkdir -p target/host; \
+    (cd target/host && sh ../../sandbox/image/build/online cargo fetch --locked --target host-tuple); \
+    cargo build --profile "$PROFILE" --locked -p quorun; \
+    cp "target/$PROFILE/quorun" /quorun; \
+    rm -rf target
+
+FROM ${BASE}
+COPY --from=program /quorun /usr/local/bin/quorun
 
 # clients, and the other nodes
 EXPOSE 8080 7000

@@ -1,54 +1,89 @@
-# Builds a draft release from a tag. The repository needs the variables QUORUN_REGISTRY (HOST/PATH)
-# and REGISTRY_USER, and the secret REGISTRY_PASSWORD.
+# Publishes a tag to this repository's own releases and registry. For a pull request it does the same, but publishes nothing.
 name: release
 on:
   push:
     tags: ["v*"]
+  pull_request:
 permissions:
   contents: read
 env:
-  QUORUN_REGISTRY: ${{ vars.QUORUN_REGISTRY }}
-  REGISTRY_USER: ${{ vars.REGISTRY_USER }}
+  QUORUN_RELEASES: ${{ github.server_url }}/${{ github.repository }}/releases
+  QUORUN_REGISTRY: ghcr.io/${{ github.repository }}
+  IS_TAG: ${{ github.ref_type == 'tag' }}
+defaults:
+  run:
+    shell: bash
 
 jobs:
-  build:
+  linux:
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    permissions:
+      contents: read
+      packages: write
     steps:
       - uses: actions/checkout@v4
-      - run: deploy/release.sh version "$GITHUB_REF_NAME"
-      - run: docker login --username "$REGISTRY_USER" --password-stdin "${QUORUN_REGISTRY%%/*}" <<< "$PASSWORD"
+      - run: deploy/release.sh version ${TAG:+"$TAG"}
         env:
-          PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+          TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
       - run: deploy/release.sh program
+      - run: deploy/release.sh images
+      - run: deploy/release.sh jobs
       - run: deploy/check.sh target/portable/quorun package
       - run: deploy/release.sh packages
-      - run: deploy/release.sh images
+      # Only under the name of this architecture, which nothing pulls.
+      - if: env.IS_TAG == 'true'
+        run: |
+          docker login --username "$GITHUB_ACTOR" --password-stdin ghcr.io <<< "$TOKEN"
+          deploy/release.sh push
+        env:
+          TOKEN: ${{ github.token }}
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.runner }}
-          path: target/dist
+          path: target/assets
+
+  client:
+    strategy:
+      matrix:
+        runner: [macos-15, macos-15-intel, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: deploy/release.sh client
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.runner }}
+          path: target/assets
 
   publish:
-    needs: build
+    needs: [linux, client]
     runs-on: ubuntu-24.04
+    timeout-minutes: 30
     permissions:
       contents: write
+      packages: write
     steps:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          path: target/dist
+          path: target/assets
           merge-multiple: true
-      - run: docker login --username "$REGISTRY_USER" --password-stdin "${QUORUN_REGISTRY%%/*}" <<< "$PASSWORD"
-        env:
-          PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
-      - run: deploy/release.sh manifests
       - run: deploy/release.sh chart
       - run: deploy/release.sh clients
+      - run: deploy/release.sh installer
+      - if: env.IS_TAG == 'true'
+        run: |
+          docker login --username "$GITHUB_ACTOR" --password-stdin ghcr.io <<< "$TOKEN"
+          deploy/release.sh manifests
+        env:
+          TOKEN: ${{ github.token }}
       - run: deploy/release.sh checksums
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file CHANGELOG.md target/dist/*
+      - if: env.IS_TAG == 'true'
+        run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file CHANGELOG.md target/assets/*
         env:
           GH_TOKEN: ${{ github.token }}

@@ -7,7 +7,7 @@ usage() {
     cat << 'END'
 Usage: deploy/debian/build.sh [PROGRAM [FOLDER]]
 
-PROGRAM is target/release/quorun, and FOLDER target/dist, if they are not given. PACKAGE_VERSION sets another version than that of
+PROGRAM is target/release/quorun, and FOLDER target/assets, if they are not given. PACKAGE_VERSION sets another version than that of
 the program.
 END
 }
@@ -19,7 +19,7 @@ END
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 . deploy/lib/common.sh
 program=${1:-target/release/quorun}
-folder=${2:-target/dist}
+folder=${2:-target/assets}
 parts=deploy/debian
 
 [[ -x $program ]] || die "$program is missing; build it first: cargo build --release --locked -p quorun"

@@ -34,7 +34,7 @@ is_ready() { # SERVICE
 }
 
 start_nodes() { # OPTION|SERVICE...
-    if ! compose up -d "$@" 2>&1 | tee "$WORK/up.log"; then
+    if ! compose up -d --no-build "$@" 2>&1 | tee "$WORK/up.log"; then
         if grep -q -e 'already allocated' -e 'already in use' "$WORK/up.log"; then
             die "a port of the nodes is taken by something else; set QUORUN_HTTP_PORT_1, _2, _3 to free ones"
         fi
@@ -43,18 +43,18 @@ start_nodes() { # OPTION|SERVICE...
     wait_for_nodes
 }
 
-# Prints the nodes that are not ready, one on each line.
+# Prints the nodes that are not ready.
 unready_nodes() { # [SERVICE to leave out]
     local node
     for node in node1 node2 node3; do
-        [[ $node == "${1-}" ]] || is_ready "$node" || echo "$node"
+        [[ $node == "${1-}" ]] || is_ready "$node" || printf '%s ' "$node"
     done
 }
 
 wait_for_nodes() { # [SERVICE to leave out]
     local end=$((SECONDS + READY_SECONDS)) missing
     while :; do
-        mapfile -t missing < <(unready_nodes "${1-}")
+        read -ra missing <<< "$(unready_nodes "${1-}")"
         ((${#missing[@]} > 0)) || return 0
         if ((SECONDS >= end)); then
             compose ps >&2 || true
@@ -76,18 +76,20 @@ wait_for_vote() { # SERVICE
         || die "$1 does not vote yet; stop no other node until this succeeds: quorun cluster wait --voters 3"
 }
 
+has_ready_node() { is_ready node1 || is_ready node2 || is_ready node3; }
+
 # Brings all nodes to the current image and settings. A cluster that works keeps working.
 start_cluster() { # [--rolling]: fail unless it works
     local missing
     check_nodes
-    mapfile -t missing < <(unready_nodes)
+    read -ra missing <<< "$(unready_nodes)"
     if ((${#missing[@]} <= 1)); then
         upgrade_nodes "${missing[@]}"
     elif [[ ${1-} ]]; then
         die "not ready: ${missing[*]}. An upgrade needs two ready nodes; $DEPLOY up starts all at once"
     else
         say "starting three nodes"
-        start_nodes --remove-orphans
+        start_nodes --remove-orphans node1 node2 node3
     fi
 }
 
@@ -116,7 +118,7 @@ first_job() { # SERVICE
 cluster_ids() {
     local container
     for container in $(compose ps -a -q 2> /dev/null); do
-        docker cp "$container:/data/identity.json" - 2> /dev/null | tar -xO 2> /dev/null \
+        docker cp "$container:/data/identity.json" - 2> /dev/null | tar -xOf - 2> /dev/null \
             | sed -n 's/.*"cluster": *"\([^"]*\)".*/\1/p' || true
     done | sort -u
 }
@@ -126,7 +128,7 @@ sandboxes_of() { docker ps -a -q --filter "label=quorun.cluster=$1"; }
 # The sandboxes' own program lies in a volume that all clusters of one version share; a node fills it again when needed.
 remove_warden() {
     [[ -z "$(docker ps -q --filter label=quorun.cluster)" ]] || return 0
-    docker volume ls -q --filter name=quorun-warden- | xargs -r -n 1 docker volume rm > /dev/null 2>&1 || true
+    docker volume ls -q --filter name=quorun-warden- | xargs -n 1 docker volume rm > /dev/null 2>&1 || true
 }
 
 stop_cluster() { # [--volumes]
@@ -136,7 +138,7 @@ stop_cluster() { # [--volumes]
     compose stop || die "compose could not stop the nodes"
     for id in $ids; do
         # -v: also what an image's own VOLUME lines have made; one that has gone by itself meanwhile is no failure
-        sandboxes_of "$id" | xargs -r docker rm -f -v > /dev/null 2>&1 || true
+        sandboxes_of "$id" | xargs docker rm -f -v > /dev/null 2>&1 || true
     done
     # compose forgets the volume that QUORUN_FILES has taken the place of
     QUORUN_FILES='' compose down --remove-orphans "$@" || die "compose could not remove the nodes"

@@ -1,6 +1,12 @@
 # shellcheck disable=SC2034 # not every script uses every constant
 # Messages, ports, root and Debian's packages. Scripts that source this file run at the top of the
 # tree, and set WORK to a temporary folder.
+#
+# All but the tests and the release also run on macOS, with Bash 3.2 and BSD's tools.
+
+shopt -s extglob
+# before 4.4, an empty array counts as unset
+((BASH_VERSINFO[0] * 100 + BASH_VERSINFO[1] >= 404)) || set +u
 
 # the engine and iptables live where an ordinary user's PATH may not lead
 PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
@@ -8,6 +14,9 @@ PATH="$PATH:/usr/local/sbin:/usr/sbin:/sbin"
 readonly BASE=debian:trixie-slim
 VERSION=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 SANDBOX_IMAGE=$(sed -n 's/^image = "\(.*\)"/\1/p' sandbox/image/languages.toml | head -n 1)
+PYTHON_IMAGE=${SANDBOX_IMAGE/sandbox/base}
+# This image gets the engine's socket. No registry can ever have a name below .invalid.
+NODE_IMAGE=quorun.invalid/node:$VERSION
 
 # The name of the script in messages, and its command. INSTALLED_QUORUN is the path of a program that runs its own copy of
 # deploy.sh (node/quorun/src/up.rs).
@@ -29,6 +38,27 @@ misuse() {
 
 have() { command -v "$1" > /dev/null 2>&1; }
 
+is_linux() { [[ "$(uname -s)" == Linux ]]; }
+
+# Prints the architecture by the name that Docker and Debian use.
+architecture() { uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/'; }
+
+if ! have timeout; then
+    timeout() { # SECONDS COMMAND...
+        perl -e '
+            my $seconds = shift;
+            my $child = fork // exit 125;
+            $child or exec { $ARGV[0] } @ARGV or exit 127;
+            $SIG{ALRM} = sub { kill "TERM", $child; exit 124 };
+            alarm $seconds;
+            waitpid $child, 0;
+            exit($? & 127 ? 128 + ($? & 127) : $? >> 8)' "$@"
+    }
+fi
+
+SHA256=(sha256sum)
+have sha256sum || SHA256=(shasum -a 256)
+
 at_most() { # A B: A is not a later version than B
     [[ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" == "$1" ]]
 }
@@ -47,13 +77,26 @@ free_ports() { # NUMBER
     done
 }
 
-can_be_root() { ((EUID == 0)) || { have sudo && sudo -n true 2> /dev/null; }; }
+# At a terminal, sudo may ask for the password.
+can_be_root() { ((EUID == 0)) || { have sudo && { sudo -n true 2> /dev/null || { [[ -t 0 ]] && sudo -v; }; }; }; }
 
 as_root() {
     if ((EUID == 0)); then
         "$@"
     else
         sudo -n "$@"
+    fi
+}
+
+remove_work() {
+    local mount
+    if is_linux; then
+        # an interrupted bootstrap leaves mounts
+        awk -v under="$WORK/" 'index($2, under) == 1 { print $2 }' /proc/mounts 2> /dev/null | sort -r \
+            | while read -r mount; do as_root umount -l "$mount"; done
+        rm -rf --one-file-system "$WORK" 2> /dev/null || as_root rm -rf --one-file-system "$WORK"
+    else
+        rm -rf "$WORK"
     fi
 }
 
@@ -67,8 +110,8 @@ apt_update() (
     lock_apt
     [[ ! -e $WORK/apt-updated ]] || return 0
     have apt-get || die "cannot install anything: this machine has no apt-get"
-    can_be_root || die "cannot install anything: run as root, or let sudo work without a password"
-    logged "$WORK/apt-update.log" as_root apt-get -o DPkg::Lock::Timeout=300 update \
+    can_be_root || die "cannot install anything: run as root, or as a user who may use sudo"
+    logged "$WORK/apt-update.log" as_root apt-get -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 update \
         || die "apt-get update failed; what it said is above"
     : > "$WORK/apt-updated"
 )
@@ -78,7 +121,7 @@ apt_install() ( # PACKAGE...
     lock_apt
     say "installing $*"
     logged "$WORK/apt-install.log" as_root env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 \
-        apt-get -o DPkg::Lock::Timeout=300 install -y --no-install-recommends "$@" 9>&- \
+        apt-get -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 install -y --no-install-recommends "$@" 9>&- \
         || die "apt-get install $* failed; what it said is above"
 )
 

@@ -3,11 +3,14 @@
 COMPOSE=()
 COMPOSE_OPTIONS=()
 
+readonly SOCKET=/var/run/docker.sock
+
 engine_answers() { timeout 20 docker version > /dev/null 2>&1; }
 
+# Asks as root, because this user may not be in the group docker yet.
 wait_for_engine() { # SECONDS
     local end=$((SECONDS + $1))
-    until engine_answers; do
+    until as_root timeout 20 docker -H "unix://$SOCKET" version > /dev/null 2>&1; do
         ((SECONDS < end)) || return 1
         sleep 0.5
     done
@@ -16,7 +19,9 @@ wait_for_engine() { # SECONDS
 # Lets Podman's client stand in for a missing `docker`, also for timeout and xargs.
 find_client() {
     if ! have docker && ! have dockerd && have podman; then
-        printf '#!/bin/sh\nexec podman "$@"\n' | install -D /dev/stdin "$WORK/bin/docker"
+        mkdir -p "$WORK/bin"
+        printf '#!/bin/sh\nexec podman "$@"\n' > "$WORK/bin/docker"
+        chmod +x "$WORK/bin/docker"
         PATH=$WORK/bin:$PATH
     fi
 }
@@ -43,25 +48,75 @@ require_engine() {
 # Building images needs neither compose nor Podman's socket.
 require_builder() {
     find_client
-    if ! engine_answers; then
-        if ! have docker && [[ ${DOCKER_HOST-} || -S /var/run/docker.sock ]]; then
-            die "the command docker is missing; install Docker's client (on Debian: docker-cli)"
-        elif [[ ${DOCKER_HOST-} ]]; then
-            die "no Docker engine answers at DOCKER_HOST=$DOCKER_HOST; start it, or unset DOCKER_HOST to use one on this machine"
-        elif [[ -S /var/run/docker.sock && ! -w /var/run/docker.sock ]]; then
-            die "this user may not use the Docker engine; run as root, or join the group docker and log in again"
-        elif ((INSTALL)); then
-            install_engine
-        elif have docker && have dockerd; then
-            die "the Docker engine is installed but does not answer; start it, or run again with --install-engine to have it started"
-        else
-            die "no Docker engine on this machine; run again with --install-engine (Debian or Ubuntu, as root), or install Docker"
-        fi
-    fi
+    engine_answers || provide_engine
     # the classic builder is all that an engine without the buildx plugin offers
     if ! docker buildx version > /dev/null 2>&1 || is_podman; then
         export DOCKER_BUILDKIT=0
     fi
+}
+
+# Installs or starts the engine if that was asked for, and otherwise says why none answers.
+provide_engine() {
+    local context
+    context=$(docker context inspect --format '{{.Name}}' 2> /dev/null) || context=default
+    if ! have docker && [[ ${DOCKER_HOST-} || -S $SOCKET ]]; then
+        die "the command docker is missing; install Docker's client (on Debian: docker-cli)"
+    elif [[ ${DOCKER_HOST-} ]]; then
+        die "no Docker engine answers at DOCKER_HOST=$DOCKER_HOST; start it, or unset DOCKER_HOST to use one on this machine"
+    elif ! is_linux; then
+        die "no Docker engine answers; install and start Docker Desktop, Colima or another machine for containers"
+    elif [[ $context != default ]]; then
+        die "the engine of the Docker context $context does not answer; start it, or run: docker context use default"
+    elif [[ -S $SOCKET && ! -w $SOCKET ]]; then
+        join_docker_group
+    elif ((INSTALL)); then
+        install_engine
+        [[ -w $SOCKET ]] || join_docker_group
+    elif have docker && have dockerd; then
+        die "the Docker engine is installed but does not answer; start it, or run again with --install-engine to have it started"
+    else
+        die "no Docker engine on this machine; run again with --install-engine (Debian or Ubuntu), or install Docker"
+    fi
+}
+
+# Runs RESTART, the command of this script, as a member of the group docker. A login has only the groups that it began with.
+join_docker_group() {
+    local user group
+    user=$(id -un)
+    group=$(id -gn)
+    if [[ " $(id -Gn "$user") " != *' docker '* ]]; then
+        { ((INSTALL)) && can_be_root; } \
+            || die "$user may not use the Docker engine; run again with --install-engine, or: sudo usermod -aG docker $user"
+        say "adding $user to the group docker, whose members can become root; the command docker works after the next login"
+        as_root usermod -aG docker "$user"
+    fi
+    [[ " $(id -Gn) " != *' docker '* ]] || die "$SOCKET is closed to the group docker; see: ls -l $SOCKET"
+    { [[ ${RESTART-} ]] && have sg; } || die "$user is in the group docker, but this login is older; log in again"
+    rm -rf "$WORK"
+    # The second sg restores the group that new files get.
+    # shellcheck disable=SC2016
+    RESTART=$RESTART OWN_GROUP=$group exec sg docker -c 'exec sg "$OWN_GROUP" -c '\''exec bash -c "$RESTART"'\'
+}
+
+# Refuses an engine on which no node could run programs, before anything is built. Nodes check the same, and more.
+check_engine() {
+    local version system folder memory processes options
+    if is_podman; then
+        version=$(docker version --format '{{.Server.Version}}' 2> /dev/null) || version=$(docker version --format '{{.Client.Version}}')
+        at_most 5.1 "$version" || die "Podman $version cannot change the limits of a running container; install Podman 5.1 or newer, or Docker"
+        return
+    fi
+    IFS='|' read -r system folder memory processes options \
+        <<< "$(docker info --format '{{.OSType}}|{{.DockerRootDir}}|{{.MemoryLimit}}|{{.PidsLimit}}|{{.SecurityOptions}}')"
+    [[ $system != windows ]] || die "the engine runs Windows containers; switch it to Linux containers"
+    [[ $folder != /var/snap/* ]] \
+        || die "Docker from the snap cannot start sandboxes; remove it (sudo snap remove docker), and run again with --install-engine"
+    [[ $memory == false || $processes == false ]] || return 0
+    [[ $options != *rootless* ]] \
+        || die "the rootless engine cannot limit memory and processes; it needs cgroup version 2 and the cgroup driver systemd"
+    [[ $memory != false ]] \
+        || die "the engine cannot limit memory; add cgroup_enable=memory to the kernel's command line (Raspberry Pi OS: /boot/firmware/cmdline.txt), and boot again"
+    die "the engine cannot limit the number of processes; boot a kernel with CONFIG_CGROUP_PIDS"
 }
 
 require_compose() {
@@ -73,7 +128,7 @@ require_compose() {
     fi
     if ! find_compose; then
         ((INSTALL)) \
-            || die "compose is missing; run again with --install-engine (Debian or Ubuntu, as root), or install Docker's compose plugin"
+            || die "compose is missing; run again with --install-engine (Debian or Ubuntu), or install Docker's compose plugin"
         apt_update
         apt_install "$(compose_package)"
         find_compose || die "compose was installed but does not run"
@@ -100,7 +155,7 @@ compose_package() {
 }
 
 install_engine() {
-    can_be_root || die "cannot install or start a Docker engine: run as root, or let sudo work without a password"
+    can_be_root || die "cannot install or start a Docker engine: run as root, or as a user who may use sudo"
     local packages=()
     if ! have dockerd; then
         apt_update

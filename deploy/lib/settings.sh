@@ -1,10 +1,14 @@
 # Reads and checks the settings of the compose deployment.
 
-declare -A SETTING=()
+# Prints a setting that read_settings has read.
+setting() { # NAME
+    local name=SETTING_$1
+    printf '%s' "${!name-}"
+}
 
 # Names that a file of settings sets.
 names_in() { # FILE
-    sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?([A-Za-z0-9_.-]+)[ \t\r]*([=:].*)?$/\\2/p' "$1"
+    LC_ALL=C sed -nE $'1s/^\xef\xbb\xbf//; s/^[ \t]*(export[ \t]+)?([A-Za-z0-9_.-]+)[ \t\r]*([=:].*)?$/\\2/p' "$1"
 }
 
 # Succeeds if the environment or .env has a setting. Unlike read_settings, it needs no engine.
@@ -13,7 +17,7 @@ is_named() { # NAME
 }
 
 # Prints the known name that another one was probably meant to be. A letter that is missing in it weighs less than a wrong one.
-nearest() { # NAME KNOWN...
+nearest() { # NAME KNOWN_NAMES
     printf '%s\n' "$@" | awk '
         NR == 1 { name = toupper($0); next }
         {
@@ -37,17 +41,17 @@ nearest() { # NAME KNOWN...
 # Compose ignores a variable that no compose file mentions.
 check_names() {
     local name known
-    [[ ! -f .env || "$(head -c 2 .env | od -An -tx1)" != @(' ff fe'|' fe ff') ]] || die ".env is UTF-16; save it as UTF-8"
-    mapfile -t known < <({
+    [[ ! -f .env || "$(head -c 2 .env | od -An -tx1 | tr -d ' ')" != @(fffe|feff) ]] || die ".env is UTF-16; save it as UTF-8"
+    known=$(
         sed -nE 's/^ *(QUORUN_[A-Z0-9_]+): *$/\1/p' ./*.y*ml
         grep -ohE '\$\{QUORUN_[A-Z0-9_]+' ./*.y*ml | cut -c 3-
-        printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE QUORUN_REGISTRY QUORUN_PROGRAM
-    } | sort -u)
+        printf '%s\n' QUORUN_TOKEN QUORUN_TOKEN_FILE QUORUN_REGISTRY QUORUN_RELEASES QUORUN_PROGRAM
+    )
     while IFS= read -r name; do
         # the variables of the command line `quorun` and of builds may be set for all programs
-        if [[ ${name^^} == QUORUN_* && " ${known[*]} " != *" $name "* ]] \
+        if [[ $name == [Qq][Uu][Oo][Rr][Uu][Nn]_* ]] && ! grep -qxF -e "$name" <<< "$known" \
             && [[ ! $name =~ ^QUORUN_(URL|CA_FILE|CLIENT_CONFIG|WARDEN|OLD_BIN)$ ]]; then
-            die "$name is not a setting of this deployment; did you mean $(nearest "$name" "${known[@]}")?"
+            die "$name is not a setting of this deployment; did you mean $(nearest "$name" "$(sort -u <<< "$known")")?"
         fi
     done < <(
         [[ ! -f .env ]] || names_in .env
@@ -60,14 +64,16 @@ has_settings_file() { [[ -f .env || ${COMPOSE_ENV_FILES-} ]]; }
 # Reads settings as compose does: a container prints what it was given.
 read_settings() {
     local line names=(QUORUN_NODE_IMAGE QUORUN_DOCKER_SOCKET QUORUN_RUNTIME QUORUN_FILES QUORUN_TOKEN QUORUN_TOKEN_FILE
-        QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 QUORUN_REGISTRY QUORUN_PROGRAM)
-    SETTING=()
+        QUORUN_HTTP_PORT_1 QUORUN_HTTP_PORT_2 QUORUN_HTTP_PORT_3 QUORUN_REGISTRY QUORUN_RELEASES QUORUN_PROGRAM)
+    unset "${!SETTING_QUORUN_@}"
     if ! has_settings_file; then
         for line in "${names[@]}"; do
-            SETTING[$line]=${!line-}
+            printf -v "SETTING_$line" %s "${!line-}"
         done
         return
     fi
+    require_compose
+    prepare_base
     {
         printf 'services:\n  settings:\n    image: %s\n    network_mode: none\n' "$BASE"
         printf '    entrypoint: ["env", "-0"]\n    environment:\n'
@@ -79,7 +85,7 @@ read_settings() {
         die "a line of .env is not NAME=VALUE"
     fi
     while IFS= read -r -d '' line; do
-        SETTING[${line%%=*}]=${line#*=}
+        [[ $line != QUORUN_* ]] || printf -v "SETTING_${line%%=*}" %s "${line#*=}"
     done < "$WORK/settings"
 }
 
@@ -94,24 +100,18 @@ find_socket() {
     fi
 }
 
-# Has a program check the engine as a node will. The settings of the nodes name paths in their containers, and are left out.
-check_engine() { # PROGRAM
-    local address
-    address=$(engine_address)
-    [[ $address == unix://* ]] || return 0
-    say "checking this machine"
-    env -i PATH="$PATH" DOCKER_HOST="$address" "$1" doctor --engine-only || die "nodes could not run programs here; the remedy is above"
-}
-
 # What the nodes are told to read has to be where they will find it; compose would make an empty folder, or a volume.
 check_host() {
-    local folder=${SETTING[QUORUN_FILES]-} socket=${SETTING[QUORUN_DOCKER_SOCKET]-} runtime=${SETTING[QUORUN_RUNTIME]-}
+    local folder socket runtime program
+    folder=$(setting QUORUN_FILES)
+    socket=$(setting QUORUN_DOCKER_SOCKET)
+    runtime=$(setting QUORUN_RUNTIME)
+    program=$(setting QUORUN_PROGRAM)
     if [[ $folder ]]; then
         [[ $folder == /* || $folder == ./* || $folder == ../* ]] \
             || die "QUORUN_FILES is \"$folder\"; a folder of this machine begins with / or ./"
         [[ -d $folder ]] || die "QUORUN_FILES is \"$folder\", and there is no such folder"
     fi
-    local program=${SETTING[QUORUN_PROGRAM]-}
     [[ -z $program || -f $program ]] || die "QUORUN_PROGRAM is \"$program\", and there is no such file"
     [[ -z $socket || -S $socket || ${DOCKER_HOST-} ]] \
         || die "QUORUN_DOCKER_SOCKET is \"$socket\", and there is no such socket"
@@ -120,7 +120,8 @@ check_host() {
 
     local number port taken=' '
     for number in 1 2 3; do
-        port=${SETTING[QUORUN_HTTP_PORT_$number]:-$((8079 + number))}
+        port=$(setting "QUORUN_HTTP_PORT_$number")
+        port=${port:-$((8079 + number))}
         if [[ $taken == *" $port "* ]] \
             || { [[ "$(address_of "node$number")" != *":$port" ]] && (exec 3<> "/dev/tcp/127.0.0.1/$port") 2> /dev/null; }; then
             ! systemctl -q is-active quorun 2> /dev/null \
@@ -148,11 +149,12 @@ check_nodes() {
 # The token that jobs are posted with, if one is named.
 TOKEN=
 find_token() {
-    local file=${SETTING[QUORUN_TOKEN_FILE]-}
-    TOKEN=${SETTING[QUORUN_TOKEN]-}
+    local file
+    file=$(setting QUORUN_TOKEN_FILE)
+    TOKEN=$(setting QUORUN_TOKEN)
     [[ -z $TOKEN && $file ]] || return 0
     # compose leaves the tilde of a value as it is
-    file=${file/#\~\//$HOME/}
+    [[ $file != \~/* ]] || file=$HOME/${file#??}
     [[ -r $file ]] || die "QUORUN_TOKEN_FILE is \"$file\", which cannot be read"
     read -r TOKEN < "$file" || true
     TOKEN=${TOKEN#$'\xef\xbb\xbf'}

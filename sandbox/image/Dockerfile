@@ -1,16 +1,24 @@
-# quorun/sandbox: one image with the compilers and interpreters of languages.toml. Node is from conda-forge, TypeScript from npm,
-# and the other toolchains from Debian. docs/reference/languages.md lists where the image departs from them.
+# The images in which programs run. `base` has Python and Bash, and is ready in a minute. `sandbox` adds the other compilers and
+# interpreters of languages.toml. Node is from conda-forge, TypeScript from npm, and the other toolchains from Debian.
+# docs/reference/languages.md lists where the image departs from them.
 #
-# A sandbox runs it with a read-only root, no network and a user id that is not in /etc/passwd, so whatever a tool
-# would otherwise prepare on its first run is prepared here. Slow steps come first, and files that change often last.
+# A sandbox runs an image with a read-only root, no network and a user id that is not in /etc/passwd, so whatever a tool
+# would otherwise prepare on its first run is prepared here. Slow steps come first, and files that change often last. For
+# that reason each image copies Python's hooks, and `sandbox` has all other layers of `base`.
 ARG BASE=debian:trixie-slim
-FROM ${BASE} AS system
+FROM ${BASE} AS python
+ARG DEBIAN_MIRROR
+COPY build/debian build/online /usr/local/lib/quorun/
 
-# No program needs these, and they would be a quarter of the image: manuals and translations, the JDK's modules in the
+# No program needs the excluded files, and they would be a quarter of the image: manuals and translations, the JDK's modules in the
 # form that only jlink reads, Go's own commands as source, test suites, debug information. Licences stay.
 #
-# OpenBLAS is the one without threads: a job has one processor. libnss-unknown names the user of a job, whose id is in no file.
-RUN set -eu; cd /tmp; \
+# libnss-unknown names the user of a job, whose id is in no file. libnss-myhostname knows the name localhost: the engine leaves
+# /etc/hosts empty in a container without a network.
+#
+# The working folder exists with the right mode: an engine that makes it would make it root's, and a tmpfs mounted
+# there takes its mode from it. Programs written for E2B look for it under another name.
+RUN set -eu; \
     printf 'path-exclude=%s\n' \
         '/usr/share/doc/*' '/usr/share/man/*' '/usr/share/info/*' '/usr/share/locale/*' '/usr/share/lintian/*' \
         '/usr/share/unicode/*' '/usr/bin/*lto-dump*' '/usr/lib/*/libcrypto.a' '/usr/lib/*/libssl.a' \
@@ -19,32 +27,52 @@ RUN set -eu; cd /tmp; \
         '/usr/share/go-*/src/*_test.go' '/usr/share/go-*/src/*/testdata/*' '/usr/lib/pypy3/runtime.d/*' \
         > /etc/dpkg/dpkg.cfg.d/quorun; \
     echo 'path-include=/usr/share/doc/*/copyright' >> /etc/dpkg/dpkg.cfg.d/quorun; \
+    sh /usr/local/lib/quorun/debian install ca-certificates libnss-myhostname libnss-unknown python-is-python3 python3; \
+    sh /usr/local/lib/quorun/debian clean; \
+    grep -q '^hosts:.*myhostname' /etc/nsswitch.conf; \
+    mkdir -m 1777 /box; \
+    ln -s /box /home/user
+
+FROM python AS compiler
+ARG DEBIAN_MIRROR
+RUN set -eu; \
+    sh /usr/local/lib/quorun/debian install gcc libc6-dev; \
+    sh /usr/local/lib/quorun/debian unpack /tmp/headers "lib$(basename "$(readlink -f /usr/bin/python3)")-dev"; \
+    sh /usr/local/lib/quorun/debian clean
+
+# Python's template, and additions to it: deep recursion, and pictures without a display.
+FROM compiler AS python-hooks
+COPY zygote /tmp/zygote
+RUN sh /tmp/zygote/install.sh python /tmp/headers /out
+
+FROM python AS base
+COPY --from=python-hooks /out/ /
+
+# OpenBLAS is the one without threads: a job has one processor. Go and Rust are backports.
+FROM compiler AS system
+ARG DEBIAN_MIRROR
+RUN set -eu; cd /tmp; \
+    debian() { BACKPORTS=rustc sh /usr/local/lib/quorun/debian "$@"; }; \
     # the JDK's install script links its manual pages and fails without the folder
     mkdir -p /usr/share/man/man1; \
-    # Go and Rust are backports, from the mirror of the base image
-    apt-get update; \
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Codename: trixie' | head -n 1); \
-    echo "deb $mirror trixie-backports main" > /etc/apt/sources.list.d/backports.list; \
-    printf '%s\n' 'Package: src:rustc' 'Pin: release n=trixie-backports' 'Pin-Priority: 500' > /etc/apt/preferences.d/backports; \
-    apt-get update; \
     # Java libraries depend on Debian's default runtime, which would be a second one
     mkdir -p java/DEBIAN; \
     printf '%s\n' 'Package: quorun-default-java' 'Version: 25' 'Architecture: all' 'Maintainer: Quorun' \
         'Provides: default-jre-headless (= 2:1.25)' 'Description: Java 25 as the default runtime' > java/DEBIAN/control; \
     dpkg-deb --build java; \
     dpkg --install java.deb; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-unsafe-io \
-        adduser bash bc bzip2 ca-certificates curl esbuild file git iproute2 jq less libnss-unknown make nano patch pkgconf procps \
+    debian install \
+        adduser bc bzip2 curl esbuild file git iproute2 jq less make nano patch pkgconf procps \
         psmisc ripgrep sqlite3 tmux tree unzip wget xz-utils zip \
-        gcc g++ mold doctest-dev libboost-dev libc6-dev libcatch2-dev libgmp-dev libssl-dev \
+        g++ mold doctest-dev libboost-dev libcatch2-dev libgmp-dev libssl-dev \
         golang-1.27-go golang-github-stretchr-testify-dev rustc cargo \
         openjdk-25-jdk-headless junit5 libassertj-core-java libjavatuples-java \
         ruby perl libdata-compare-perl libtest-deep-perl php-cli php-bcmath php-mbstring php-sqlite3 php-xml \
-        pylint python-is-python3 python3 python3-bs4 python3-ipython python3-matplotlib python3-networkx python3-numpy \
+        pylint python3-bs4 python3-ipython python3-matplotlib python3-networkx python3-numpy \
         python3-pandas python3-pip python3-pytest python3-requests python3-scipy python3-sortedcontainers python3-sympy \
         python3-venv python3-yaml libopenblas0-serial; \
     # afterwards and without its hooks, or PyPy would compile all libraries of CPython
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-unsafe-io pypy3; \
+    debian install pypy3; \
     pypy3compile -p python3-sortedcontainers; \
     # not excluded above: the packages' own scripts look for them once. numpy.testing uses those of numpy
     find /usr/lib/python3/dist-packages -type d -name tests -not -path '*/numpy/*' -prune -exec rm -rf {} +; \
@@ -53,18 +81,14 @@ RUN set -eu; cd /tmp; \
     # setuptools would load a module into every Python program
     rm -f /usr/lib/python3/dist-packages/distutils-precedence.pth; \
     strip --strip-debug /usr/lib/rustlib/*/lib/*.rlib; \
-    sed -i -E 's/^(passwd|group):.*/\1: files unknown/' /etc/nsswitch.conf; \
     # Jobe takes any output of Pylint for a complaint
     printf '[REPORTS]\nscore=no\n' > /etc/pylintrc; \
     ln -s go-1.27 /usr/lib/go; \
-    # Python's headers, for zygote/install.sh
-    python=$(python3 -c 'import sys; print("python%d.%d" % sys.version_info[:2])'); \
-    apt-get download "lib$python-dev"; \
-    mkdir python /usr/local/lib/quorun; \
-    dpkg-deb --fsys-tarfile "lib$python-dev"_*.deb | tar -xC python ./usr/include; \
-    apt-get clean; \
-    rm -rf java ./*.deb /etc/apt/*.d/backports* \
-        /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+    # for zygote/install.sh
+    debian unpack /tmp/headers "php$(php -r 'echo PHP_MAJOR_VERSION, ".", PHP_MINOR_VERSION;')-dev" \
+        "ruby$(ruby -e 'print RUBY_VERSION[/\d+\.\d+/]')-dev"; \
+    debian clean; \
+    rm -rf java java.deb
 
 # Go: the standard library and testify compiled into a cache that go only reads. trim.txt leads to /dev/null because go ends
 # with an error when it cannot note there, once a day has passed, that it tidied the cache. bin/go uses the lists of packages.
@@ -82,13 +106,10 @@ RUN set -eu; cd /usr/local/lib/quorun; \
 # that do not fit its flags. native/cc1plus.c chooses among them.
 #
 # GCC 14.2 does not apply `#pragma GCC target` to the functions that it makes itself, such as the destructor of a vector, and
-# then may not inline what must be inlined into them. Those in the allocators need not be.
+# then may not inline what must be inlined into them. Those in the allocators need not be. A test checks with the originals that
+# GCC still needs this.
 RUN set -eu; mkdir /usr/local/lib/quorun/headers; cd /usr/local/lib/quorun/headers; \
-    if [ "$(uname -m)" = x86_64 ] && printf '#pragma GCC target("avx2")\n#include <vector>\nstd::vector<int> v(5);\n' \
-        | g++ -O2 -std=gnu++20 -x c++ -S -o /dev/null - 2> /dev/null; then \
-        echo "GCC no longer needs the edit of its allocators" >&2; exit 1; \
-    fi; \
-    sed -i 's/__attribute__((__always_inline__))//' /usr/include/c++/*/bits/allocator.h /usr/include/c++/*/bits/new_allocator.h; \
+    sed -i.original 's/__attribute__((__always_inline__))//' /usr/include/c++/*/bits/allocator.h /usr/include/c++/*/bits/new_allocator.h; \
     printf '#include <%s>\n' iostream > iostream.h; \
     printf '#include <%s>\n' algorithm iostream vector > algorithm-iostream-vector.h; \
     for header in /usr/include/*/c++/*/bits/stdc++.h "$PWD"/*.h; do \
@@ -108,19 +129,26 @@ RUN set -eu; \
     chmod 644 "$fonts"; \
     rm -rf /tmp/.config /tmp/.cache
 
-COPY warm/conda-install /usr/local/lib/quorun/
+COPY build/conda-install build/conda_install.py /usr/local/lib/quorun/
 
-# Node and the packages of npm, in a stage of their own because of the certificates, which are from deploy.sh.
+# Downloads are stages of their own, because they get the host's certificates and mirrors (build/online).
 FROM system AS node
-COPY npm certificates.cr[t] /tmp/npm/
+COPY npm host.* /tmp/npm/
 RUN set -eu; cd /tmp/npm; \
-    sh /usr/local/lib/quorun/conda-install /opt/node 'nodejs ==24.16.0'; \
-    if [ -e certificates.crt ]; then export NODE_EXTRA_CA_CERTS=$PWD/certificates.crt; fi; \
-    PATH=/opt/node/bin:$PATH npm ci --ignore-scripts --no-audit --no-fund; \
+    sh /usr/local/lib/quorun/online sh /usr/local/lib/quorun/conda-install /opt/node 'nodejs ==24.16.0'; \
+    PATH=/opt/node/bin:$PATH sh /usr/local/lib/quorun/online npm ci --ignore-scripts --no-audit --no-fund; \
     strip --strip-debug /opt/node/lib/libstdc++.so.6.*[0-9]; \
     rm -rf /opt/node/share/man /opt/node/share/doc /opt/node/lib/*.a
 
-FROM system
+# Another value of ATTEMPT repeats the downloads.
+FROM system AS contest-headers
+ARG TESTLIB=https://raw.githubusercontent.com/MikeMirzayanov/testlib/2d20123984e9479b8a56ebe0d6a51e23ad7c35b3/testlib.h
+ARG AC_LIBRARY=https://github.com/atcoder/ac-library/archive/864245a00b00dd008d1abfdc239618fdb7d139da.tar.gz
+ARG ATTEMPT
+COPY build/online build/contest-headers host.* /tmp/contest/
+RUN cd /tmp/contest && sh ./online sh ./contest-headers /out
+
+FROM system AS sandbox
 COPY --from=node /opt/node /opt/node
 COPY --from=node /tmp/npm/node_modules /node_modules
 
@@ -128,7 +156,6 @@ COPY --from=node /tmp/npm/node_modules /node_modules
 COPY node /tmp/node/
 RUN set -eu; cd /tmp/node; \
     plain=/opt/node/bin/node stack=--stack-size=57344; \
-    $plain -e 'assert(!process.config.variables.node_use_node_snapshot, "Node has a snapshot, and no longer needs node.cc")'; \
     $plain --snapshot-blob default.snapshot --build-snapshot node:generate_default_snapshot; \
     $plain $stack --snapshot-blob job.snapshot --build-snapshot node:generate_default_snapshot; \
     g++ -O2 -std=gnu++20 -DJOB_STACK="\"$stack\"" -I /opt/node/include/node -o /usr/local/bin/node node.cc \
@@ -156,37 +183,6 @@ RUN set -eu; cd /tmp/warm; \
     chmod 644 "$lib"/server/classes*.jsa; \
     rm -rf /tmp/warm /tmp/hsperfdata_*
 
-# testlib.h for checkers, and AtCoder's library 1.6. Where GitHub cannot be reached, the image is made without them.
-ARG TESTLIB=https://raw.githubusercontent.com/MikeMirzayanov/testlib/2d20123984e9479b8a56ebe0d6a51e23ad7c35b3/testlib.h
-ARG AC_LIBRARY=https://github.com/atcoder/ac-library/archive/864245a00b00dd008d1abfdc239618fdb7d139da.tar.gz
-RUN set -eu; mkdir /tmp/include; cd /tmp/include; \
-    curl -fsSL -m 30 -o testlib.h "$TESTLIB" \
-        && sha256sum testlib.h | grep -q ^bb323e3c89285214966076e0d23d5a295c5f6126da7ff198c1276ddb95ecb1a0 \
-        && cp testlib.h /usr/local/include/ \
-        || echo "testlib.h could not be had: checkers that include it must bring it"; \
-    curl -fsSL -m 60 -o library.tar.gz "$AC_LIBRARY" \
-        && tar -xf library.tar.gz --strip-components=1 \
-        && sha256sum atcoder/* | sha256sum | grep -q ^60911864192b5ab1b90670a5f845e336a54dadb0bea1a84ae7be7c30c98e87fe \
-        && install -D -m 644 -t /usr/local/include/atcoder atcoder/* \
-        || echo "ac-library could not be had: programs that include it must bring it"; \
-    rm -rf /tmp/include
-
-# The working folder exists with the right mode: an engine that makes it would make it root's, and a tmpfs mounted
-# there takes its mode from it. Programs written for E2B look for it under another name. Nothing in the image may lend
-# its owner's rights.
-RUN set -eu; \
-    mkdir -m 1777 /box; \
-    ln -s /box /home/user; \
-    find / -xdev -type f -perm /6000 -exec chmod a-s {} +; \
-    test -z "$(find / -xdev -type f -perm /6000)"
-
-# The name localhost. The engine leaves /etc/hosts empty in a container without a network.
-RUN set -eu; \
-    apt-get update; \
-    apt-get install -y --no-install-recommends libnss-myhostname; \
-    grep -q '^hosts:.*myhostname' /etc/nsswitch.conf; \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/cache/apt/archives/*.deb /var/log/apt /var/log/dpkg.log
-
 # Small parts of our own; each says what it is for. gcc reads `specs` in place of its built-in ones, and by it links live.o.
 COPY bin native warm/ruby.rb /tmp/native/
 RUN set -eu; cd /tmp/native; \
@@ -206,6 +202,9 @@ RUN set -eu; cd /tmp/native; \
     mv specs "$(dirname "$(gcc -print-libgcc-file-name)")"; \
     rm -rf /tmp/native
 
-# Hooks of zygotes and templates, and additions to Python: deep recursion, and pictures without a display.
+# Hooks of zygotes and templates.
 COPY zygote /tmp/zygote
-RUN sh /tmp/zygote/install.sh /tmp/python && rm -rf /tmp/zygote /tmp/python
+RUN sh /tmp/zygote/install.sh others /tmp/headers && rm -rf /tmp/zygote /tmp/headers
+COPY --from=python-hooks /out/ /
+
+COPY --from=contest-headers /out/ /

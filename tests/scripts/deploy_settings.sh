@@ -18,7 +18,9 @@ equal() { # WHAT FOUND EXPECTED
 }
 
 # commands of compose alone take the image that deploy.sh makes
-grep -qF "quorun/node:$VERSION}" docker-compose.yaml || die "docker-compose.yaml does not name quorun/node:$VERSION"
+equal "the images of compose" "$(sed -nE 's/^ *image: (\$\{[A-Z_]+:-)?([^}]*).*/\2/p' docker-compose.yaml | xargs)" \
+    "$NODE_IMAGE ${SANDBOX_IMAGE/quorun/quorun.invalid}"
+grep -qF "sandbox:$VERSION/tag?repo=${SANDBOX_IMAGE%:*}&tag=$VERSION'" docker-compose.yaml || die "compose does not give the name $SANDBOX_IMAGE"
 
 # NAME=VALUE as it stands in the file, and the value that is meant
 require_engine
@@ -26,7 +28,7 @@ prepare_base
 while IFS='|' read -r text expected; do
     printf '%b' "$text" > .env
     read_settings
-    equal "$text" "${SETTING[QUORUN_FILES]-}" "$expected"
+    equal "$text" "$(setting QUORUN_FILES)" "$expected"
 done << 'END'
 QUORUN_FILES=./conf   # tokens\n|./conf
 QUORUN_FILES="./my conf" # tokens\n|./my conf

@@ -24,7 +24,7 @@ static CARRIED: &[CarriedFile] = include!(concat!(env!("OUT_DIR"), "/carried.rs"
 #[derive(Args, Debug)]
 struct BuildArgs {
     /// If no container engine answers, install and start Docker (Debian and Ubuntu; needs root or
-    /// sudo without a password)
+    /// sudo)
     #[arg(long)]
     install_engine: bool,
     /// Build the images again even if their recipes are unchanged, for newer packages
@@ -111,6 +111,9 @@ fn script(command: &str) -> anyhow::Result<Command> {
         "INSTALLED_QUORUN",
         env::current_exe().context("find this program")?,
     );
+    if let Some(releases) = option_env!("QUORUN_RELEASES") {
+        script.env("INSTALLED_RELEASES", releases);
+    }
     // The script works in its own folder.
     for name in ["QUORUN_FILES", "QUORUN_TOKEN_FILE", "QUORUN_PROGRAM"] {
         if let Some(path) = env::var_os(name).and_then(|path| fs::canonicalize(path).ok()) {

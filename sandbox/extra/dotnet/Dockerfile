@@ -1,11 +1,10 @@
 # quorun/sandbox-dotnet: C# on .NET from conda-forge, on top of the standard image.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE}
-# certificates.crt is from deploy.sh; without it those of the image count
-COPY csc certificates.cr[t] /tmp/dotnet/
+COPY csc host.* /tmp/dotnet/
 # Of the SDK only the compiler stays. Programs get implicit usings, as in a console project.
 RUN set -eu; cd /tmp/dotnet; \
-    sh /usr/local/lib/quorun/conda-install /opt/dotnet 'dotnet-sdk ==10.0.401' 'dotnet-runtime 10.0.*'; \
+    sh /usr/local/lib/quorun/online sh /usr/local/lib/quorun/conda-install /opt/dotnet 'dotnet-sdk ==10.0.401' 'dotnet-runtime 10.0.*'; \
     install csc /usr/local/bin/; \
     cd /opt/dotnet; \
     ln -s "$PWD/lib/dotnet/dotnet" /usr/local/bin/; \

@@ -1,12 +1,10 @@
 # quorun/sandbox-jest: Jest for tests in TypeScript and JavaScript, on top of the standard image.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE}
-# certificates.crt is from deploy.sh; without it those of the image count
-COPY jest.config.js certificates.cr[t] /tmp/jest/
+COPY jest.config.js host.* /tmp/jest/
 # The date pins the dependencies. Node's types are those of the standard image.
 RUN set -eu; cd /tmp/jest; export HOME=$PWD; \
-    if [ -e certificates.crt ]; then export NODE_EXTRA_CA_CERTS=$PWD/certificates.crt; fi; \
-    npm install --ignore-scripts --no-audit --no-fund --before 2026-12-01 \
+    sh /usr/local/lib/quorun/online npm install --ignore-scripts --no-audit --no-fund --before 2026-12-01 \
         jest@29.7.0 @babel/core@7 @babel/preset-env@7 @babel/preset-typescript@7; \
     rm -rf node_modules/@types/node node_modules/undici-types; \
     cp -R node_modules/* /node_modules/; \

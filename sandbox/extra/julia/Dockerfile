@@ -1,10 +1,9 @@
 # quorun/sandbox-julia: Julia from conda-forge, on top of the standard image.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE}
-# certificates.crt is from deploy.sh; without it those of the image count
-COPY Dockerfile certificates.cr[t] /tmp/julia/
+COPY Dockerfile host.* /tmp/julia/
 RUN set -eu; cd /tmp/julia; export HOME=$PWD; \
-    sh /usr/local/lib/quorun/conda-install /opt/julia 'julia ==1.12.5'; \
+    sh /usr/local/lib/quorun/online sh /usr/local/lib/quorun/conda-install /opt/julia 'julia ==1.12.5'; \
     ln -s /opt/julia/bin/julia /usr/local/bin/; \
     # whatever these libraries still have to compile goes into the image
     GLIBC_TUNABLES=glibc.rtld.execstack=2 JULIA_DEPOT_PATH=/opt/julia/share/julia \

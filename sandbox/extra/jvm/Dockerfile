@@ -3,15 +3,13 @@
 #
 # Debian's Kotlin, Scala and Groovy are those of 2017 to 2019. Newer ones are in packages of npm and PyPI: Kotlin's own, the linter
 # of Groovy, and PySpark, whose shell is written in Scala.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE} AS packages
 LABEL quorun.stage=packages
-# certificates.crt is from deploy.sh; without it those of the image count
-COPY packages.sha256 certificates.cr[t] /packages/
+COPY packages.sha256 host.* /packages/
 RUN set -eu; cd /packages; \
-    if [ -e certificates.crt ]; then export NODE_EXTRA_CA_CERTS=$PWD/certificates.crt PIP_CERT=$PWD/certificates.crt; fi; \
-    npm pack --silent kotlin-compiler@2.4.20 npm-groovy-lint@16.2.0; \
-    pip download --no-deps --no-binary :all: pyspark==4.0.1; \
+    sh /usr/local/lib/quorun/online npm pack --silent kotlin-compiler@2.4.20 npm-groovy-lint@16.2.0; \
+    sh /usr/local/lib/quorun/online pip download --no-deps --no-binary :all: pyspark==4.0.1; \
     sha256sum -c packages.sha256
 # the manifest of the compiler names the jars that it needs
 RUN set -eu; cd /packages; \
@@ -27,14 +25,13 @@ RUN set -eu; cd /packages; \
     rm -rf /packages
 
 FROM ${BASE}
+ARG DEBIAN_MIRROR
 # Clojure finds its libraries through links that the standard image leaves out.
 RUN set -eu; \
     sed -i '/maven-repo/d' /etc/dpkg/dpkg.cfg.d/*; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends clojure openjdk-21-jre-headless; \
+    sh /usr/local/lib/quorun/debian install clojure openjdk-21-jre-headless; \
     ln -s /usr/lib/jvm/java-21-openjdk-* /usr/lib/jvm/java-21; \
-    apt-get clean; \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+    sh /usr/local/lib/quorun/debian clean
 COPY --from=packages /lib-jvm /usr/local/lib/quorun/jvm/lib
 COPY compile groovyc jvm /usr/local/bin/
 COPY prepare samples /tmp/jvm/

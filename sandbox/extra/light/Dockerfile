@@ -1,6 +1,7 @@
 # quorun/sandbox-light: small compilers and interpreters of Debian, on top of the standard image.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE}
+ARG DEBIAN_MIRROR
 
 # While packages are installed, users that are in no file have no name: a package that makes one looks for a free id.
 #
@@ -10,14 +11,10 @@ RUN set -eu; \
         '/usr/bin/ocaml' '/usr/lib/*/ocaml/*/compiler-libs/*' \
         '/usr/lib/*/fpc/*/units/*/fcl-db/*' '/usr/lib/*/fpc/*/units/*/fcl-web/*' \
         > /etc/dpkg/dpkg.cfg.d/quorun-light; \
-    sed -i 's/ unknown$//' /etc/nsswitch.conf; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+    sh /usr/local/lib/quorun/debian install \
         elixir fp-compiler fp-units-fcl fp-units-math gdc gfortran gnucobol3 iverilog lua5.4 \
         mono-mcs libmono-system-numerics4.0-cil nasm ocaml-nox sbcl swi-prolog-nox; \
-    sed -i -E 's/^(passwd|group):.*/\1: files unknown/' /etc/nsswitch.conf; \
-    apt-get clean; \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+    sh /usr/local/lib/quorun/debian clean
 
 # C#: the compiler and the libraries, compiled ahead. Without that each start compiles them in memory.
 RUN set -eu; cd /usr/lib/mono/4.5; \

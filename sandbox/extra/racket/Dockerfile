@@ -1,6 +1,7 @@
 # quorun/sandbox-racket: Racket, on top of the standard image.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE}
+ARG DEBIAN_MIRROR
 
 # Left out, three quarters of the package: graphical programs, their libraries, and documentation.
 RUN set -eu; \
@@ -10,8 +11,5 @@ RUN set -eu; \
             compatibility-lib compiler-lib data-lib errortrace-lib math-lib r5rs-lib r6rs-lib rackunit-lib scheme-lib source-syntax \
             srfi-lib srfi-lite-lib testing-util-lib typed-racket-lib; \
     } > /etc/dpkg/dpkg.cfg.d/quorun-racket; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends racket; \
-    apt-get clean; \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log; \
-    find / -xdev -type f -perm /6000 -exec chmod a-s {} +
+    sh /usr/local/lib/quorun/debian install racket; \
+    sh /usr/local/lib/quorun/debian clean

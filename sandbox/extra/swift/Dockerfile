@@ -1,6 +1,7 @@
 # quorun/sandbox-swift: Swift, and Objective-C with the compiler that comes with it, on top of the standard image.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE}
+ARG DEBIAN_MIRROR
 
 # Left out, three quarters of the package: debugger, parts for editors, package manager, programs that link statically or
 # run without an operating system.
@@ -10,21 +11,16 @@ RUN set -eu; \
         'bin/swift-format' 'bin/swift-package' 'lib/liblldb*' 'lib/libLTO*' 'lib/libsourcekit*' 'lib/libswiftGeneric*' \
         'lib/swift/embedded/*' 'lib/swift/FrameworkABIBaseline/*' 'lib/swift/host/lib_Internal*' 'lib/swift_static/*' \
         > /etc/dpkg/dpkg.cfg.d/quorun-swift; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends swiftlang; \
-    apt-get clean; \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log
+    sh /usr/local/lib/quorun/debian install swiftlang; \
+    sh /usr/local/lib/quorun/debian clean
 
 # Objective-C: of GNUstep only the library Foundation and its headers. Its packages for development bring a hundred others.
 RUN set -eu; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+    sh /usr/local/lib/quorun/debian install \
         gnustep-base-common libgnustep-base1.31 libobjc-14-dev; \
-    mkdir /tmp/gnustep; cd /tmp/gnustep; \
-    apt-get download libgnustep-base-dev; \
-    dpkg-deb -x libgnustep-base-dev_*.deb .; \
-    cp -R usr/include/. /usr/include/; \
-    cd /; rm -rf /tmp/gnustep; \
+    sh /usr/local/lib/quorun/debian unpack /tmp/gnustep libgnustep-base-dev; \
+    cp -R /tmp/gnustep/usr/include/. /usr/include/; \
+    rm -rf /tmp/gnustep; \
     mkdir -p /usr/local/lib/quorun; \
     printf '%s\n' \
         -fgnu-runtime -fconstant-string-class=NSConstantString -fexceptions -fobjc-exceptions -D_NATIVE_OBJC_EXCEPTIONS \
@@ -33,6 +29,4 @@ RUN set -eu; \
         -lobjc "-l:$(basename "$(echo /usr/lib/*/libgnustep-base.so.?.??)")" -lm \
         > /usr/local/lib/quorun/objective-c; \
     ln -s /usr/libexec/swift/bin/clang /usr/local/bin/swift-clang; \
-    apt-get clean; \
-    rm -rf /var/lib/apt/lists/* /var/cache/apt/*.bin /var/log/apt /var/log/dpkg.log; \
-    find / -xdev -type f -perm /6000 -exec chmod a-s {} +
+    sh /usr/local/lib/quorun/debian clean

@@ -1,15 +1,11 @@
 # quorun/sandbox-zig: Zig, on top of the standard image. Its makers publish it on PyPI.
-ARG BASE=quorun/sandbox:0.2.0
+ARG BASE=quorun.invalid/sandbox:0.2.0
 FROM ${BASE} AS packages
 LABEL quorun.stage=packages
-# certificates.crt is from deploy.sh; without it those of the image count
-COPY packages.txt certificates.cr[t] /packages/
+COPY packages.txt host.* /packages/
 # left out: headers of other systems
 RUN set -eu; cd /packages; \
-    apt-get update; \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3-pip; \
-    if [ -e certificates.crt ]; then export PIP_CERT=$PWD/certificates.crt; fi; \
-    pip install --no-deps --require-hashes --target /packages/zig -r packages.txt; \
+    sh /usr/local/lib/quorun/online pip install --no-deps --require-hashes --target /packages/zig -r packages.txt; \
     mv zig/ziglang /ziglang; \
     rm -rf /packages /ziglang/lib/libc/darwin /ziglang/lib/libc/mingw /ziglang/lib/libc/include/*windows* /ziglang/lib/libc/include/*macos* \
         /ziglang/lib/libc/include/*darwin* /ziglang/lib/libc/include/*bsd* /ziglang/lib/libc/wasi

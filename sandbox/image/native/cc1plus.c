@@ -4,13 +4,18 @@
  * GCC itself uses a precompiled header only in place of the first include. But standard headers may be included in any order and
  * more than once. So if a source begins with nothing but standard headers, any of them can be included first, and the program
  * sees the same names.
+ *
+ * If the image was built without a library that a program fails to include, this also says so.
  */
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define HEADERS "/usr/local/lib/quorun/headers/"
+#define MISSING "/usr/local/lib/quorun/missing"
 
 /* Precompiled headers, the largest first, with the headers in each. */
 static const struct {
@@ -28,6 +33,11 @@ static const char DOTTED[] = "<bits/stdc++.h><assert.h><ctype.h><errno.h><float.
 
 static bool starts_with(const char *text, const char *start) { return strncmp(text, start, strlen(start)) == 0; }
 
+static bool is_source(const char *word) {
+    const char *end = strrchr(word, '.');
+    return end && (!strcmp(end, ".cpp") || !strcmp(end, ".cc") || !strcmp(end, ".cxx"));
+}
+
 /* Returns the source file, or NULL if an option may change what an include means, or outputs the includes. */
 static const char *source_of(char **argv) {
     static const char *const OBSTACLES[] = {"-I", "-i", "-E", "-M", "-nostdinc", "-fpreprocessed", "-fmodule", "--", "@"};
@@ -38,8 +48,7 @@ static const char *source_of(char **argv) {
         for (size_t i = 0; i < sizeof OBSTACLES / sizeof *OBSTACLES; i++) {
             if (starts_with(*word, OBSTACLES[i])) return NULL;
         }
-        const char *end = strrchr(*word, '.');
-        if (!source && end && (!strcmp(end, ".cpp") || !strcmp(end, ".cc") || !strcmp(end, ".cxx"))) source = *word;
+        if (!source && is_source(*word)) source = *word;
     }
     return source;
 }
@@ -71,10 +80,17 @@ static void leading_headers(char *text, char *found) {
     }
 }
 
+enum { TEXT = 16384 };
+
+/* Reads the beginning of a file. The text stays empty if there is none. */
+static void read_start(const char *path, char text[TEXT]) {
+    FILE *file = path ? fopen(path, "re") : NULL;
+    if (file) text[fread(text, 1, TEXT - 1, file)] = 0;
+}
+
 static char *precompiled_for(const char *source) {
-    static char text[16384], found[sizeof text];
-    FILE *file = source ? fopen(source, "re") : NULL;
-    if (!file || fread(text, 1, sizeof text - 1, file) == 0) return NULL;
+    static char text[TEXT], found[TEXT];
+    read_start(source, text);
     leading_headers(text, found);
     /* GCC finds this one itself. */
     if (starts_with(found, "<bits/stdc++.h>")) return NULL;
@@ -86,8 +102,36 @@ static char *precompiled_for(const char *source) {
     return NULL;
 }
 
+/* Returns the name of a library that a source mentions, and that neither the image nor the job has. */
+static const char *missing_library(char **argv) {
+    static char missing[TEXT], text[TEXT];
+    read_start(MISSING, missing);
+    for (char **word = argv + 1; *missing && *word; word++) {
+        if (!is_source(*word)) continue;
+        read_start(*word, text);
+        if (strstr(missing, "testlib.h:") && strstr(text, "testlib.h") && access("testlib.h", F_OK)) return "testlib.h";
+        if (strstr(missing, "ac-library:") && strstr(text, "atcoder/") && access("atcoder", F_OK)) return "ac-library";
+        break;
+    }
+    return NULL;
+}
+
+/* Returns in a child process. The parent ends as the child does, and names the library if the child has failed. */
+static void name_after_failure(const char *library) {
+    int status;
+    pid_t child = fork();
+    if (child <= 0 || waitpid(child, &status, 0) < 0) return;
+    if (WIFSIGNALED(status)) raise(WTERMSIG(status));
+    if (status == 0) exit(0);
+    fprintf(stderr, "note: %s could not be downloaded when this image was built. Submit it with the program, or have the "
+                    "operator run `quorun images` again.\n", library);
+    exit(WEXITSTATUS(status));
+}
+
 int main(int argc, char **argv) {
     char *header = precompiled_for(source_of(argv));
+    const char *library = missing_library(argv);
+    if (library) name_after_failure(library);
     char *command[argc + 3];
     memcpy(command, argv, argc * sizeof *argv);
     command[0] = COMPILER;

@@ -48,3 +48,13 @@ async fn shortcuts_apply_and_change_no_result() {
 async fn dialects_have_function_and_unit_tests() {
     check("dialects").await;
 }
+
+#[test]
+async fn workarounds_are_still_needed() {
+    check("workarounds").await;
+}
+
+#[test]
+async fn missing_contest_library_is_named() {
+    check("contest").await;
+}

@@ -1,0 +1,131 @@
+# Provides the program and the image of the nodes.
+
+# the newest C library that a program for Debian's image may have been linked with
+readonly BASE_GLIBC=2.41
+readonly RUST_IMAGE=rust:1.95-slim-trixie
+
+find_cargo() {
+    have cargo || PATH="$PATH:${CARGO_HOME:-${HOME-}/.cargo}/bin"
+    have cargo
+}
+
+# Empty if the host can build a program that runs in the base image, else the reason why not.
+why_not_on_host() {
+    local wanted rust glibc
+    if ! is_linux; then
+        echo "this is not Linux"
+    elif ! find_cargo; then
+        echo "cargo is missing"
+    elif ! have cc; then
+        echo "a C compiler (cc) is missing"
+    elif ! have make; then
+        echo "make is missing"
+    elif ! echo 'int main(void) { return 0; }' | cc -static -x c -o "$WORK/static" - 2> /dev/null; then
+        echo "cc cannot link statically; Fedora and RHEL need the package glibc-static for that"
+    else
+        wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+        rust=$(rustc --version 2> /dev/null | cut -d ' ' -f 2) || true
+        glibc=$(getconf GNU_LIBC_VERSION 2> /dev/null | cut -d ' ' -f 2) || true
+        if ! at_most "$wanted" "${rust:-0}"; then
+            echo "Rust $wanted is needed, and rustc is ${rust:-missing}"
+        elif [[ -z $glibc ]]; then
+            echo "the C library is not glibc"
+        elif ! at_most "$glibc" "$BASE_GLIBC"; then
+            echo "glibc $glibc is newer than the $BASE_GLIBC of the image"
+        fi
+    fi
+}
+
+# Prints the path at which cargo leaves the program.
+program_path() {
+    local folder
+    folder=$(find_cargo && cargo metadata --format-version 1 --no-deps --locked 2> /dev/null \
+        | sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p') || true
+    echo "${folder:-$PWD/target}/release/quorun"
+}
+
+# Replaces a program, also while it runs.
+place_program() { # FILE PATH
+    mkdir -p "${2%/*}" && cp "$1" "$2.new" && chmod 755 "$2.new" && mv "$2.new" "$2"
+}
+
+# Builds the program of the nodes, and writes its path to $WORK/program.
+build_program() {
+    local reason path
+    reason=$(why_not_on_host)
+    path=$(program_path)
+    if [[ -z $reason ]]; then
+        say "building the program with cargo"
+        find_cargo
+        cargo build --release --locked -p quorun || die "cargo could not build the program"
+    else
+        say "building the program in a container ($reason)"
+        image_exists "$RUST_IMAGE" || pull_image "$RUST_IMAGE" \
+            || die "$reason, and the image $RUST_IMAGE cannot be had: install what is missing (Rust: https://rustup.rs), or give the engine a registry"
+        is_linux || path=$WORK/quorun
+        build_in_container "$RUST_IMAGE" release "$path"
+    fi
+    echo "$path" > "$WORK/program"
+}
+
+build_in_container() { # IMAGE_WITH_RUST PROFILE PATH [OPTION]...
+    local image=quorun.invalid/build:$VERSION proxy options=()
+    for proxy in "${PROXIES[@]}"; do
+        options+=(--build-arg "$proxy")
+    done
+    rm -rf target/host
+    write_host_files target/host
+    rm target/host/host.env
+    docker build --force-rm --network host "${options[@]}" --build-arg "RUST=$1" --build-arg "PROFILE=$2" "${@:4}" \
+        -f node/Dockerfile --target program -t "$image" . || die "the program could not be built in a container"
+    copy_out "$image" /quorun "$3"
+}
+
+copy_out() { # IMAGE PROGRAM PATH
+    local container code=0
+    container=$(docker create --pull never "$1") || return
+    docker cp "$container:$2" "$WORK/copied" > /dev/null && place_program "$WORK/copied" "$3" || code=$?
+    docker rm -v "$container" > /dev/null
+    return "$code"
+}
+
+# Builds the last stage of node/Dockerfile around a program.
+prepare_node() { # PROGRAM
+    prepare_base
+    mkdir -p "$WORK/node"
+    sed -n '/^ARG BASE/p; /^FROM ..BASE/,$ { s/--from=program //; p; }' node/Dockerfile > "$WORK/node/Dockerfile"
+    place_program "$1" "$WORK/node/quorun"
+    build_image "$QUORUN_NODE_IMAGE" "$WORK/node" "$BASE"
+}
+
+# Begins to compile unless there is a program to take. The images are prepared meanwhile: they mostly wait for downloads and the disk.
+begin_program() {
+    [[ ${INSTALLED_QUORUN-} || $(setting QUORUN_PROGRAM) ]] || is_published || begin program build_program
+}
+
+provide_node_image() {
+    local program
+    program=$(setting QUORUN_PROGRAM)
+    if [[ $program ]]; then
+        prepare_node "$program"
+    elif [[ ${INSTALLED_QUORUN-} ]]; then
+        # A published program is the one in the image of its release. Any other has to be put into an image.
+        if [[ $RELEASE ]] || ! is_linux; then
+            ! pull_released node "$QUORUN_NODE_IMAGE" || return 0
+        fi
+        is_linux || die "the nodes need a program for Linux, and no release has one; run ./deploy.sh in a checkout, or set QUORUN_REGISTRY"
+        prepare_node "$INSTALLED_QUORUN"
+    elif pull_released node "$QUORUN_NODE_IMAGE"; then
+        ! is_linux || copy_out "$QUORUN_NODE_IMAGE" /usr/local/bin/quorun "$(program_path)"
+    else
+        has_begun program || begin program build_program
+        complete_or_exit program
+        prepare_node "$(cat "$WORK/program")"
+    fi
+}
+
+# On macOS, the program of the nodes is of no use as the command line.
+provide_client() {
+    ! is_linux && [[ -z ${INSTALLED_QUORUN-} ]] || return 0
+    get_released_client "$(program_path)" || say "for the command line on this machine, run: cargo build --release"
+}
