@@ -56,7 +56,7 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
         .current_dir(workspace)
         .args([
             "build",
-            "--release",
+            "--profile=dist",
             "--locked",
             "--package",
             "quorun-warden",
@@ -107,11 +107,11 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
     command
         .env("RUSTC", variable("RUSTC")?)
         .env("RUSTFLAGS", "-C target-feature=+crt-static")
-        .env("CARGO_PROFILE_RELEASE_PANIC", "abort")
-        .env("CARGO_PROFILE_RELEASE_LTO", "fat")
-        .env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "1")
-        .env("CARGO_PROFILE_RELEASE_DEBUG", "none")
-        .env("CARGO_PROFILE_RELEASE_STRIP", "symbols");
+        .env("CARGO_PROFILE_DIST_PANIC", "abort")
+        .env("CARGO_PROFILE_DIST_LTO", "fat")
+        .env("CARGO_PROFILE_DIST_CODEGEN_UNITS", "1")
+        .env("CARGO_PROFILE_DIST_DEBUG", "none")
+        .env("CARGO_PROFILE_DIST_STRIP", "symbols");
     let result = command
         .output()
         .map_err(|error| format!("cargo for the warden: {error}"))?;
@@ -124,7 +124,7 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
     }
     Ok(target_dir
         .join(triple)
-        .join("release")
+        .join("dist")
         .join("quorun-warden"))
 }
 

@@ -103,7 +103,8 @@ RUN set -eu; cd /usr/local/lib/quorun; \
     rm -rf /root/.config /root/.cache
 
 # C++: precompiled headers for the dialects of languages.toml, and for the flags of Piston and SandboxFusion. g++ ignores those
-# that do not fit its flags. native/cc1plus.c chooses among them.
+# that do not fit its flags. native/cc1plus.c chooses among them. The small sets save a fifth of what
+# <bits/stdc++.h> saves, so only the default dialects have them.
 #
 # GCC 14.2 does not apply `#pragma GCC target` to the functions that it makes itself, such as the destructor of a vector, and
 # then may not inline what must be inlined into them. Those in the allocators need not be. A test checks with the originals that
@@ -114,7 +115,8 @@ RUN set -eu; mkdir /usr/local/lib/quorun/headers; cd /usr/local/lib/quorun/heade
     printf '#include <%s>\n' algorithm iostream vector > algorithm-iostream-vector.h; \
     for header in /usr/include/*/c++/*/bits/stdc++.h "$PWD"/*.h; do \
         mkdir "$header.gch"; \
-        for dialect in gnu++17 gnu++20 gnu++23; do echo "-O2 -std=$dialect -o $header.gch/$dialect $header"; done; \
+        case $header in */stdc++.h) dialects='gnu++23 gnu++20 gnu++17' ;; *) dialects=gnu++20 ;; esac; \
+        for dialect in $dialects; do echo "-O2 -std=$dialect -o $header.gch/$dialect $header"; done; \
         echo "-std=c++17 -o $header.gch/c++17 $header"; \
     done | xargs -L 1 -P "$(nproc)" g++ -x c++-header
 
