@@ -1,4 +1,8 @@
-"""Rewards for a model's answers. Only the answer can cause a 0: broken tests and clusters raise."""
+"""Rewards for a model's answers.
+
+A failure of the cluster raises, and so do tests in an unknown form. A mistake within an assertion gives 0, and an
+assertion that checks nothing gives 1, so try the tests with a right and a wrong program.
+"""
 
 import asyncio
 import json

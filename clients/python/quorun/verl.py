@@ -1,6 +1,7 @@
-"""Reward functions for verl: `custom_reward_function.path=pkg://quorun.verl`.
+"""Reward functions for verl: `reward.custom_reward_function.path=pkg://quorun.verl`.
 
-Its `reward_kwargs` are the arguments of `quorun.rewards.Scorer`.
+Its `reward_kwargs` are the arguments of `quorun.rewards.Scorer`. The key must stand below `reward`: verl 0.9.1
+ignores it at the top level, and then runs the model's code with its own grader, outside any sandbox.
 """
 
 import functools
@@ -29,6 +30,6 @@ def compute_score(data_source: object, solution_str: str, ground_truth: object, 
 def compute_scores(
     data_sources: object, solution_strs: Iterable[str], ground_truths: Iterable[object], extra_infos: object = None, **settings: Any
 ) -> list[float]:
-    """Scores answers side by side, for the reward manager `batch`."""
+    """Scores answers side by side, for a reward manager that passes whole batches."""
     ours = {name: plain(value) for name, value in settings.items() if name not in _UNUSED}
     return _scorer(json.dumps(ours)).score(solution_strs, ground_truths)

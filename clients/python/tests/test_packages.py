@@ -34,7 +34,17 @@ def test_packages_from_git_run_the_first_examples(cluster: Cluster) -> None:
 
 
 def test_python_examples_of_the_manual(cluster: Cluster) -> None:
-    assert run("release", sys.executable, "-c", examples("docs/reference/clients.md", "python", cluster)).stdout == "1\n2\n3\n"
+    code = examples("docs/reference/clients.md", "python", cluster) + examples("docs/reference/rewards.md", "python", cluster)
+    assert run("release", sys.executable, "-c", code).stdout == "1\n2\n3\n"
+
+
+def test_training_guide_leaves_out_tests_that_check_nothing(cluster: Cluster) -> None:
+    guide = "docs/guides/score-samples.md"
+    problem = examples(guide, "json file=problems.jsonl", cluster)
+    Path("release/problems.jsonl").write_text(problem + problem.replace("assert f(2, 3) == 5", "pass"))
+    done = run("release", sys.executable, "-c", examples(guide, "python file=prepare.py", cluster))
+    assert done.stdout == "add is left out: its rewards are [1.0, 1.0]\n"
+    assert len(Path("release/train.jsonl").read_text().splitlines()) == 1
 
 
 def test_typescript(cluster: Cluster, gate: Path) -> None:

@@ -232,7 +232,10 @@ async fn settled(client: &Client, id: &str) -> Value {
 
 /// Runs the verification example of the documentation on a received request.
 fn verifies(secret: &str, received: &Received) -> bool {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/api.md");
+    let page = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../docs/reference/following.md"
+    );
     let page = std::fs::read_to_string(page).expect("the page");
     let (_, rest) = page
         .split_once("```python\nimport hashlib")

@@ -16,11 +16,17 @@ use quorun_tests::{Cluster, Figures, program};
 use serde_json::Value;
 
 /// Reference pages with examples, in the order in which these are run.
-const PAGES: [&str; 7] = [
+const PAGES: [&str; 13] = [
     "docs/reference/api.md",
+    "docs/reference/following.md",
+    "docs/reference/custom-languages.md",
+    "docs/reference/cluster.md",
     "docs/reference/sessions.md",
     "docs/reference/machines.md",
     "docs/reference/judging.md",
+    "docs/reference/checkers.md",
+    "docs/reference/problems.md",
+    "docs/reference/limits.md",
     "docs/reference/environments.md",
     "docs/reference/functions.md",
     "docs/reference/compatibility.md",

@@ -177,7 +177,7 @@ error_types! {
 
     UnknownLanguage "unknown-language" NOT_FOUND "There is no such language"
         means "No language has this name or alias."
-        remedy "Take one of `languages`, or have an admin [set it](api.md#languages)."
+        remedy "Take one of `languages`, or have an admin [set it](custom-languages.md)."
         member "field" "where it was named: `language`, or `checker.language`"
         member "value" "the name"
         member "languages" "those that there are"
@@ -282,7 +282,7 @@ error_types! {
 
     NotAWebSocket "not-a-websocket" BAD_REQUEST "This path takes WebSockets"
         means "The request opens no WebSocket, or one to `/attach` does not offer the subprotocol `quorun.attach.v1`."
-        remedy "Use a client that speaks WebSocket, such as `quorun run --interactive`; see [interactive jobs](api.md#interactive-jobs-get-v1jobsidattach)."
+        remedy "Use a client that speaks WebSocket, such as `quorun run --interactive`; see [interactive jobs](following.md#interactive-jobs-get-v1jobsidattach)."
         example r#"{"detail": "the request does not open a WebSocket with the subprotocol quorun.attach.v1: Connection header did not include 'upgrade'"}"#
 
     WebSocketVersion "websocket-version" UPGRADE_REQUIRED "Another version of WebSocket is needed"
