@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use quorun_harness::required;
 use quorun_tests::{Cluster, Figures, program};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Reference pages with examples, in the order in which these are run.
 const PAGES: [&str; 13] = [
@@ -441,6 +441,31 @@ async fn documented_examples_work_and_cover_every_call() {
     let without: Vec<_> = all.difference(&made).collect();
     assert!(without.is_empty(), "calls without an example: {without:?}");
     assert!(all.len() >= 28, "{all:?}");
+}
+
+#[test]
+async fn table_of_limits_has_the_defaults_and_maxima() {
+    let page = std::fs::read_to_string(repository("docs/reference/limits.md")).expect("the page");
+    let (_, table) = page.split_once("| limit | default |").expect("the table");
+    let rows = table.lines().skip(2).take_while(|row| !row.is_empty());
+    let cluster = Cluster::of_processes().await;
+    let client = cluster.client(1);
+    let python = client.get("/v1/languages/python").await.expect(200);
+    let mut names = BTreeSet::new();
+    for row in rows {
+        let cells: Vec<_> = row.split('|').map(str::trim).collect();
+        let name = cells[1].trim_matches('`');
+        let number = |cell: &str| cell.split(';').next()?.parse::<u64>().ok();
+        assert_eq!(python["limits"][name].as_u64(), number(cells[2]), "{row}");
+        let maximum = number(cells[3]).expect("a maximum");
+        let job = json!({"language": "python", "source": "pass", "limits": {name: maximum + 1}});
+        let refusal = client.post_json("/v1/jobs", &job).await.expect(422);
+        assert_eq!(refusal["limit"], maximum, "{row}");
+        names.insert(name);
+    }
+    let limits = python["limits"].as_object().expect("limits");
+    let is_listed = |name: &String| names.contains(name.as_str());
+    assert!(limits.keys().all(is_listed), "{limits:?}");
 }
 
 #[test]
