@@ -49,6 +49,7 @@ mod settings;
 mod shim;
 mod short_of_disk;
 mod stalls;
+mod starting;
 mod storage;
 
 use std::process::ExitCode;

@@ -7,12 +7,16 @@ use super::job::Cause;
 use super::words::{JobState, Stream, Verdict};
 
 /// Data of a `state` event: current state of the job.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct StateEvent {
     pub attempt: u32,
     #[schema(required = true)]
     pub node: Option<u64>,
     pub state: JobState,
+    /// The image for which the job waits, while that is on its way.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub waiting_for: Option<String>,
 }
 
 /// Data of an `output` event: output of the program. `base64` replaces `text` if the bytes are not

@@ -178,7 +178,8 @@ pub struct Job {
     #[schema(value_type = Option<u64>)]
     pub wait_estimate_ms: Option<Nullable<u64>>,
     /// What a job waits for, if not only for its turn: a node with certain labels, one that is not
-    /// drained or lost, or the file storage. A running job can wait for the storage too. Not in lists.
+    /// drained or lost, an image, or the file storage. A running job can wait for the last two. Not in
+    /// lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub waiting_for: Option<String>,

@@ -2,6 +2,7 @@
 //! program was judged or not.
 
 use quorun_engine::jobs::Details;
+use quorun_engine::languages::images::wording;
 use quorun_ledger::{Cause, Compile, Outcome, Output, Party, Reason, Verdict};
 
 /// A program that has ended.
@@ -18,6 +19,8 @@ pub struct Ended<'a> {
     pub stderr_truncated: bool,
     /// Compile step, if there was one.
     pub compile: Option<&'a Compile>,
+    /// Sentence about the image, if another one has replaced that of the language.
+    pub notice: Option<&'a str>,
 }
 
 impl<'a> Ended<'a> {
@@ -33,6 +36,7 @@ impl<'a> Ended<'a> {
     /// no step before it.
     pub fn new(whole: &'a Outcome, output: &'a Output) -> Self {
         let compile = output.compile.as_ref();
+        let notice = wording::notice(whole);
         if whole.cause() == Some(Cause::SYNTAX_ERROR) {
             let shown = compile.filter(|_| output.stderr.is_empty());
             return Self {
@@ -44,6 +48,7 @@ impl<'a> Ended<'a> {
                 stdout_truncated: output.stdout_truncated,
                 stderr_truncated: shown.map_or(output.stderr_truncated, |shown| shown.truncated),
                 compile: None,
+                notice,
             };
         }
         let ran = output.tests.iter().rfind(|test| !test.skipped);
@@ -57,6 +62,7 @@ impl<'a> Ended<'a> {
                 stdout_truncated: test.stdout_truncated,
                 stderr_truncated: test.stderr_truncated,
                 compile,
+                notice,
             },
             None => Self {
                 verdict: whole.verdict,
@@ -67,6 +73,7 @@ impl<'a> Ended<'a> {
                 stdout_truncated: output.stdout_truncated,
                 stderr_truncated: output.stderr_truncated,
                 compile,
+                notice,
             },
         }
     }
@@ -111,7 +118,8 @@ impl<'a> Ended<'a> {
         Some(format!("{name} limit exceeded: {detail}"))
     }
 
-    /// Returns a message that consists of `first` and a sentence for each output that was cut.
+    /// Returns a message that consists of `first`, a sentence for each output that was cut, and the
+    /// notice about the image.
     pub fn with_cuts(&self, first: impl IntoIterator<Item = String>) -> Option<String> {
         let mut parts: Vec<String> = first.into_iter().collect();
         for (name, is_cut, kept) in [
@@ -123,6 +131,9 @@ impl<'a> Ended<'a> {
         if self.compile.is_some_and(|compile| compile.truncated) {
             parts.push("the output of the compiler was truncated".to_owned());
         }
+        let is_new = |notice: &&str| !parts.iter().any(|part| part.contains(notice));
+        let notice = self.notice.filter(is_new);
+        parts.extend(notice.map(str::to_owned));
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 

@@ -25,7 +25,7 @@ use crate::languages::{LANGUAGES, or_blank, version};
 use crate::{Answer, Api, Refusal};
 use quorun_http::access::Caller;
 use quorun_http::app::App;
-use quorun_http::error::{ApiError, ErrorType, Explanation};
+use quorun_http::error::Explanation;
 use quorun_http::render::json::Json;
 use quorun_http::render::language::render;
 use quorun_http::request::Requester;
@@ -212,8 +212,7 @@ async fn run(
         .finish_here(&mut accepted, Instant::now() + TIMEOUT)
         .await?;
     let Some(details) = details else {
-        let text = format!("job {} goes on at another node", accepted.job);
-        return Err(ApiError::new(ErrorType::NodeEnding, text).retry().into());
+        return Err(waiter.unfinished(accepted.job).await.into());
     };
     let mut answer = result(&details, &language);
     // Jobe has no such field, but CodeRunner takes any text in stderr for a failure.

@@ -2,6 +2,7 @@
 
 use quorun_api::session::Restored;
 use quorun_engine::jobs::Details;
+use quorun_engine::languages::images::wording;
 use quorun_engine::sessions::{Error, RunReport, Sessions};
 use quorun_executor::Stream;
 
@@ -24,6 +25,8 @@ pub fn of(kind: Kind, report: &RunReport, details: &Details) -> Vec<String> {
         },
     });
     let mut notes: Vec<_> = restored.iter().flat_map(Restored::notes).collect();
+    let image = details.job.outcome.as_ref().and_then(wording::notice);
+    notes.extend(image.map(str::to_owned));
     let output = &details.output;
     for (name, is_cut, kept) in [
         ("stdout", output.stdout_truncated, output.stdout.len()),

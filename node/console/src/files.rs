@@ -10,7 +10,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("chunk-UY7TVQXE.js", include_bytes!("../assets/chunk-UY7TVQXE.js.gz")),
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
     ("console-2BW3SGS5.css", include_bytes!("../assets/console-2BW3SGS5.css.gz")),
-    ("console-HBJJRHXU.js", include_bytes!("../assets/console-HBJJRHXU.js.gz")),
+    ("console-Y5A6PFMV.js", include_bytes!("../assets/console-Y5A6PFMV.js.gz")),
     ("dist-CSX5TMLJ.js", include_bytes!("../assets/dist-CSX5TMLJ.js.gz")),
     ("dist-D2PUE4VD.js", include_bytes!("../assets/dist-D2PUE4VD.js.gz")),
     ("dist-FCKCFOOR.js", include_bytes!("../assets/dist-FCKCFOOR.js.gz")),

@@ -48,6 +48,10 @@ impl JobExecutor for ExecutorWithFiles {
         })
     }
 
+    fn image_of_machine(&self, session: uuid::Uuid) -> Option<String> {
+        self.host.image_of(session)
+    }
+
     fn store_outputs<'a>(
         &'a self,
         result: &'a mut JobResult,

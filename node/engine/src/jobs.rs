@@ -18,6 +18,7 @@ use std::time::Instant;
 use futures::Stream;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ReadError};
+use quorun_ledger::language::needed;
 use quorun_ledger::{
     Command, Job, JobFilter, JobId, JobPage, JobSpec, JobState, NodeId, Output, QueueBound,
     Rejection, Reply,
@@ -27,6 +28,7 @@ use crate::admission::disk_space::DiskSpace;
 use crate::admission::retry_after::RetryEstimator;
 use crate::jobs::throughput::Throughput;
 use crate::jobs::watchers::{Watch, Watchers};
+use crate::languages::images::wording;
 use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
 use crate::limits::MIN_RETENTION;
@@ -245,6 +247,11 @@ impl Jobs {
             }
             Ok(details)
         })
+    }
+
+    /// Describes the image for which a job waits, while that is on its way.
+    pub async fn awaited_image(&self, job: JobId) -> Option<String> {
+        self.inner.local(job).await.ok()??.awaited_image
     }
 
     /// Returns the submission of a job that is in this node's ledger.
@@ -486,6 +493,7 @@ impl Inner {
                 return Ok(None);
             }
             Ok(Some(Details {
+                awaited_image: wording::awaited_by(&job).map(str::to_owned),
                 job,
                 output,
                 waits: None,
@@ -494,6 +502,17 @@ impl Inner {
             }))
         });
         let mut details = details.await?;
+        if let Some(Details {
+            job, awaited_image, ..
+        }) = &mut details
+            && job.state == JobState::Queued
+        {
+            let languages = self.registry.current();
+            let needs = needed(&job.language, job.definition);
+            if languages.runners(&needs).next().is_none() {
+                *awaited_image = languages.awaited_image(&needs);
+            }
+        }
         if let Some(details) = &mut details
             && (details.job.compile_args || failed_to_compile(&details.job))
         {

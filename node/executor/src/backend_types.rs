@@ -54,9 +54,7 @@ pub(crate) enum CreateError {
     #[error("the container engine cannot be reached: {0}")]
     Unreachable(String),
     /// The engine does not have the image.
-    #[error(
-        "the image {0} is not on this node's engine; get it with `docker pull {0}`, or build it (`quorun images` builds the standard image)"
-    )]
+    #[error("{}", crate::own_images::missing(.0))]
     ImageMissing(String),
     /// Any other error.
     #[error("a sandbox could not be made: {0}")]
@@ -72,6 +70,47 @@ pub enum Presence {
     Missing(String),
     /// Their availability cannot be determined now, for the given reason.
     Unknown(String),
+}
+
+impl Presence {
+    /// Returns this as the location of the image `name`.
+    pub(crate) fn of(self, name: String) -> Location {
+        match self {
+            Self::Present(image) => Location::Here { name, image },
+            Self::Missing(reason) => Location::Missing(Absence {
+                reason,
+                ..Absence::default()
+            }),
+            Self::Unknown(reason) => Location::Unknown(reason),
+        }
+    }
+}
+
+/// Result of the search for an image.
+#[derive(Clone, Debug)]
+pub enum Location {
+    /// The engine has the image, or its [successor](crate::own_images::successor).
+    Here {
+        /// Name of the image that was found.
+        name: String,
+        /// The image.
+        image: Image,
+    },
+    /// The engine has neither.
+    Missing(Absence),
+    /// The engine does not answer, for the given reason.
+    Unknown(String),
+}
+
+/// What is known of a missing image.
+#[derive(Clone, Debug, Default)]
+pub struct Absence {
+    /// Description for people.
+    pub reason: String,
+    /// True if the image is being built or pulled.
+    pub is_coming: bool,
+    /// Its [base image](crate::own_images::base_of) with its name, if the engine has that.
+    pub base: Option<(String, Image)>,
 }
 
 /// An image that this node's engine has.

@@ -5,6 +5,7 @@
 
 mod connection;
 mod container;
+mod context;
 mod gvisor;
 mod host;
 mod images;
@@ -30,7 +31,7 @@ use futures::StreamExt;
 use tokio_util::io::StreamReader;
 
 pub use self::connection::ContainerEngine;
-use self::connection::{connect, is_wrong_setting};
+use self::connection::{connect, is_wrong_setting, source};
 use self::host::Host;
 use self::socket::{SharedFolder, WardenSocket};
 use self::volume::Volume;
@@ -93,10 +94,7 @@ impl Docker {
         if let Err(error) = connect()
             && is_wrong_setting(&error)
         {
-            return Err(format!(
-                "DOCKER_HOST, DOCKER_TLS_VERIFY, DOCKER_CERT_PATH: {}",
-                describe(&error)
-            ));
+            return Err(format!("{}: {}", source(), describe(&error)));
         }
         Ok(Self {
             labels: labels.clone(),

@@ -9,7 +9,7 @@ use quorun_ledger::{Content, Language, SourceFile};
 use tokio_util::sync::CancellationToken;
 
 use crate::backend::Backend;
-use crate::backend_types::{Image, Presence};
+use crate::backend_types::{Image, Location, Presence};
 use crate::executor::{Executor, JobStreams};
 use crate::files::JobFiles;
 use crate::health::Unavailable;
@@ -44,6 +44,22 @@ impl Executor {
                 Backend::Fake(_) => Presence::Present(Image::default()),
             }
         })
+    }
+
+    /// Like [`presence`](Self::presence), but also looks for what can replace a missing image.
+    pub fn locate<'a>(&'a self, language: &'a Language) -> BoxFuture<'a, Location> {
+        Box::pin(async move {
+            match self.sandboxes.pool.backend() {
+                Backend::Docker(docker) => docker.locate(&language.image).await,
+                _ => self.presence(language).await.of(language.image.clone()),
+            }
+        })
+    }
+
+    /// Removes the idle sandboxes and the unused machines of an image that is no longer used.
+    pub fn retire(&self, name: &str, image: &Image) {
+        self.sandboxes.pool.retire(name);
+        self.machines().retire(&image.id);
     }
 
     /// Returns whether languages run in images that can be pulled.

@@ -32,6 +32,7 @@ pub mod machines;
 mod noop;
 mod options;
 mod output_log;
+pub mod own_images;
 mod pool;
 mod process;
 mod program;
@@ -47,7 +48,7 @@ mod verdict;
 mod warden;
 mod warden_client;
 
-pub use backend_types::{Image, Presence};
+pub use backend_types::{Absence, Image, Location, Presence};
 pub use compiling::{Compilations, OtherNodes};
 pub use docker::ContainerEngine;
 pub use executor::{Error, Executor, JobStreams, start};

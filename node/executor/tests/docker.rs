@@ -370,7 +370,7 @@ fn missing_image_is_reported() {
         assert_eq!(result.outcome.verdict, Verdict::InternalError);
         let message = result.outcome.message.unwrap();
         assert!(message.contains("quorun/no-such-image:1"), "{message}");
-        assert!(message.contains("docker pull"), "{message}");
+        assert!(message.contains("quorun images"), "{message}");
         let next = common::run(&executor, common::task(common::bash(), "echo on")).await;
         common::assert_prints(&next, b"on\n");
     });

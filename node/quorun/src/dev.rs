@@ -1,5 +1,7 @@
 //! The command `quorun dev`.
 
+mod images;
+
 use std::path::PathBuf;
 use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
@@ -12,6 +14,7 @@ use quorun_cli::out;
 use quorun_client::error::{UsageError, usage};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::config::Config;
 use crate::serve;
 
 /// Pause before a killed node is restarted.
@@ -110,6 +113,12 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
         .into());
     }
     let tokens = settings.tokens.is_some();
+    let _build = match Config::new(settings)?.languages.first() {
+        Some(first) if config.executor == ExecutorKind::Docker => {
+            images::provide(&first.image).await?
+        }
+        _ => None,
+    };
     let mut nodes = Vec::new();
     for id in 1..=config.nodes {
         nodes.push(config.start(id)?);

@@ -97,7 +97,7 @@ pub struct Settings {
     pub languages: Option<PathBuf>,
     /// Whether the engine pulls images that it does not have
     ///
-    /// Images of built-in languages are never pulled.
+    /// Quorun's own images, whose names begin with quorun/, are never pulled.
     #[arg(long, value_enum, ignore_case = true, default_value_t = PullPolicy::Missing)]
     pub pull: PullPolicy,
     /// Name of the cluster. Nodes with another name are rejected [default: quorun]

@@ -202,9 +202,17 @@ impl Followed {
                     }
                 }
                 JobEvent::State {
+                    awaited_image: Some(image),
+                    ..
+                } => {
+                    let text = note(&format!("the run waits for {image}"));
+                    return Event::Output(Std::Stderr, text.into());
+                }
+                JobEvent::State {
                     state,
                     attempt,
                     node,
+                    ..
                 } if state != JobState::Queued => {
                     if let (JobState::Running, Some(node), true) =
                         (state, node, self.is_interactive && self.input.is_none())

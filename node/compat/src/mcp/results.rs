@@ -4,6 +4,7 @@
 //! so each says everything.
 
 use quorun_engine::jobs::Details;
+use quorun_engine::languages::images::wording;
 use quorun_engine::sessions::RunReport;
 use quorun_ledger::Verdict;
 use serde::Serialize;
@@ -79,7 +80,12 @@ impl Report {
             message: outcome.and_then(|outcome| outcome.message.clone()),
             results: Vec::new(),
             traceback: None,
-            notes: Vec::new(),
+            notes: Vec::from_iter(
+                details
+                    .awaited_image
+                    .iter()
+                    .map(|image| format!("it waits for {image}")),
+            ),
         }
     }
 
@@ -119,14 +125,19 @@ impl Report {
 
 /// Returns the result of a program that has run.
 pub fn of_job(details: &Details) -> Value {
-    Report::new(details).into_result()
+    let mut report = Report::new(details);
+    let image = details.job.outcome.as_ref().and_then(wording::notice);
+    // The text of a failure includes its message.
+    let image = image.filter(|_| !report.has_failed());
+    report.notes.extend(image.map(str::to_owned));
+    report.into_result()
 }
 
 /// Returns the result of a command in the background, which may still run.
 pub fn of_process(run: &RunReport, details: &Details) -> Value {
     let mut report = Report::new(details);
     let is_running = report.verdict.is_none();
-    report.notes = losses::of(Kind::Command, run, details);
+    report.notes.extend(losses::of(Kind::Command, run, details));
     if details.job.attempt > 1 {
         report.notes.push("the command was started again, because its machine was lost; this is the output since then".to_owned());
     }

@@ -371,8 +371,12 @@ impl Call {
             Some(details) => Ok(Answer::Result(of_job(&details))),
             None if self.until.is_none() => {
                 let job = accepted.job;
+                let image = self.services.jobs.awaited_image(job).await;
+                let why = image
+                    .map(|image| format!("; it waits for {image}"))
+                    .unwrap_or_default();
                 let late = format!(
-                    "the program has not ended within {TIMEOUT:?}, and goes on as job {job}"
+                    "the program has not ended within {TIMEOUT:?}, and goes on as job {job}{why}"
                 );
                 Ok(Answer::Result(text(&late, true)))
             }

@@ -285,6 +285,7 @@ async fn talk(jobs: &Jobs, job: JobId, socket: &mut WebSocket) -> Result<End, St
                 state: JobState::Running,
                 attempt,
                 node: Some(node),
+                ..
             } => {
                 runs.send_if_modified(|known| {
                     known.replace((node, attempt)) != Some((node, attempt))

@@ -25,7 +25,7 @@ use crate::languages::{LANGUAGES, version};
 use crate::{Answer, Refusal};
 use contest::Contest;
 use quorun_http::app::App;
-use quorun_http::error::{ApiError, ErrorType, Explanation};
+use quorun_http::error::Explanation;
 use quorun_http::render::json::Json;
 use quorun_http::render::language::render;
 use quorun_http::request::Requester;
@@ -175,8 +175,7 @@ async fn execute(
         .finish_here(&mut accepted, Instant::now() + TIMEOUT)
         .await?;
     let Some(details) = details else {
-        let text = format!("job {} goes on at another node", accepted.job);
-        return Err(ApiError::new(ErrorType::NodeEnding, text).retry().into());
+        return Err(waiter.unfinished(accepted.job).await.into());
     };
     let mut answer = result(runtime, &details);
     if let Some(contest) = runtime.contest {
@@ -219,6 +218,7 @@ fn result(runtime: &Runtime, details: &Details) -> Value {
             stdout_truncated: false,
             stderr_truncated: false,
             compile: Some(compile),
+            notice: None,
         });
         if failed {
             answer["run"] = answer["compile"].clone();

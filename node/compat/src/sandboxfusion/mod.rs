@@ -272,11 +272,16 @@ async fn run(
     };
     let job = accepted.job;
     let finished = waiter.finish_here(&mut accepted, deadline).await?;
-    if finished.is_none() {
-        // The client runs the program again, so nobody needs this result.
-        let _ = waiter.jobs.cancel(job).await;
+    if let Some(details) = finished {
+        return Ok(details);
     }
-    finished.ok_or_else(too_late)
+    let image = waiter.jobs.awaited_image(job).await;
+    // The client runs the program again, so nobody needs this result.
+    let _ = waiter.jobs.cancel(job).await;
+    Err(image.map_or_else(too_late, |image| {
+        let detail = format!("no result in time: the program waits for {image}");
+        Refusal::own(StatusCode::GATEWAY_TIMEOUT, json!({ "detail": detail }))
+    }))
 }
 
 async fn submit(

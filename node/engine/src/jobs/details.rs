@@ -16,6 +16,8 @@ pub struct Details {
     /// Queue position and expected wait. Only [`Jobs::get`](super::Jobs::get) sets it, for a queued
     /// job.
     pub waits: Option<QueueWait>,
+    /// Description of the image for which the job waits, while that is on its way.
+    pub awaited_image: Option<String>,
     /// State of the job's callback, if it has one.
     pub callback: Option<Delivery>,
     /// Parts of the submission that are always shown with the job.

@@ -30,6 +30,9 @@ const LOG_DEADLINE: Duration = Duration::from_secs(12);
 /// Delay before the output log is read again, if its node has closed the stream without news of the
 /// job.
 const LOG_RETRY_DELAY: Duration = Duration::from_millis(500);
+/// Interval at which a job is read that has shown no output. The ledger has no event for the start
+/// of its wait for an image.
+const SILENT_RECHECK: Duration = Duration::from_secs(2);
 
 /// Event of a followed job.
 #[derive(Clone, Debug)]
@@ -42,6 +45,8 @@ pub enum JobEvent {
         attempt: u32,
         /// Node that runs the attempt.
         node: Option<NodeId>,
+        /// Description of the image for which the job waits.
+        awaited_image: Option<String>,
     },
     /// The program has printed something.
     Output {
@@ -105,7 +110,7 @@ struct Follower {
     ready: VecDeque<StreamEvent>,
     cursor: StreamCursor,
     until: FollowUntil,
-    last: Option<(JobState, u32)>,
+    last: Option<(JobState, u32, Option<String>)>,
     /// Output of the current attempt.
     log: Option<LogStream>,
     /// Number of the attempt whose output log was opened last.
@@ -175,6 +180,8 @@ impl Follower {
                 refresh = false;
                 continue;
             }
+            let may_await_image = self.cursor.position().received == [0; 2]
+                && matches!(self.last, Some((JobState::Running, ..) | (_, _, Some(_))));
             tokio::select! {
                 biased;
                 chunk = next(&mut self.log) => match chunk {
@@ -192,6 +199,7 @@ impl Follower {
                     }
                 },
                 () = self.watch.changed() => refresh = true,
+                () = tokio::time::sleep(SILENT_RECHECK), if may_await_image => refresh = true,
                 () = until(self.reopen_at) => {
                     self.reopen_at = None;
                     self.opened_attempt = 0;
@@ -257,12 +265,14 @@ impl Follower {
         if let Some(replaced) = self.cursor.switch_to(attempt) {
             self.emit(JobEvent::Replaced(replaced));
         }
-        if self.last != Some((job.state, job.attempt)) {
-            self.last = Some((job.state, job.attempt));
+        let state = Some((job.state, job.attempt, details.awaited_image.clone()));
+        if self.last != state {
+            self.last = state;
             self.emit(JobEvent::State {
                 state: job.state,
                 attempt: job.attempt,
                 node: job.node,
+                awaited_image: details.awaited_image.clone(),
             });
         }
         match (job.state, job.node) {

@@ -14,7 +14,28 @@ use quorun_ledger::language::{Definition, LanguageEntry, needed};
 use quorun_ledger::{JobSpec, Language, Node, NodeId, Pinned};
 use tokio::sync::watch;
 
+use crate::languages::images::wording;
 use crate::ledger;
+
+/// Addition to a language among those in a node's record. No job needs one, so the ledger and nodes
+/// of older versions ignore it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Mark {
+    /// The language's image is on its way to the node.
+    Coming,
+    /// The node runs the language in the base image.
+    Base,
+}
+
+impl Mark {
+    /// Returns the entry of the record for a requirement.
+    pub(crate) fn of(self, needs: &str) -> String {
+        match self {
+            Self::Coming => format!("coming:{needs}"),
+            Self::Base => format!("base:{needs}"),
+        }
+    }
+}
 
 /// A language that submissions can name.
 #[derive(Clone, Debug)]
@@ -144,21 +165,47 @@ impl Snapshot {
         can.map(|(id, _)| *id)
     }
 
+    /// Returns the nodes that are not lost and have a mark for a requirement.
+    pub(crate) fn marked(&self, mark: Mark, needs: &str) -> impl Iterator<Item = NodeId> {
+        let entry = mark.of(needs);
+        let marked = self
+            .nodes
+            .iter()
+            .filter(move |(_, can)| can.contains(&entry));
+        marked.map(|(id, _)| *id)
+    }
+
+    /// Returns the nodes that meet a requirement without the base image.
+    pub(crate) fn full_runners<'a>(&'a self, needs: &'a str) -> impl Iterator<Item = NodeId> + 'a {
+        let is_full = move |node: &NodeId| self.marked(Mark::Base, needs).all(|base| base != *node);
+        self.runners(needs).filter(is_full)
+    }
+
+    /// Describes the image of a requirement if no node has it and it is on its way.
+    pub(crate) fn awaited_image(&self, needs: &str) -> Option<String> {
+        self.marked(Mark::Coming, needs).next()?;
+        let known = self.known.iter().find(|known| known.needs() == needs)?;
+        let is_awaited = self.full_runners(needs).next().is_none();
+        is_awaited.then(|| wording::on_its_way(&known.image))
+    }
+
     /// Returns whether a lost node would meet a requirement if it came back.
     #[must_use]
     pub fn may_come_back(&self, needs: &str) -> bool {
         self.lost.contains(needs)
     }
 
-    /// Returns whether jobs in the language would run. Until the first node has announced itself,
-    /// languages of the file count as runnable.
+    /// Returns whether jobs in the language would run, now or when its image has arrived. Until the
+    /// first node has announced itself, languages of the file count as runnable.
     #[must_use]
     pub fn is_offered(&self, known: &RegisteredLanguage) -> bool {
         !known.disabled && self.can_run(&known.needs(), known.definition.is_none())
     }
 
     fn can_run(&self, needs: &str, of_file: bool) -> bool {
-        (self.nodes.is_empty() && of_file) || self.runners(needs).next().is_some()
+        (self.nodes.is_empty() && of_file)
+            || self.runners(needs).next().is_some()
+            || self.marked(Mark::Coming, needs).next().is_some()
     }
 
     /// Returns the reason why a job's language prevents its acceptance, if there is one.
@@ -285,7 +332,10 @@ impl LanguageRegistry {
             let entries = entries.into_iter().collect();
             let is_offered = |language: &&Language| {
                 let mut nodes = nodes.iter();
-                nodes.any(|node: &Node| node.languages.contains(&language.name))
+                let coming = Mark::Coming.of(&language.name);
+                nodes.any(|node: &Node| {
+                    node.languages.contains(&language.name) || node.languages.contains(&coming)
+                })
             };
             let extra: Vec<_> = self.extra.iter().filter(is_offered).collect();
             let file = self.file.iter().chain(extra);
@@ -426,6 +476,24 @@ mod tests {
         let now = Snapshot::new(&file, entries(), nodes);
         assert_eq!(refused(&now, "zig"), None);
         assert_eq!(now.runners("python").collect::<Vec<_>>(), [1, 2]);
+    }
+
+    #[test]
+    fn jobs_wait_for_an_image_that_is_on_its_way() {
+        let file = ["python", "c", "go"].map(|name| language(name, &[]));
+        let starting = node(
+            1,
+            &["python", "base:python", "coming:python", "coming:c"],
+            false,
+        );
+        let now = Snapshot::new(&file, BTreeMap::new(), vec![starting.clone()]);
+        let offered = now.all().map(|known| now.is_offered(known));
+        assert_eq!(offered.collect::<Vec<_>>(), [true, true, false]);
+        assert!(now.awaited_image("python").is_some() && now.awaited_image("go").is_none());
+        let nodes = vec![starting, node(2, &["python"], false)];
+        let now = Snapshot::new(&file, BTreeMap::new(), nodes);
+        assert_eq!(now.full_runners("python").collect::<Vec<_>>(), [2]);
+        assert!(now.awaited_image("python").is_none() && now.awaited_image("c").is_some());
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::admission::AdmissionControl;
 use crate::cluster::membership::Membership;
 use crate::files::Files;
 use crate::jobs::Error;
+use crate::languages::images::wording::awaited_by;
 use crate::ledger::{self, ReadFailed};
 use crate::metrics::Metrics;
 
@@ -84,10 +85,12 @@ impl Exporter {
             let overdue_ms = view.next_due()?.map_or(0, |at| now.saturating_sub(at));
             let mut storing = 0;
             for job in view.nodes()?.into_iter().flat_map(|node| node.storing) {
-                let is_at_prompt = view
-                    .job(job)?
-                    .is_some_and(|job| job.outcome.is_none() && job.storage_wait.is_none());
-                storing += u64::from(!is_at_prompt);
+                // It may be at a prompt, or wait for its image.
+                let has_other_reason = view.job(job)?.is_some_and(|job| {
+                    job.outcome.is_none()
+                        && (job.storage_wait.is_none() || awaited_by(&job).is_some())
+                });
+                storing += u64::from(!has_other_reason);
             }
             let node = view.node(id)?;
             let oldest = node

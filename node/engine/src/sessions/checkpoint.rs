@@ -162,8 +162,18 @@ impl Sessions {
 
     /// Waits for the end of a run, and returns an error if that does not come in time.
     pub(super) async fn finished(&self, job: JobId, deadline: Instant) -> Result<Details, Error> {
-        let details = self.node.jobs.wait(job, deadline).await?;
-        details.ok_or(Error::Busy(job))
+        if let Some(details) = self.node.jobs.wait(job, deadline).await? {
+            return Ok(details);
+        }
+        Err(self.late(job).await)
+    }
+
+    /// Returns the error for a run that has not begun or ended in time.
+    pub(super) async fn late(&self, job: JobId) -> Error {
+        match self.node.jobs.awaited_image(job).await {
+            Some(image) => Error::AwaitsImage(job, image),
+            None => Error::Busy(job),
+        }
     }
 
     /// Returns all that is kept of a stream of a run that has ended. That can be more than its job has.

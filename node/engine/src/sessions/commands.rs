@@ -20,9 +20,10 @@ impl Sessions {
     pub async fn wait_for_start(&self, run: Run) -> Result<(), Error> {
         let (mut watch, deadline) = (self.node.jobs.watch(run.job), deadline());
         while self.details(run).await?.job.state == JobState::Queued {
-            tokio::time::timeout_at(deadline.into(), watch.changed())
-                .await
-                .map_err(|_| Error::Busy(run.job))?;
+            let changed = tokio::time::timeout_at(deadline.into(), watch.changed());
+            if changed.await.is_err() {
+                return Err(self.late(run.job).await);
+            }
         }
         Ok(())
     }

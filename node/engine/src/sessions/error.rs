@@ -27,6 +27,9 @@ pub enum Error {
     /// A run has not ended in time.
     #[error("the session is busy with job {0}; wait for it, or cancel it")]
     Busy(JobId),
+    /// A run has not begun in time, because it waits for the image that the text describes.
+    #[error("the session's job {0} waits for {1}; wait for it, or cancel it")]
+    AwaitsImage(JobId, String),
     /// The session has no file with this path.
     #[error("the session has no such file")]
     UnknownFile(String),

@@ -8,6 +8,7 @@ use quorun_api::submission::LimitsRequest;
 use quorun_executor::kernel::{self, PARTS, REQUEST, RESULT, STATE, STDIN};
 use quorun_executor::machines::protocol::{FileAction, FileCall, HOME, USER};
 use quorun_executor::machines::{Request, content_name};
+use quorun_executor::own_images;
 use quorun_ledger::session::{RunId, SessionLimits, SessionSettings};
 use quorun_ledger::{Commands, IdempotencyKey, JobSpec};
 use serde_json::Value;
@@ -366,14 +367,20 @@ impl Sessions {
                 .chain(languages.all())
                 .filter(|known| !known.disabled && languages.is_offered(known))
         };
-        if let Some(known) = offered().find(|known| known.image == image) {
+        // The node of a run decides whether it has the image of an earlier version.
+        let current = own_images::current(image);
+        let exact = offered().find(|known| known.image == image);
+        if let Some(known) =
+            exact.or_else(|| offered().find(|known| own_images::current(&known.image) == current))
+        {
             let run = ["python3", "-Bu", kernel::MAIN].map(str::to_owned).into();
             return Ok((
                 known.language.name.clone(),
                 Some(Commands { compile: None, run }),
             ));
         }
-        if self.node.policy.allows_image(image) {
+        let is_allowed = |image: &str| self.node.policy.allows_image(image);
+        if is_allowed(image) || is_allowed(&current) {
             return if is_chain {
                 Err(jobs::Error::OlderNodes.into())
             } else {

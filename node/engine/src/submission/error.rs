@@ -119,7 +119,10 @@ impl Invalid {
         let all = known.join(", ");
         let meant = nearest(name, known.iter().map(String::as_str));
         let advice = match (languages.extra_image(name), meant) {
-            (Some(image), _) => format!("no node has its image, {image}; it has {all}"),
+            (Some(image), _) => format!(
+                "no node has its image, {image}, which `{}` provides; it has {all}",
+                quorun_executor::own_images::remedy(image)
+            ),
             (None, Some(meant)) => format!("did you mean {meant}? It has {all}"),
             (None, None) => format!("it has {all}"),
         };

@@ -11,8 +11,10 @@ use quorun_ledger::{
 };
 use tracing::warn;
 
+use super::image::ImageSearch;
 use super::{Controls, Inner, NotRun, Report};
 use crate::files;
+use crate::languages::images::wording;
 use crate::metrics::Abort;
 use crate::streams::output_log::Attempt;
 use crate::traces::Context;
@@ -80,6 +82,7 @@ impl Inner {
     /// Returns the language of a checker or grader, or the reason why it cannot run on this node.
     async fn language_of(
         &self,
+        search: &mut ImageSearch<'_>,
         role: &str,
         program: Option<&CheckerProgram>,
     ) -> Result<Option<Language>, String> {
@@ -90,14 +93,16 @@ impl Inner {
         let known = known
             .find(name)
             .ok_or_else(|| format!("node {node} does not know the {role}'s language {name}"))?;
+        let mut language = known.language.clone();
+        Box::pin(search.find(&mut language, |_, _| false)).await;
         if !self.images.has(&known.needs())
-            && let Some(reason) = self.images.is_missing(&known.language).await
+            && let Some(reason) = self.images.is_missing(&language).await
         {
             return Err(format!(
                 "the {role}'s language {name} cannot run on node {node}: {reason}"
             ));
         }
-        Ok(Some(self.images.as_here(known.language.clone())))
+        Ok(Some(language))
     }
 
     async fn execute(
@@ -121,14 +126,28 @@ impl Inner {
             }
             Err(error) => return NotRun::reading("the problem cannot be read", &error).into(),
         }
-        let Some(language) = self.registry.of_job(&spec) else {
+        let Some(mut language) = self.registry.of_job(&spec) else {
             return Report::Result(Box::new(JobResult::internal_error(format!(
                 "node {} does not know the language {}",
                 self.node, spec.language
             ))));
         };
-        let checker = self.language_of("checker", spec.checker.program()).await;
-        let grader = self.language_of("grader", spec.grader.as_deref()).await;
+        let in_session = spec.session.is_some();
+        // A run of a session can be interrupted. Its input stays open without a client.
+        let is_interactive = spec.interactive && !in_session;
+        let (input, interaction) = (is_interactive || in_session)
+            .then(|| self.inputs.open((job, attempt), spec.terminal))
+            .unzip();
+        let mut search = ImageSearch::new(self, (job, attempt), &cancel);
+        if let Err(report) = Box::pin(search.of_spec(&spec, &mut language)).await {
+            return report;
+        }
+        let checker = self
+            .language_of(&mut search, "checker", spec.checker.program())
+            .await;
+        let grader = self
+            .language_of(&mut search, "grader", spec.grader.as_deref())
+            .await;
         let (checker, grader) = match (checker, grader) {
             (Ok(checker), Ok(grader)) => (checker, grader.map(Box::new)),
             // The node was chosen for the language of the judged program. Another one may know all.
@@ -149,16 +168,11 @@ impl Inner {
                 spec.language, self.node
             ));
         }
-        let in_session = spec.session.is_some();
-        // A run of a session can be interrupted. Its input stays open without a client.
-        let is_interactive = spec.interactive && !in_session;
-        let (input, interaction) = (is_interactive || in_session)
-            .then(|| self.inputs.open((job, attempt), spec.terminal))
-            .unzip();
+        let _turn = search.finish(!in_session && !is_interactive).await;
         let task = Task {
             job,
             attempt,
-            language: self.images.as_here(language),
+            language,
             spec,
             checker,
             grader,
@@ -200,7 +214,12 @@ impl Inner {
             return Report::Release(format!("it cannot run {needs}: {reason}"));
         }
         match result {
-            Ok(result) => Report::Result(Box::new(result)),
+            Ok(mut result) => {
+                if let Some((wanted, used)) = &search.replaced {
+                    wording::add_notice(&mut result.outcome, wanted, used);
+                }
+                Report::Result(Box::new(result))
+            }
             Err(not_run) => not_run.into(),
         }
     }

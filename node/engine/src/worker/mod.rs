@@ -6,10 +6,12 @@
 //! - `execution` runs it under a [deadline](quorun_executor::deadline).
 //! - It does not wait for the file storage in its slot. It is deferred before its run, and vacates
 //!   the slot after it, see `storing`.
+//! - It waits for an image only while that is on its way, and without its slot, see `image`.
 //! - `audit` gives back what the ledger has assigned and nothing runs.
 
 mod audit;
 mod execution;
+mod image;
 mod prompts;
 mod storing;
 
@@ -81,6 +83,11 @@ pub trait JobExecutor: Send + Sync {
         cancel: CancellationToken,
     ) -> BoxFuture<'_, Result<JobResult, NotRun>>;
 
+    /// Returns the name of the image in which a session has a machine on this node.
+    fn image_of_machine(&self, _session: uuid::Uuid) -> Option<String> {
+        None
+    }
+
     /// Adds to a job what its problem has.
     fn complete<'a>(&'a self, _spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), files::Error>> {
         Box::pin(async { Ok(()) })
@@ -117,6 +124,7 @@ struct Inner {
     /// Running attempts: the attempt's number and the token that cancels it, by job.
     running: Mutex<HashMap<JobId, (u32, CancellationToken)>>,
     waiting_results: WaitingResults,
+    vacated: image::Vacated,
     /// Places for interactive jobs without a slot.
     prompts: tokio::sync::Semaphore,
     tasks: TaskTracker,
@@ -217,6 +225,7 @@ impl Worker {
                 metrics: parts.metrics,
                 running: Mutex::default(),
                 waiting_results: WaitingResults::default(),
+                vacated: image::Vacated::default(),
                 prompts: tokio::sync::Semaphore::new(parts.max_prompts.into()),
                 tasks: TaskTracker::new(),
                 handing_back: AtomicBool::new(false),

@@ -1,24 +1,65 @@
-//! Connection to the engine, configured by the environment variables of the Docker client.
+//! Connection to the engine, configured like that of the Docker client.
 
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use bollard::errors::Error as DockerError;
 use rustix::fs::Access;
 use rustix::io::Errno;
 
+use super::context::{self, Context};
 use super::host::{self, Host};
-use super::{INFO_TIMEOUT, default_if_refused, describe};
-use crate::options::Kind;
+use super::{Docker, INFO_TIMEOUT, default_if_refused, describe};
+use crate::backend_types::Location;
+use crate::options::{Kind, Labels};
 
-/// Socket of the engine unless `DOCKER_HOST` is set.
+/// Socket of the engine unless `DOCKER_HOST` or a context selects another.
 const SOCKET: &str = "/var/run/docker.sock";
 
 /// Timeout of a request to the engine, in seconds.
 const TIMEOUT: u64 = 120;
 
+/// The context that selects the engine. It is read once, because a node's sandboxes must stay on one
+/// engine whatever context its user selects later.
+static CONTEXT: LazyLock<Result<Option<Context>, String>> = LazyLock::new(|| {
+    let config = variable("DOCKER_CONFIG").map(PathBuf::from);
+    match config.or_else(|| Some(std::env::home_dir()?.join(".docker"))) {
+        Some(config) if variable("DOCKER_HOST").is_none() => {
+            context::find(&config, variable("DOCKER_CONTEXT"))
+        }
+        _ => Ok(None),
+    }
+});
+
+/// Names the settings that select the engine.
+pub(super) fn source() -> String {
+    match &*CONTEXT {
+        Ok(None) => "DOCKER_HOST, DOCKER_TLS_VERIFY, DOCKER_CERT_PATH".to_owned(),
+        Ok(Some(Context { name, host, .. })) => format!("the Docker context \"{name}\" ({host})"),
+        Err(_) => "DOCKER_CONTEXT, DOCKER_CONFIG".to_owned(),
+    }
+}
+
+fn connect_to(Context { host, tls, .. }: &Context) -> Result<bollard::Docker, DockerError> {
+    let version = bollard::API_DEFAULT_VERSION;
+    match tls {
+        _ if !host.starts_with("tcp://") => bollard::Docker::connect_with_host(host),
+        None => bollard::Docker::connect_with_http(host, TIMEOUT, version),
+        Some(folder) => {
+            let [key, cert, ca] = ["key.pem", "cert.pem", "ca.pem"].map(|name| folder.join(name));
+            bollard::Docker::connect_with_ssl(host, &key, &cert, &ca, TIMEOUT, version)
+        }
+    }
+}
+
 /// Returns a client for the engine set by `DOCKER_HOST`, `DOCKER_TLS_VERIFY` and
-/// `DOCKER_CERT_PATH`. Does not send anything yet.
+/// `DOCKER_CERT_PATH`, or else by the current context. Does not send anything yet.
 pub(super) fn connect() -> Result<bollard::Docker, DockerError> {
+    match &*CONTEXT {
+        Ok(None) => {}
+        Ok(Some(context)) => return connect_to(context),
+        Err(reason) => return Err(std::io::Error::other(reason.clone()).into()),
+    }
     match variable("DOCKER_HOST") {
         // The library only checks whether `DOCKER_TLS_VERIFY` is set, whereas Docker treats an
         // empty value as unset.
@@ -53,6 +94,26 @@ pub struct ContainerEngine {
 }
 
 impl Kind {
+    /// Returns whether the engine of [`Kind::Docker`] is the one at this machine's usual socket.
+    #[must_use]
+    pub fn has_usual_engine() -> bool {
+        variable("DOCKER_HOST").is_none() && matches!(*CONTEXT, Ok(None))
+    }
+
+    /// Looks for an image on the engine that [`Kind::Docker`] uses.
+    pub async fn locate(image: &str) -> Location {
+        // No container is created.
+        let labels = Labels {
+            cluster: String::new(),
+            node: 0,
+            incarnation: 0,
+        };
+        match Docker::new(&labels, 0.0, None) {
+            Ok(docker) => docker.locate(image).await,
+            Err(reason) => Location::Unknown(reason),
+        }
+    }
+
     /// Describes the engine that [`Kind::Docker`] uses.
     ///
     /// # Errors
@@ -86,7 +147,8 @@ impl Kind {
 
 /// Returns the path of the engine's socket, or `None` if the engine is on the network.
 fn socket() -> Option<PathBuf> {
-    match variable("DOCKER_HOST") {
+    let context = CONTEXT.as_ref().ok()?.as_ref();
+    match variable("DOCKER_HOST").or_else(|| Some(context?.host.clone())) {
         Some(host) => host.strip_prefix("unix://").map(PathBuf::from),
         None => Some(SOCKET.into()),
     }
@@ -94,6 +156,12 @@ fn socket() -> Option<PathBuf> {
 
 /// Returns what to do about an engine that does not answer.
 fn remedy() -> String {
+    if !matches!(*CONTEXT, Ok(None)) {
+        let source = source();
+        return format!(
+            "Check {source}: start its engine, or select another with docker context use."
+        );
+    }
     let Some(socket) = socket() else {
         return "Check DOCKER_HOST, DOCKER_TLS_VERIFY and DOCKER_CERT_PATH.".to_owned();
     };

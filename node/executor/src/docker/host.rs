@@ -24,6 +24,14 @@ impl Host {
     /// safely.
     pub(super) fn of(version: &SystemVersion, info: &SystemInfo) -> Result<Self, String> {
         check_version(version)?;
+        let folder = info.docker_root_dir.as_deref().unwrap_or_default();
+        if folder.starts_with("/var/snap/") {
+            return Err(
+                "Docker from the snap is not supported: its confinement keeps sandboxes from starting. Remove it with \
+                 `sudo snap remove docker`, which deletes its containers and images, and run `quorun up --install-engine`"
+                    .to_owned(),
+            );
+        }
         // Abilities that the engine does not mention are assumed to exist. The warnings about its
         // containers show if they do not.
         let lacks = |ability: Option<bool>| ability == Some(false);
@@ -152,6 +160,20 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+
+    #[test]
+    fn docker_from_the_snap_is_refused() {
+        let of = |folder: &str| {
+            let info = SystemInfo {
+                docker_root_dir: Some(folder.to_owned()),
+                ..SystemInfo::default()
+            };
+            Host::of(&SystemVersion::default(), &info)
+        };
+        let reason = of("/var/snap/docker/common/var-lib-docker").unwrap_err();
+        assert!(reason.contains("snap remove docker"), "{reason}");
+        assert!(of("/var/lib/docker").is_ok());
+    }
 
     fn info() -> SystemInfo {
         SystemInfo {

@@ -1,11 +1,19 @@
 //! Images of the container engine.
 
+use std::collections::HashMap;
+
 use bollard::errors::Error as DockerError;
-use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
+use bollard::query_parameters::{
+    CreateImageOptionsBuilder, ListContainersOptionsBuilder, RemoveImageOptions,
+};
 use futures::StreamExt;
 
-use super::{Docker, PING_TIMEOUT, describe};
-use crate::backend_types::{Image, Presence};
+use super::{Docker, PING_TIMEOUT, default_if_refused, describe};
+use crate::backend_types::{Image, Location, Presence};
+use crate::own_images;
+
+/// Label of a running container that a script keeps while it builds or pulls the image named in it.
+const LABEL_COMING: &str = "quorun.coming";
 
 impl Docker {
     /// Returns the size of an image with all its layers, in bytes, or 0 if it is unknown.
@@ -51,7 +59,10 @@ impl Docker {
             Ok(Err(DockerError::DockerResponseServerError {
                 status_code: 400 | 404,
                 message,
-            })) => Presence::Missing(message),
+            })) => Presence::Missing(match own_images::is_own(name) {
+                true => own_images::missing(name),
+                false => message,
+            }),
             Ok(Err(DockerError::DockerResponseServerError { message, .. })) => {
                 Presence::Unknown(message)
             }
@@ -60,9 +71,61 @@ impl Docker {
         }
     }
 
+    /// Looks for an image, and for what can replace it.
+    pub(crate) async fn locate(&self, name: &str) -> Location {
+        let mut absence = match self.image_or_successor(name).await {
+            Location::Missing(absence) => absence,
+            found => return found,
+        };
+        absence.is_coming = match self.is_coming(&own_images::current(name)).await {
+            Ok(is_coming) => is_coming,
+            Err(reason) => return Location::Unknown(reason),
+        };
+        // The image may have arrived, and its script ended, between the two requests.
+        if !absence.is_coming
+            && let found @ Location::Here { .. } = self.image_or_successor(name).await
+        {
+            return found;
+        }
+        if let Some(base) = own_images::base_of(name) {
+            match self.image(&base).await {
+                Presence::Present(image) => absence.base = Some((base, image)),
+                Presence::Missing(_) => {}
+                Presence::Unknown(reason) => return Location::Unknown(reason),
+            }
+        }
+        Location::Missing(absence)
+    }
+
+    async fn image_or_successor(&self, name: &str) -> Location {
+        let found = self.image(name).await;
+        match (&found, own_images::successor(name)) {
+            (Presence::Missing(_), Some(successor)) => self.image(&successor).await.of(successor),
+            _ => found.of(name.to_owned()),
+        }
+    }
+
+    /// Returns whether a script is building or pulling an image.
+    async fn is_coming(&self, name: &str) -> Result<bool, String> {
+        let filters = HashMap::from([("label", vec![format!("{LABEL_COMING}={name}")])]);
+        let options = ListContainersOptionsBuilder::default().filters(&filters);
+        let asked = async {
+            let client = self.client().await?;
+            default_if_refused(client.list_containers(Some(options.build())).await)
+        };
+        match tokio::time::timeout(PING_TIMEOUT, asked).await {
+            Ok(Ok(running)) => Ok(!running.is_empty()),
+            Ok(Err(error)) => Err(describe(&error)),
+            Err(_) => Err(format!("no answer within {PING_TIMEOUT:?}")),
+        }
+    }
+
     /// Looks an image up in its registry and returns its name with the digest
     /// (`repository@digest`).
     pub(crate) async fn digest_in_registry(&self, name: &str) -> Option<String> {
+        if own_images::is_own(name) {
+            return None;
+        }
         let client = self.client().await.ok()?;
         let found = client.inspect_registry_image(name, None).await.ok()?;
         let digest = found.descriptor.digest?;
@@ -75,6 +138,9 @@ impl Docker {
         name: &str,
         progress: impl Fn(String) + Send,
     ) -> Result<(), String> {
+        if own_images::is_own(name) {
+            return Err(own_images::missing(name));
+        }
         let client = self.client().await.map_err(|error| describe(&error))?;
         let mut options = CreateImageOptionsBuilder::default().from_image(name);
         if repository(name) == name {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::backend_types::Presence;
 use crate::docker::Docker;
+use crate::own_images::is_own;
 
 const PULL_TIMEOUT: Duration = Duration::from_mins(30);
 
@@ -43,7 +44,7 @@ impl ImageCache {
     ) -> Result<String, String> {
         self.change(|pulled| pulled.sort_by_key(|(other, _)| other == name));
         let mut found = docker.image(name).await;
-        if matches!(found, Presence::Missing(_)) && may_pull {
+        if matches!(found, Presence::Missing(_)) && may_pull && !is_own(name) {
             let pulled = tokio::time::timeout(PULL_TIMEOUT, docker.pull(name, drop)).await;
             let pulled =
                 pulled.unwrap_or_else(|_| Err(format!("it took longer than {PULL_TIMEOUT:?}")));
@@ -53,6 +54,7 @@ impl ImageCache {
         }
         match found {
             Presence::Present(image) => Ok(image.id),
+            Presence::Missing(reason) if is_own(name) => Err(reason),
             Presence::Missing(reason) | Presence::Unknown(reason) => {
                 Err(format!("the image {name} is not available: {reason}"))
             }

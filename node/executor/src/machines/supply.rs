@@ -97,22 +97,30 @@ impl MachineSupply {
         }))
     }
 
+    /// Returns the ID of an image, which it pulls first if that is necessary and allowed.
+    ///
+    /// # Errors
+    /// Returns the reason if the image is not available.
+    pub async fn provide(&self, image: &str, may_pull: bool) -> Result<String, String> {
+        match self.0.pool.backend() {
+            Backend::Docker(docker) => self.0.images.provide(docker, image, may_pull).await,
+            _ => Ok(String::new()),
+        }
+    }
+
+    /// Removes the unused machines of the image with this ID.
+    pub(crate) fn retire(&self, image: &str) {
+        self.spares().retain(|spare| spare.kind.0 != image);
+    }
+
     /// Returns a machine with the files of a checkpoint.
     ///
     /// # Errors
     /// Returns an error if there is no such image, no container can be made, or the restore fails.
     pub fn start(&self, order: Order) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
         let starting = async move {
-            let image = match self.0.pool.backend() {
-                Backend::Docker(docker) => self
-                    .0
-                    .images
-                    .provide(docker, &order.image, order.may_pull)
-                    .await
-                    .map_err(io::Error::other)?,
-                _ => String::new(),
-            };
-
+            let image = self.provide(&order.image, order.may_pull).await;
+            let image = image.map_err(io::Error::other)?;
             let kind = (image, MachineSize::of(&order.limits));
             let spare = {
                 let mut spares = self.spares();

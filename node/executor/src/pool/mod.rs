@@ -116,6 +116,13 @@ impl Pool {
         self.shared.work.notify_one();
     }
 
+    /// Removes the idle sandboxes of an image, and forgets the demand for them.
+    pub(crate) fn retire(&self, image: &str) {
+        let mut to_remove = Vec::new();
+        self.state().retire(image, &mut to_remove);
+        self.remove_all(to_remove);
+    }
+
     fn state(&self) -> MutexGuard<'_, PoolState> {
         // No code panics while it holds the lock. If it did, the counts might be off by one, which
         // is harmless.
@@ -227,7 +234,8 @@ impl Pool {
                     if state.creation_failed(&key, order, Instant::now()) {
                         Some(Err(error))
                     } else {
-                        if new {
+                        // Whoever keeps an image warm reports that it is missing.
+                        if new && !matches!(error, CreateError::ImageMissing(_)) {
                             tracing::warn!(key.image, key.memory_kb, "{error}");
                         }
                         None

@@ -532,6 +532,14 @@ impl PoolState {
         }
     }
 
+    /// Stops keeping any kind of an image warm.
+    pub(crate) fn retire(&mut self, image: &str, to_remove: &mut Vec<SandboxHandle>) {
+        let keys = self.kinds.keys().filter(|key| key.image == image);
+        for key in keys.cloned().collect::<Vec<_>>() {
+            self.stop_keeping_warm(&key, to_remove);
+        }
+    }
+
     /// Returns all idle sandboxes for removal at shutdown.
     pub(crate) fn clear(&mut self) -> Vec<SandboxHandle> {
         self.idle.drain(..).map(|sandbox| sandbox.handle).collect()

@@ -456,7 +456,7 @@ impl From<sessions::Error> for ApiError {
             Error::TooManyEnvironments(limit) => {
                 Self::new(ErrorType::TooManyEnvironments, detail).with("limit", limit)
             }
-            Error::Busy(job) => {
+            Error::Busy(job) | Error::AwaitsImage(job, _) => {
                 Self::new(ErrorType::SessionBusy, detail).with("job", job.to_string())
             }
             Error::UnknownFile(path) => {

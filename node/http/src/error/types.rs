@@ -191,7 +191,7 @@ error_types! {
         example r#"{"detail": "the language lua is disabled: it takes no jobs until an admin enables it", "field": "language", "language": "lua"}"#
 
     LanguageNotReady "language-not-ready" SERVICE_UNAVAILABLE "No node can run the language yet"
-        means "No live node has the language yet. Usually its image is still being pulled."
+        means "No live node has the language yet. Usually the nodes are still looking for its image. Jobs are accepted once that is on its way."
         remedy "Retry. `GET /v1/languages/{name}` shows its state on each node."
         retry true
         member "field" "`language`"

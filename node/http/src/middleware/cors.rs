@@ -52,6 +52,7 @@ fn layer(allowed: AllowOrigin) -> CorsLayer {
             named("quorun-wall-ms"),
             named("quorun-memory-kb"),
             named("quorun-node"),
+            named("quorun-notice"),
             named("x-next-token"),
         ])
         .max_age(std::time::Duration::from_secs(600))

@@ -130,6 +130,7 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
         job,
         output,
         waits,
+        awaited_image,
         callback,
         submitted,
     } = details;
@@ -166,9 +167,10 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
             stdout: output.stdout_truncated,
         }),
         wait_estimate_ms: waits.as_ref().map(|waits| waits.estimate.map(whole_ms)),
-        waiting_for: match &job.storage_wait {
-            Some(reason) => Some(format!("the file storage: {reason}")),
-            None => waits.as_ref().and_then(|waits| waits.waiting_for.clone()),
+        waiting_for: match (awaited_image, &job.storage_wait) {
+            (Some(image), _) => Some(image.clone()),
+            (None, Some(reason)) => Some(format!("the file storage: {reason}")),
+            (None, None) => waits.as_ref().and_then(|waits| waits.waiting_for.clone()),
         },
         ..summary(job)
     };

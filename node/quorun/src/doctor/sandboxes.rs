@@ -1,13 +1,14 @@
 //! Checks the container engine and the images with an executor like that of a node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
 use quorun_cli::local::TempFolder;
+use quorun_engine::languages::images::base;
 use quorun_executor::{
-    Executor, Health, JobFiles, JobStreams, Kind, Labels, Options, Presence, Task,
+    Executor, Health, JobFiles, JobStreams, Kind, Labels, Location, Options, Task, own_images,
 };
-use quorun_ledger::job::{JobId, JobSpec, Verdict};
+use quorun_ledger::job::{JobId, JobResult, JobSpec, Verdict};
 use quorun_ledger::{Language, SourceFile};
 use tokio_util::sync::CancellationToken;
 
@@ -21,6 +22,8 @@ const LEAST_MEMORY_MIB: u64 = 1800;
 const LEAST_DISK_MIB: u64 = 8 << 10;
 /// Time limit of a trial program. A busy machine must not look broken.
 const TRIAL_MS: u64 = 60_000;
+/// File of the standard image with a line for each part that its build could not download.
+const MISSING_PARTS: &str = "/usr/local/lib/quorun/missing";
 
 /// Checks the engine, and returns whether sandboxes can be tried on it.
 pub(super) async fn engine(report: &mut Report) -> bool {
@@ -109,21 +112,76 @@ pub(super) async fn programs(report: &mut Report, config: &Config) -> anyhow::Re
     Ok(())
 }
 
-async fn image(report: &mut Report, executor: &Executor, language: &Language) {
-    let Language { image, name, .. } = language;
-    match executor.presence(language).await {
-        Presence::Present(_) => report.ok("image", image),
-        Presence::Missing(_) => {
-            let remedy = if image.starts_with("quorun/sandbox:") {
-                "Build it: quorun images".to_owned()
+/// Reports where the image of a language is. Returns the image in which its programs run now.
+async fn locate(report: &mut Report, executor: &Executor, language: &Language) -> Option<String> {
+    let image = &language.image;
+    let absence = match executor.locate(language).await {
+        Location::Here { name, .. } => {
+            if name == *image {
+                report.ok("image", image);
             } else {
-                format!("Build it, or run: docker pull {image}")
-            };
-            return report.problem("image", &format!("{image} is missing"), &remedy);
+                let found = format!("{image} is missing, so {name} is used");
+                report.warning("image", &found, "Name the new image in --languages.");
+            }
+            return Some(name);
         }
-        Presence::Unknown(reason) => {
-            return report.problem("image", &reason, "See the engine's log.");
+        Location::Missing(absence) => absence,
+        Location::Unknown(reason) => {
+            report.problem("image", &reason, "See the engine's log.");
+            return None;
         }
+    };
+    let base = absence.base.filter(|_| base::has_language(language));
+    let base = base.map(|(name, _)| name);
+    let meanwhile = base.as_ref().map_or_else(String::new, |base| {
+        format!("; {base} runs only plain Python and Bash")
+    });
+    if absence.is_coming {
+        let found = format!("{image} is on its way{meanwhile}");
+        report.warning("image", &found, "Jobs that need it wait for it.");
+    } else {
+        let command = own_images::remedy(image);
+        let remedy = if own_images::is_own(image) {
+            format!("Build it: {command}")
+        } else {
+            format!("Build it, or run: {command}")
+        };
+        report.problem("image", &format!("{image} is missing{meanwhile}"), &remedy);
+    }
+    base
+}
+
+/// Reports the parts that the build of a standard image has left out.
+async fn parts(report: &mut Report, executor: &Executor, language: &Language) {
+    let script = format!("test ! -e {MISSING_PARTS} || cat {MISSING_PARTS}");
+    let reader = Language {
+        compile: None,
+        run: vec!["sh".to_owned(), "-c".to_owned(), script],
+        zygote: BTreeMap::new(),
+        preload: Vec::new(),
+        ..language.clone()
+    };
+    // If no program runs in the image, its example says why.
+    let Ok(result) = Box::pin(run(executor, &reader)).await else {
+        return;
+    };
+    for part in String::from_utf8_lossy(&result.output.stdout).lines() {
+        let found = format!("{} lacks {part}", language.image);
+        report.warning("image", &found, "Try again: quorun images");
+    }
+}
+
+async fn image(report: &mut Report, executor: &Executor, language: &Language) {
+    let Some(image) = locate(report, executor, language).await else {
+        return;
+    };
+    let language = &Language {
+        image,
+        ..language.clone()
+    };
+    let Language { image, name, .. } = language;
+    if own_images::base_of(image).is_some() {
+        parts(report, executor, language).await;
     }
     match Box::pin(run_example(executor, language)).await {
         Ok(()) => report.ok("sandbox", &format!("a program in {name} has run")),
@@ -137,7 +195,7 @@ async fn image(report: &mut Report, executor: &Executor, language: &Language) {
     }
 }
 
-async fn run_example(executor: &Executor, language: &Language) -> anyhow::Result<()> {
+async fn run(executor: &Executor, language: &Language) -> anyhow::Result<JobResult> {
     let mut limits = language.limits;
     (limits.cpu_ms, limits.wall_ms) = (TRIAL_MS, TRIAL_MS);
     let task = Task {
@@ -161,7 +219,11 @@ async fn run_example(executor: &Executor, language: &Language) -> anyhow::Result
         network: None,
     };
     let run = executor.execute(task, JobStreams::default(), CancellationToken::new());
-    let outcome = run.await?.outcome;
+    Ok(run.await?)
+}
+
+async fn run_example(executor: &Executor, language: &Language) -> anyhow::Result<()> {
+    let outcome = run(executor, language).await?.outcome;
     // A language without an example gets an empty source, which need not compile.
     let is_expected = language.example.is_empty() && outcome.verdict == Verdict::CompileError;
     ensure!(

@@ -26,7 +26,7 @@ export function Timeline({ job }: { job: Job }) {
           ))}
         </ol>
       )}
-      {state === "queued" && job.waiting_for !== undefined && (
+      {state !== "finished" && job.waiting_for !== undefined && (
         <p class="note">{texts.job.waitingFor(job.waiting_for)}</p>
       )}
       {state === "queued" && job.queue_position !== undefined && (

@@ -76,6 +76,9 @@ function Status({ execution: current }: { execution: Execution }) {
       </>
     );
   }
+  if (current.waitingFor.value && state !== "failed") {
+    return <Badge tone="plain">{texts.job.waitingFor(current.waitingFor.value)}</Badge>;
+  }
   switch (state) {
     case "sending":
       return <Badge tone="plain">{texts.run.sending}</Badge>;

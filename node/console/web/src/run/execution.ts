@@ -50,6 +50,8 @@ export class Execution {
   readonly output = new Output();
   readonly id = signal<string | undefined>(undefined);
   readonly state = signal<JobState | "sending" | "failed">("sending");
+  /** The image for which the job waits. */
+  readonly waitingFor = signal<string | undefined>(undefined);
   /** Number of test cases that have ended. */
   readonly tested = signal(0);
   /** The finished job. */
@@ -138,6 +140,7 @@ export class Execution {
   private take(event: JobEvent): void {
     switch (event.type) {
       case "state":
+        this.waitingFor.value = event.data.waiting_for;
         if (event.data.state !== "finished") {
           this.state.value = event.data.state;
         }

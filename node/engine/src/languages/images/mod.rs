@@ -8,11 +8,19 @@
 //! happens if the image was built on the machine and has been rebuilt since. The image that has the
 //! name now is used instead.
 //!
+//! Quorun's own images are never pulled. One of an earlier version is replaced by that of this
+//! version. While the standard image is missing on all nodes, the base image runs the programs that
+//! `base` admits.
+//!
 //! The languages that the node can run are written to its record in the ledger, so that it only
 //! receives jobs of these languages. The state of each language is reported on request.
+//! The record also has a [`Mark`] for each language whose image is on its way, so that the cluster
+//! accepts its jobs.
 
+pub mod base;
 mod pull;
 mod versions;
+pub mod wording;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
@@ -21,15 +29,16 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_executor::{Executor, Health, Presence};
+use quorun_executor::{Absence, Executor, Health, Image, Location, Presence, own_images};
+use quorun_ledger::job::MACHINE;
 use quorun_ledger::requirement::parts_of_needs;
-use quorun_ledger::{Language, NodeId};
+use quorun_ledger::{JobFilter, JobState, Language, NodeId};
 use quorun_proto::v1::LanguageReport;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, warn};
+use tracing::{debug, info, warn};
 
-use crate::languages::registry::{LanguageRegistry, RegisteredLanguage, Snapshot};
+use crate::languages::registry::{LanguageRegistry, Mark, RegisteredLanguage, Snapshot};
 use crate::ledger;
 
 /// Interval between two checks, unless something changes.
@@ -48,6 +57,9 @@ const MAX_WARM: usize = 32;
 /// Maximum length of a reported reason or pull progress, in bytes.
 const MAX_REASON: usize = 500;
 
+/// Maximum number of jobs that are searched for queued runs of sessions.
+const MAX_SCANNED: usize = 2000;
+
 /// States in a report: the node has the image, or cannot get it.
 pub(crate) const PRESENT: &str = "present";
 pub(crate) const FAILED: &str = "failed";
@@ -57,10 +69,14 @@ pub(crate) const FAILED: &str = "failed";
 struct ImageState {
     /// Identifier of the content that is present. `None` if it is not known to be present.
     id: Option<String>,
-    /// Name of the image that is used instead of a digest that is not available.
+    /// Name of the image that is used instead of a digest or an old name that is not available.
     substitute: Option<String>,
     /// Reason why it is missing.
     missing: Option<String>,
+    /// True if a script is providing it, or a pull has begun to download it or waits for others.
+    is_coming: bool,
+    /// Its base image with its name, while that is present and the image itself is not.
+    base: Option<(String, Image)>,
     checked: Option<Instant>,
     /// Progress of the current pull.
     pulling: Option<String>,
@@ -207,16 +223,10 @@ impl ImageManager {
                 self.pull(target.language.image.clone());
             }
         }
-        let waiting = match ledger::read(&inner.consensus, |view| view.needed()).await {
-            Ok(waiting) => {
-                let language = |needs: &str| parts_of_needs(needs).0.to_owned();
-                waiting.iter().map(|(needs, _)| language(needs)).collect()
-            }
-            Err(error) => {
-                debug!(%error, "what waits was not read");
-                Vec::new()
-            }
-        };
+        let waiting = inner.waiting().await.unwrap_or_else(|error| {
+            debug!(%error, "what waits was not read");
+            Vec::new()
+        });
         let runnable = inner.can_run(&targets, now, waiting);
         let changed = inner.runnable.send_if_modified(|known| {
             let changed = *known != runnable;
@@ -246,17 +256,38 @@ impl ImageManager {
             .is_some_and(|state| state.id.is_some())
     }
 
-    /// Returns the language with the image that this node uses for it.
-    #[must_use]
-    pub fn as_here(&self, language: Language) -> Language {
-        self.inner.as_here(language)
+    /// Returns where the image of a language is, or `None` if the executor has no images.
+    pub(crate) async fn locate(&self, language: &Language) -> Option<Location> {
+        let inner = &self.inner;
+        if !inner.executor.has_images() {
+            return None;
+        }
+        let known = inner.states().get(&language.image).cloned();
+        let known = known.unwrap_or_default();
+        Some(match known.id {
+            Some(id) => Location::Here {
+                name: known.substitute.unwrap_or_else(|| language.image.clone()),
+                image: Image { id, digest: None },
+            },
+            None if known.is_coming => Location::Missing(Absence {
+                reason: known.missing.unwrap_or_default(),
+                is_coming: true,
+                base: known.base,
+            }),
+            None => Box::pin(inner.executor.locate(language)).await,
+        })
+    }
+
+    /// Returns whether the container engine works.
+    pub(crate) fn has_engine(&self) -> bool {
+        *self.inner.executor.health().borrow() == Health::Ready
     }
 
     /// Checks whether the image of a job that the loop does not cover is missing. Returns the
     /// reason if it is.
     pub fn is_missing<'a>(&'a self, language: &'a Language) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move {
-            let language = self.as_here(language.clone());
+            let language = self.inner.as_here(language.clone());
             match self.inner.executor.presence(&language).await {
                 Presence::Missing(reason) => Some(reason),
                 Presence::Present(_) | Presence::Unknown(_) => None,
@@ -323,7 +354,33 @@ impl Inner {
     fn pulls(&self, target: &Target) -> bool {
         let Pulls { of_ledger, of_file } = self.pulls;
         let allowed = if target.of_file { of_file } else { of_ledger };
-        allowed && self.executor.has_images()
+        allowed && self.executor.has_images() && !own_images::is_own(&target.language.image)
+    }
+
+    /// Returns the languages of the queued jobs and runs.
+    async fn waiting(&self) -> Result<Vec<String>, ledger::ReadFailed> {
+        let read = ledger::read(&self.consensus, |view| {
+            let mut waiting = Vec::new();
+            for (needs, first) in view.needed()? {
+                if needs != MACHINE {
+                    waiting.push(parts_of_needs(&needs).0.to_owned());
+                    continue;
+                }
+                // The runs of all languages share one queue.
+                let queued = JobFilter {
+                    states: [JobState::Queued].into(),
+                    ..JobFilter::default()
+                };
+                let recent = view.jobs(&queued, None, MAX_SCANNED, MAX_SCANNED)?.jobs;
+                for job in view.job(first)?.into_iter().chain(recent) {
+                    waiting.push(parts_of_needs(&job.needs_of_language()).0.to_owned());
+                }
+            }
+            waiting.sort_unstable();
+            waiting.dedup();
+            Ok(waiting)
+        });
+        read.await
     }
 
     /// Returns the key in `states` of what the language needs.
@@ -385,7 +442,8 @@ impl Inner {
         let is_pulled_first = {
             let states = self.states();
             let state = states.get(&key);
-            let is_awaited = target.wanted && state.is_some_and(|state| state.missing.is_some());
+            let is_awaited = state
+                .is_some_and(|state| state.is_coming || (target.wanted && state.missing.is_some()));
             let valid_for = match target.name.is_some() || is_awaited {
                 true => BRIEF_CHECK_VALID_FOR,
                 false => CHECK_VALID_FOR,
@@ -396,27 +454,38 @@ impl Inner {
             }
             self.pulls(target) && state.is_none_or(|state| state.failures == 0)
         };
-        let mut found = self.executor.presence(&target.language).await;
-        let mut substitute = None;
-        if let Presence::Missing(_) = found
+        let mut found = self.executor.locate(&target.language).await;
+        if let Location::Missing(_) = found
             && !is_pulled_first
             && let Some(named) = target.named()
-            && let Presence::Present(image) = self.executor.presence(&named).await
+            && let here @ Location::Here { .. } = self.executor.locate(&named).await
         {
-            (found, substitute) = (Presence::Present(image), Some(named.image));
+            found = here;
         }
         let mut states = self.states();
         let state = states.entry(key).or_default();
-        let before = (state.id.is_some(), state.missing.is_some());
+        let before = (state.id.is_some(), state.missing.is_some(), state.is_coming);
         match found {
-            Presence::Present(image) => {
+            Location::Here { name, image } => {
+                let substitute = Some(name).filter(|name| *name != target.language.image);
                 if substitute.is_some() && state.substitute != substitute {
+                    let reason = match target.name {
+                        Some(_) => {
+                            "neither this engine nor a registry has the digest: the image of that name is taken"
+                        }
+                        None => {
+                            "this engine lacks the image of an earlier version: that of this version is taken"
+                        }
+                    };
                     warn!(
                         language = target.needs,
                         image = substitute,
-                        digest = target.language.image,
-                        "neither this engine nor a registry has the digest: the image of that name is taken"
+                        missing = target.language.image,
+                        "{reason}"
                     );
+                }
+                if let Some((name, base)) = &state.base {
+                    self.executor.retire(name, base);
                 }
                 let (failures, pull_again) = match substitute {
                     Some(_) => (state.failures, state.pull_again),
@@ -431,7 +500,13 @@ impl Inner {
                     ..ImageState::default()
                 };
             }
-            Presence::Missing(reason) => {
+            Location::Missing(Absence {
+                reason,
+                is_coming,
+                base,
+            }) => {
+                state.is_coming = is_coming;
+                state.base = base;
                 state.id = None;
                 state.substitute = None;
                 state.checked = Some(Instant::now());
@@ -441,13 +516,17 @@ impl Inner {
                 }
             }
             // Keep the previous result.
-            Presence::Unknown(reason) => debug!(reason, "an image was not looked for"),
+            Location::Unknown(reason) => debug!(reason, "an image was not looked for"),
         }
-        let after = (state.id.is_some(), state.missing.is_some());
+        let after = (state.id.is_some(), state.missing.is_some(), state.is_coming);
+        let is_coming = state.is_coming;
         let missing = state.missing.clone();
         drop(states);
         if before != after {
             match missing {
+                Some(_) if is_coming => {
+                    info!(image = target.language.image, "an image is on its way")
+                }
                 Some(_) if target.extra => {}
                 Some(reason) => warn!(
                     language = target.needs,
@@ -474,6 +553,8 @@ impl Inner {
     /// Returns what this node declares to be runnable:
     ///
     /// - the languages whose requirements are met
+    /// - the languages of the base image, unless another node has their whole image
+    /// - the marks of these, and of the languages whose images are on their way
     /// - the requirements of waiting jobs that no node would run otherwise. These jobs then end, if
     ///   necessary with an error that says what is missing, instead of waiting forever.
     fn can_run(
@@ -495,7 +576,24 @@ impl Inner {
             };
             if here {
                 runnable.insert(target.needs.clone());
-            } else if state.is_none_or(|state| state.pulling.is_some() || state.missing.is_none()) {
+                continue;
+            }
+            if state.is_some_and(|state| base_for(target, state).is_some())
+                && now
+                    .full_runners(&target.needs)
+                    .all(|node| node == self.node)
+            {
+                runnable.extend([target.needs.clone(), Mark::Base.of(&target.needs)]);
+            }
+            if state.is_some_and(|state| state.is_coming) {
+                runnable.insert(Mark::Coming.of(&target.needs));
+            }
+            // A node without the image must leave the jobs to one that is getting it.
+            if state.is_none_or(|s| s.is_coming || s.pulling.is_some() || s.missing.is_none())
+                || now
+                    .marked(Mark::Coming, &target.needs)
+                    .any(|node| node != self.node)
+            {
                 coming.insert(&target.needs);
             }
         }
@@ -518,13 +616,14 @@ impl Inner {
             let states = self.states();
             for target in targets.iter().filter(|target| target.wanted) {
                 let state = states.get(&self.key(target));
-                let substitute = state.and_then(|state| state.substitute.as_ref());
+                let base = state.and_then(|state| base_for(target, state));
+                let substitute = base.or_else(|| state?.substitute.as_ref());
                 let sandbox = (
                     substitute.unwrap_or(&target.language.image).clone(),
                     target.language.limits.memory_kb,
                 );
                 let here = state.map_or(target.of_file, |state| state.missing.is_none());
-                if here && warm.len() < MAX_WARM && !warm.contains(&sandbox) {
+                if (here || base.is_some()) && warm.len() < MAX_WARM && !warm.contains(&sandbox) {
                     warm.push(sandbox);
                 }
             }
@@ -543,13 +642,20 @@ impl Inner {
         };
         let state = self.states().get(&self.key(&target)).cloned();
         let state = state.unwrap_or_default();
+        let meanwhile = base_for(&target, &state)
+            .map(|base| format!("; meanwhile {base} runs programs that need nothing else"))
+            .unwrap_or_default();
         let (word, reason) = match (&state.pulling, &state.missing, &state.id) {
             (_, None, Some(_)) => (PRESENT, None),
             (Some(progress), _, _) => ("pulling", Some(progress.clone())),
             (None, Some(_), _) if self.pulls(&target) && state.failures == 0 => {
                 ("pulling", Some("about to be pulled".to_owned()))
             }
-            (None, Some(reason), _) => (FAILED, Some(reason.clone())),
+            (None, Some(_), _) if state.is_coming => {
+                let image = wording::on_its_way(&target.language.image);
+                ("pulling", Some(format!("jobs wait for {image}{meanwhile}")))
+            }
+            (None, Some(reason), _) => (FAILED, Some(format!("{reason}{meanwhile}"))),
             (None, None, None) => ("unknown", None),
         };
         let version = state.id.as_ref().and_then(|id| {
@@ -565,6 +671,12 @@ impl Inner {
             version: version.unwrap_or_default(),
         }
     }
+}
+
+/// Returns the name of the base image that stands in for the missing image of a language.
+fn base_for<'a>(target: &Target, state: &'a ImageState) -> Option<&'a String> {
+    let (name, _) = state.base.as_ref()?;
+    base::has_language(&target.language).then_some(name)
 }
 
 /// Returns the name of a language's image if the language references the image by digest.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorun_executor::Presence;
+use quorun_executor::{Presence, own_images};
 use tracing::{debug, info, warn};
 
 use super::{ImageManager, Target, shortened};
@@ -15,6 +15,19 @@ const FIRST_PULL_PAUSE: Duration = Duration::from_secs(10);
 const MAX_PULL_PAUSE: Duration = Duration::from_secs(600);
 
 impl ImageManager {
+    /// Returns whether the node pulls this image if a session needs it.
+    pub(crate) fn pulls_for_sessions(&self, image: &str) -> bool {
+        self.inner.pulls.of_ledger && !own_images::is_own(image)
+    }
+
+    /// Pulls the image of a session. The pull goes on if the caller is dropped.
+    pub(crate) async fn pull_for_session(&self, image: &str) -> Result<(), String> {
+        let supply = self.inner.executor.machines().clone();
+        let image = image.to_owned();
+        let pull = tokio::spawn(async move { supply.provide(&image, true).await });
+        pull.await.map_err(|error| error.to_string())?.map(drop)
+    }
+
     /// Returns whether an image is missing and may be pulled now.
     pub(super) fn is_to_be_pulled(&self, target: &Target) -> bool {
         let states = self.inner.states();
@@ -30,6 +43,7 @@ impl ImageManager {
     pub(super) fn pull(&self, image: String) {
         if let Some(state) = self.inner.states().get_mut(&image) {
             state.pulling = Some("waiting for other pulls".to_owned());
+            state.is_coming |= state.failures == 0 && self.inner.pulling.available_permits() == 0;
         }
         let inner = Arc::clone(&self.inner);
         tokio::spawn(async move {
@@ -44,12 +58,18 @@ impl ImageManager {
                 return;
             };
             info!(image, "pulling an image");
+            if let Some(state) = inner.states().get_mut(&image) {
+                state.pulling = Some("asking the registry".to_owned());
+            }
+            // The first progress shows that the registry has the image.
             let progress = |step: String| {
                 if let Some(state) = inner.states().get_mut(&image) {
                     state.pulling = Some(shortened(&step));
+                    if !std::mem::replace(&mut state.is_coming, true) {
+                        inner.wake.notify_one();
+                    }
                 }
             };
-            progress("asking the registry".to_owned());
             let pulled = async {
                 let pulled = inner.executor.pull(&image, progress).await;
                 if pulled.is_err()
@@ -81,6 +101,7 @@ impl ImageManager {
                     Err(reason) => {
                         let pause = FIRST_PULL_PAUSE * 2_u32.pow(state.failures.min(10));
                         state.failures += 1;
+                        state.is_coming = false;
                         state.pull_again = Some(Instant::now() + pause.min(MAX_PULL_PAUSE));
                         if !has_another {
                             let reason = format!("pulling it failed: {reason}");

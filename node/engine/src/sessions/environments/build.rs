@@ -253,8 +253,24 @@ impl Builder {
         self.record(BuildState::Ready(result)).await
     }
 
+    /// Waits while the standard image is on its way, which can take longer than a session waits.
+    async fn wait_for_image(&mut self) -> Result<(), Error> {
+        let mut languages = self.environments.sessions.node.languages.subscribe();
+        let standard = crate::sessions::LANGUAGES[0];
+        let Some(image) = languages.borrow().awaited_image(standard) else {
+            return Ok(());
+        };
+        self.note(LogKind::Step, format!("waiting for {image}"));
+        self.record(self.building(None)).await?;
+        let _ = languages
+            .wait_for(|now| now.awaited_image(standard).is_none())
+            .await;
+        Ok(())
+    }
+
     /// Creates the session. Its first run finds the ID and the variables of the image.
     async fn begin(&mut self, settings: SessionSettings) -> Result<(), Error> {
+        self.wait_for_image().await?;
         let (sessions, progress) = (&self.environments.sessions, &mut self.progress);
         let first = Step {
             command: Some("cat /proc/$$/environ".to_owned()),

@@ -16,13 +16,13 @@ use quorun_consensus::Handle;
 use quorun_executor::deadline::Step;
 use quorun_executor::kernel::{PARTS, REQUEST, RESULT, STATE, is_state};
 use quorun_executor::machines::{Machine, MachineSupply, Order, Ran, Request};
-use quorun_executor::{DOWNLOAD_LIMIT, JobFiles, JobStreams, OutputStore, Task};
+use quorun_executor::{DOWNLOAD_LIMIT, JobFiles, JobStreams, OutputStore, Task, own_images};
 use quorun_ledger::checkpoint::{Checkpoint, Saved};
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{Session, SessionSettings};
 use quorun_ledger::{Content, JobResult, NodeId, Outcome, Output, OutputFile, Verdict};
 use serde_json::json;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, RwLock, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -89,6 +89,10 @@ struct Hosted {
     /// It is 0 in a session without a record.
     epoch: u64,
     machine: Arc<Machine>,
+    /// Name of the machine's image.
+    image: String,
+    /// Shared by the runs that are under way.
+    runs: RwLock<()>,
     started: Instant,
     activity: Mutex<Activity>,
     /// Makes its keeper look at the ledger.
@@ -158,7 +162,26 @@ impl Host {
             .cloned()
     }
 
-    /// Carries out a run in the machine of its session.
+    /// Returns the name of the image of a session's machine.
+    pub(crate) fn image_of(&self, id: Uuid) -> Option<String> {
+        Some(self.find(id)?.image.clone())
+    }
+
+    /// Saves and ends a machine of the base image, so that its session continues in `image`.
+    async fn leave_base(&self, hosted: &Hosted, image: &str) -> Result<Checkpoint, NotRun> {
+        let supply = &self.0.node.supply;
+        supply.provide(image, false).await.map_err(not_run)?;
+        let _alone = hosted.runs.write().await;
+        let saved = hosted.save().await;
+        let committed = self.commit(hosted, saved.clone(), false).await;
+        committed.map_err(not_run)?;
+        hosted
+            .machine
+            .end("the session has moved to the standard image");
+        saved.map_err(not_run)
+    }
+
+    /// Carries out a run in the machine of its session, whose image is that of the task's language.
     pub(crate) async fn execute(
         &self,
         mut task: Task,
@@ -195,6 +218,7 @@ impl Host {
         drop(step);
         let (in_use, settings) = (found.map_err(not_run)??, &session.settings);
         let (hosted, machine) = (&in_use.0, &in_use.0.machine);
+        let _running = hosted.runs.read().await;
         let has_other_hosts = !machine.reaches(&settings.network);
         let network = node.proxy.of(&settings.network, session.owner.as_deref());
         machine.set_network(
@@ -206,10 +230,7 @@ impl Host {
             hosted.news.notify_one();
         }
         // The variables of a language with a placeholder describe the limits of a job.
-        let is_of_language = settings
-            .image
-            .as_ref()
-            .is_none_or(|image| *image == task.language.image);
+        let is_of_language = settings.image.is_none() || task.spec.commands.is_some();
         task.language
             .env
             .retain(|_, value| is_of_language && !value.contains('{'));
@@ -324,6 +345,16 @@ impl Host {
                 .filter(|file| is_state(&file.name))
                 .cloned(),
         );
+        let image = &task.language.image;
+        let of_base = self.find(id).filter(|hosted| {
+            hosted.epoch == session.epoch
+                && own_images::is_base(&hosted.image)
+                && hosted.image != *image
+        });
+        let moved = match of_base {
+            Some(hosted) => Some(self.leave_base(&hosted, image).await?),
+            None => None,
+        };
         if let Some(hosted) = self.find(id) {
             let exported = hosted.activity().exported.take();
             let continues = state
@@ -343,8 +374,9 @@ impl Host {
             }
         }
         self.make_room().await?;
-        let checkpoint = match session.epoch {
-            0 => released::import(&node.files, &state)
+        let checkpoint = match (moved, session.epoch) {
+            (Some(checkpoint), _) => checkpoint,
+            (None, 0) => released::import(&node.files, &state)
                 .await
                 .map_err(not_run)?,
             _ => ledger::read_few(&node.consensus, move |view| view.checkpoint(id))
@@ -367,13 +399,8 @@ impl Host {
             .outputs(session.owner.clone().unwrap_or_default())
             .await
             .map_err(not_run)?;
-        // A run in the image of a language has that language, whose image can have another name here.
-        let own_image = settings
-            .image
-            .clone()
-            .filter(|_| task.spec.commands.is_none());
         let order = Order {
-            image: own_image.unwrap_or_else(|| task.language.image.clone()),
+            image: image.clone(),
             may_pull: node.may_pull,
             limits: task.spec.limits,
             disk_bytes: settings.limits.disk_mb.unwrap_or(node.disk_mb) << 20,
@@ -400,6 +427,8 @@ impl Host {
             owner: session.owner.clone(),
             epoch: session.epoch,
             machine,
+            image: image.clone(),
+            runs: RwLock::default(),
             started,
             activity,
             news: Notify::new(),

@@ -256,6 +256,7 @@ async fn send_output(
                 state,
                 attempt,
                 node,
+                awaited_image,
             } => {
                 if let (JobState::Running, Some(node)) = (state, node) {
                     // A repeated state of the same attempt must not interrupt the client's input.
@@ -270,6 +271,7 @@ async fn send_output(
                         attempt,
                         node,
                         state: values::state(state),
+                        waiting_for: awaited_image,
                     };
                     sink.send(frame(STATE, text(&message).as_bytes()))
                         .await

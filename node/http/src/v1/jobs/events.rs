@@ -2,7 +2,7 @@
 //!
 //! The events and their data are:
 //!
-//! - `state`: `{state, attempt, node}`
+//! - `state`: `{state, attempt, node}`, and `waiting_for` while the job waits for an image
 //! - `output`: `{attempt, stream, offset, text}`, with `base64` instead of `text` if the bytes are
 //!   not UTF-8
 //! - `test`: `{attempt, index, verdict, …}`
@@ -155,12 +155,14 @@ fn name_and_data(followed: JobEvent) -> (&'static str, String) {
             state: word,
             attempt,
             node,
+            awaited_image,
         } => {
             let state = state(word);
             let event = StateEvent {
                 attempt,
                 node,
                 state,
+                waiting_for: awaited_image,
             };
             ("state", text(&event))
         }

@@ -16,6 +16,7 @@ use quorun_api::words;
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
+use quorun_engine::languages::images::wording;
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_engine::submission::{Data, Draft, SOURCE_SETTING, Submissions, empty_source};
 use quorun_executor::Stream as Std;
@@ -42,9 +43,10 @@ const CPU_MS: &str = "quorun-cpu-ms";
 const WALL_MS: &str = "quorun-wall-ms";
 const MEMORY_KB: &str = "quorun-memory-kb";
 const NODE: &str = "quorun-node";
+const NOTICE: &str = "quorun-notice";
 const ERROR: &str = "quorun-error";
 /// Trailers of a streamed response.
-const TRAILERS: &str = "quorun-verdict, quorun-exit-code, quorun-cpu-ms, quorun-wall-ms, quorun-memory-kb, quorun-node, quorun-error";
+const TRAILERS: &str = "quorun-verdict, quorun-exit-code, quorun-cpu-ms, quorun-wall-ms, quorun-memory-kb, quorun-node, quorun-notice, quorun-error";
 
 /// Query parameters.
 #[derive(Debug)]
@@ -100,6 +102,7 @@ pub fn read(query: RawQuery) -> Result<Params, ApiError> {
                 ("Quorun-Wall-Ms" = Option<u64>, description = "Wall-clock time of the run"),
                 ("Quorun-Memory-Kb" = Option<u64>, description = "Memory of the run"),
                 ("Quorun-Node" = Option<u64>, description = "The node that ran it"),
+                ("Quorun-Notice" = Option<String>, description = "The image that it ran in, if the node lacks that of its language"),
             ), example = json!("42\n"))),
     extensions(("x-problems" = json!([
         "unknown-language", "empty-source", "not-utf8", "language-disabled", "language-not-ready", "language-unavailable", "idempotency-conflict",
@@ -172,10 +175,16 @@ pub async fn run(
     };
     match waited {
         Some(details) => Ok(answer(&details, params.only_stdout)),
-        None => Err(ApiError::new(ErrorType::NotFinished,
-            format!("job {job} was accepted but has not finished in {TIMEOUT:?}; ask for it at /v1/jobs/{job}"),
-        )
-        .with("job", job.to_string())),
+        None => {
+            let image = waiter.jobs.awaited_image(job).await;
+            let why = image
+                .map(|image| format!(", because it waits for {image}"))
+                .unwrap_or_default();
+            let detail = format!(
+                "job {job} was accepted but has not finished in {TIMEOUT:?}{why}; ask for it at /v1/jobs/{job}"
+            );
+            Err(ApiError::new(ErrorType::NotFinished, detail).with("job", job.to_string()))
+        }
     }
 }
 
@@ -294,6 +303,9 @@ fn figures(details: &Details) -> HeaderMap {
     put(&mut headers, MEMORY_KB, &outcome.memory_kb);
     if let Some(node) = details.job.node {
         put(&mut headers, NODE, &node);
+    }
+    if let Some(notice) = wording::notice(outcome) {
+        put(&mut headers, NOTICE, &notice);
     }
     headers
 }

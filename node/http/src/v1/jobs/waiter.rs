@@ -4,8 +4,10 @@ use std::time::Instant;
 
 use axum::extract::FromRef;
 use quorun_engine::jobs::{Accepted, Details, Error, Jobs};
+use quorun_ledger::JobId;
 
 use crate::app::{App, Shutdown};
+use crate::error::{ApiError, ErrorType};
 
 /// State of the handlers that wait for jobs.
 #[derive(Clone)]
@@ -35,6 +37,21 @@ impl Waiter {
         tokio::select! {
             details = finished => details,
             () = self.shutdown.begun() => Ok(None),
+        }
+    }
+
+    /// Returns the error for a job that [`finish_here`](Self::finish_here) has not seen end.
+    pub async fn unfinished(&self, job: JobId) -> ApiError {
+        match self.jobs.awaited_image(job).await {
+            Some(image) => ApiError::new(
+                ErrorType::NotFinished,
+                format!("job {job} waits for {image}"),
+            ),
+            None => ApiError::new(
+                ErrorType::NodeEnding,
+                format!("job {job} goes on at another node"),
+            )
+            .retry(),
         }
     }
 

@@ -389,9 +389,9 @@ pub async fn run_code(
     let run = sessions.run(&client.user, &id, step, deadline).await?;
     let (mut pid, mut deadline) = (None, deadline);
     // With `wait`, a run that is still queued then has no process to wait for.
-    if request.background
-        && (wait.is_none() || sessions.wait(run, deadline).await?.job.state == JobState::Running)
-    {
+    let has_begun =
+        |run: Details| run.job.state == JobState::Running && run.awaited_image.is_none();
+    if request.background && (wait.is_none() || has_begun(sessions.wait(run, deadline).await?)) {
         pid = sessions
             .pid(&sessions.find(&client.user.principal, &id).await?, run)
             .await?;

@@ -1,0 +1,229 @@
+//! Chooses the image of an attempt, and waits for it while it is on its way.
+//!
+//! Most jobs wait for an image in the queue. They get here if the node offers their language with
+//! the base image, or if they need an image that is not that of their language. Such an attempt
+//! vacates its slot, so that the jobs behind it run.
+
+use std::time::Duration;
+
+use quorun_executor::deadline::Step;
+use quorun_executor::{Absence, DOWNLOAD_LIMIT, Location, own_images};
+use quorun_ledger::{Command, JobResult, JobSpec, Language};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+use super::{Attempt, Inner, Report};
+use crate::languages::images::{base, wording};
+use crate::ledger;
+
+/// Interval at which a waiting attempt looks for its image.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Maximum number of attempts that wait without a slot. Further ones keep theirs.
+const MAX_WAITING: usize = 256;
+/// Maximum time for the jobs that have waited for an image to run one after the other.
+const TURN_LIMIT: Duration = Duration::from_hours(24);
+
+/// Bounds on the attempts of a node that have vacated their slots for an image.
+pub(super) struct Vacated {
+    places: Semaphore,
+    /// They run one at a time, or their load would change each other's verdicts.
+    turn: Semaphore,
+}
+
+impl Default for Vacated {
+    fn default() -> Self {
+        Self {
+            places: Semaphore::new(MAX_WAITING),
+            turn: Semaphore::new(1),
+        }
+    }
+}
+
+/// Search for the images of one attempt.
+pub(super) struct ImageSearch<'a> {
+    worker: &'a Inner,
+    attempt: Attempt,
+    cancel: &'a CancellationToken,
+    /// Held once the attempt has vacated its slot.
+    place: Option<SemaphorePermit<'a>>,
+    /// The image that the job names and the one that it gets, if its result must name them.
+    pub(super) replaced: Option<(String, String)>,
+}
+
+impl<'a> ImageSearch<'a> {
+    pub(super) const fn new(
+        worker: &'a Inner,
+        attempt: Attempt,
+        cancel: &'a CancellationToken,
+    ) -> Self {
+        Self {
+            worker,
+            attempt,
+            cancel,
+            place: None,
+            replaced: None,
+        }
+    }
+
+    /// Gives a language the image that this node uses for it. If that is missing and not on its way,
+    /// returns what the node has instead. The search also ends if `is_enough` accepts that.
+    pub(super) async fn find(
+        &mut self,
+        language: &mut Language,
+        is_enough: impl Fn(&Absence, &Language) -> bool,
+    ) -> Option<Absence> {
+        loop {
+            let _step = Step::begin(DOWNLOAD_LIMIT);
+            let absence = match self.worker.images.locate(language).await? {
+                Location::Here { name, .. } => {
+                    if own_images::successor(&language.image).as_ref() == Some(&name) {
+                        self.replaced
+                            .get_or_insert_with(|| (language.image.clone(), name.clone()));
+                    }
+                    language.image = name;
+                    return None;
+                }
+                Location::Missing(absence) => absence,
+                // An attempt that waits outlasts a busy engine.
+                Location::Unknown(_) if self.place.is_some() && self.pause().await => continue,
+                Location::Unknown(_) => return None,
+            };
+            if !absence.is_coming || is_enough(&absence, language) {
+                return Some(absence);
+            }
+            self.announce(&language.image).await;
+            if !self.pause().await {
+                return Some(absence);
+            }
+        }
+    }
+
+    /// Waits for the next look. Returns `false` if the job is cancelled or the engine has failed.
+    async fn pause(&self) -> bool {
+        let pause = tokio::time::sleep(LOOK_EVERY);
+        self.cancel.run_until_cancelled(pause).await.is_some() && self.worker.images.has_engine()
+    }
+
+    /// Gives the language of a job or a run its image. A missing one is left for the executor to
+    /// report.
+    pub(super) async fn of_spec(
+        &mut self,
+        spec: &JobSpec,
+        language: &mut Language,
+    ) -> Result<(), Report> {
+        if let Some(session) = &spec.session {
+            return self.of_run(session.id, spec, language).await;
+        }
+        let fits = |absence: &Absence, language: &Language| {
+            absence.base.is_some() && base::fits(spec, language)
+        };
+        if let Some(absence) = self.find(language, fits).await
+            && fits(&absence, language)
+        {
+            self.use_base(language, absence);
+        }
+        Ok(())
+    }
+
+    /// Gives the language of a run the image of its session.
+    async fn of_run(
+        &mut self,
+        id: Uuid,
+        spec: &JobSpec,
+        language: &mut Language,
+    ) -> Result<(), Report> {
+        let worker = self.worker;
+        let failed = |error: ledger::ReadFailed| Report::Release(error.to_string());
+        let session = ledger::read_few(&worker.consensus, move |view| view.session(id));
+        let session = session.await.map_err(failed)?;
+        let settings = session.map(|session| session.settings).unwrap_or_default();
+        // A run in the image of a language has that language, whose image can have another name here.
+        let own_image = settings
+            .image
+            .filter(|image| spec.commands.is_none() || own_images::successor(image).is_some());
+        let may_pull = own_image.is_some();
+        if let Some(image) = own_image {
+            language.image = image;
+        }
+        let live = worker.executor.image_of_machine(id);
+        if let Some(image) = live.as_ref().filter(|image| !own_images::is_base(image)) {
+            language.image.clone_from(image);
+            return Ok(());
+        }
+        let saved = ledger::read_few(&worker.consensus, move |view| view.checkpoint(id));
+        let saved = saved.await.map_err(failed)?.unwrap_or_default();
+        let is_plain = settings.start.is_empty()
+            && settings.environment.is_none()
+            && !settings.labels.iter().any(|label| label == "build")
+            && spec.session.iter().all(|run| run.machine.is_some());
+        // The files and variables of another image may need what the base image lacks.
+        let fits = |absence: &Absence, language: &Language| {
+            absence.base.as_ref().is_some_and(|(_, base)| {
+                let is_new = saved.image.is_empty() && saved.segments.is_empty();
+                let is_of_base = live.is_some() || is_new || saved.image == base.id;
+                is_plain && is_of_base && base::fits(spec, language)
+            })
+        };
+        match self.find(language, fits).await {
+            Some(absence) if fits(&absence, language) => self.use_base(language, absence),
+            _ if self.cancel.is_cancelled() => {}
+            // An attempt that is given back would cost the session its machine.
+            Some(absence) if live.is_some() => {
+                let result = JobResult::internal_error(absence.reason);
+                return Err(Report::Result(Box::new(result)));
+            }
+            Some(_) if may_pull && worker.images.pulls_for_sessions(&language.image) => {
+                self.announce(&language.image).await;
+                let _step = Step::begin(DOWNLOAD_LIMIT);
+                let pull = worker.images.pull_for_session(&language.image);
+                let pulled = self.cancel.run_until_cancelled(pull).await;
+                pulled.transpose().map_err(Report::Release)?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn use_base(&mut self, language: &mut Language, absence: Absence) {
+        if let Some((name, _)) = absence.base {
+            let wanted = std::mem::replace(&mut language.image, name.clone());
+            self.replaced = Some((wanted, name));
+        }
+    }
+
+    /// Vacates the slot and records the reason, unless that is done or not possible.
+    async fn announce(&mut self, image: &str) {
+        if self.place.is_none()
+            && self.worker.can_wait_for_storage().await
+            && let Ok(place) = self.worker.vacated.places.try_acquire()
+        {
+            self.place = Some(place);
+            self.vacate(Some(wording::on_its_way(image))).await;
+        }
+    }
+
+    async fn vacate(&self, reason: Option<String>) {
+        let (job, attempt) = self.attempt;
+        let node = self.worker.node;
+        let command = Command::Vacate {
+            job,
+            attempt,
+            node,
+            reason,
+        };
+        self.worker.report(command).await;
+    }
+
+    /// Ends the wait. If the attempt has vacated a slot that it needs, returns its turn to run.
+    pub(super) async fn finish(&self, needs_slot: bool) -> Option<SemaphorePermit<'a>> {
+        self.place.as_ref()?;
+        self.vacate(None).await;
+        if !needs_slot {
+            return None;
+        }
+        let _step = Step::begin(TURN_LIMIT);
+        let turn = self.worker.vacated.turn.acquire();
+        self.cancel.run_until_cancelled(turn).await?.ok()
+    }
+}
