@@ -6,8 +6,8 @@ STEP_OK=1
 SUMMARY=()
 FAILED_STEPS=()
 # the process of each step that has not been finished, and when it began
-declare -A STEP=()
-declare -A BEGAN=()
+declare -gA STEP=()
+declare -gA BEGAN=()
 
 # Begins a step that runs beside the following ones. It is a job of its own, so that the end of the
 # script ends it at once.

@@ -1,10 +1,17 @@
 # The steps of `./deploy.sh test`.
 
+. deploy/lib/leftovers.sh
+
 TEST_PROJECT=
 TEST_IMAGE=
 TEST_TMPDIR=
 # profile of .config/nextest.toml
 TEST_PROFILE=default
+# options with which cargo builds the test programs, and with which nextest selects tests from them
+TEST_TARGETS=(--workspace --tests)
+TEST_SELECTION=()
+# the version from which a cluster can be upgraded while it runs
+readonly LAST_RELEASE=51c2361da20f73f8928a2553ac21fb1ffb1254d7
 # also the oldest version that .config/nextest.toml accepts
 readonly NEXTEST_VERSION=0.9.132
 
@@ -44,7 +51,8 @@ upgrade_all_nodes() {
 # touched.
 separate_deployment() {
     # settings are for the cluster that the user runs; what says where the engine is holds for this one too
-    local socket=${SETTING[QUORUN_DOCKER_SOCKET]-}
+    local socket
+    socket=$(setting QUORUN_DOCKER_SOCKET)
     unset "${!QUORUN_@}" COMPOSE_PROJECT_NAME COMPOSE_FILE
     [[ -z $socket ]] || export QUORUN_DOCKER_SOCKET=$socket
     export QUORUN_NODE_IMAGE=$TEST_IMAGE QUORUN_CLUSTER=$TEST_PROJECT
@@ -155,11 +163,6 @@ check_scripts() {
     tests/scripts/import_cycles.py
 }
 
-prepare_images() {
-    prepare_base
-    prepare_sandbox
-}
-
 has_nextest() {
     local version
     version=$(cargo nextest --version 2> /dev/null | sed -nE '1s/^cargo-nextest ([0-9.]+).*/\1/p') || return
@@ -187,24 +190,73 @@ linting_cargo() { # ARGUMENT...
     RUSTC_WORKSPACE_WRAPPER=clippy-driver CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo "$@"
 }
 
-# Builds all test programs and lints everything on the way. Writes nextest's list of these programs, with which it builds nothing
-# again.
+# Writes nextest's list of the test programs, with which it builds nothing again.
+list_test_programs() { # CARGO
+    "$1" nextest list "${TEST_TARGETS[@]}" --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
+}
+
+# Builds all test programs, examples and benchmarks, and lints them on the way. `cargo check` would link less, but would go
+# through all dependencies again.
 build_tests() {
     local code=0
-    linting_cargo test --workspace --all-targets --locked --no-run --message-format json > "$WORK/messages" || code=$?
+    linting_cargo build --profile test "${TEST_TARGETS[@]}" --examples --bench '*' --locked --message-format json \
+        > "$WORK/messages" || code=$?
     jq -r 'select(.reason == "compiler-message").message.rendered' "$WORK/messages" > "$WORK/warnings"
     cat "$WORK/warnings"
     ((code == 0)) || die "the tests could not be built"
-    linting_cargo nextest list --workspace --tests --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
+    list_test_programs linting_cargo
     [[ ! -s $WORK/warnings ]] || die "there are warnings, which are above"
 }
 
-run_nextest() { # [OPTION]...
+# Builds the nodes' program without optimization. With a test program beside it, the dependencies are those of the tests.
+build_test_nodes() {
+    cargo build --workspace --bin quorun --test cluster --locked --message-format json-render-diagnostics \
+        | jq -r 'select(.target.name == "quorun").executable // empty' > "$WORK/program"
+}
+
+# Builds the program of the last release without optimization, once. QUORUN_OLD_BIN names a finished one instead.
+build_last_release() {
+    local folder=${QUORUN_OLD_BIN%/*}
+    [[ ! -x $QUORUN_OLD_BIN ]] || return 0
+    [[ $folder == "$PWD/target/release-$LAST_RELEASE" ]] || die "QUORUN_OLD_BIN names $QUORUN_OLD_BIN, which is not a program"
+    git cat-file -e "$LAST_RELEASE^{commit}" 2> /dev/null \
+        || die "the history of this tree lacks the last release, $LAST_RELEASE; run git fetch --unshallow, or name its program in QUORUN_OLD_BIN"
+    mkdir -p "$folder/tree"
+    git archive "$LAST_RELEASE" | tar -x -C "$folder/tree"
+    (cd "$folder/tree" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked -p quorun --target-dir target)
+    mv "$folder/tree/target/debug/quorun" "$QUORUN_OLD_BIN"
+    rm -rf "$folder/tree"
+}
+
+prepare_last_release() {
+    QUORUN_OLD_BIN=$(realpath -ms "${QUORUN_OLD_BIN:-$PWD/target/release-$LAST_RELEASE/quorun}")
+    export QUORUN_OLD_BIN
+    step "last release" build_last_release
+}
+
+nextest() { # COMMAND [OPTION]...
+    cargo nextest "$@" --profile "$TEST_PROFILE" --binaries-metadata "$WORK/test-programs" "${TEST_SELECTION[@]}"
+}
+
+# Prints the program and the name of each selected test, with a tab between them.
+selected_tests() { # [OPTION]...
+    nextest list --message-format json "$@" | jq -r '."rust-suites"[] | ."binary-id" as $program | .testcases // {} | to_entries[]
+        | select(.value."filter-match".status == "matches") | "\($program)\t\(.key)"'
+}
+
+# Prints the selected tests that are skipped, with their reasons.
+skipped_tests() {
+    : > "$WORK/reasons"
+    QUORUN_IGNORED_TESTS=$WORK/reasons selected_tests --run-ignored only > "$WORK/ignored"
+    awk -F '\t' 'FILENAME == ARGV[1] { reason[$1] = $2; next }
+        { print $2 " in " $1 ": " ($2 in reason ? reason[$2] : "runs only on request") }' "$WORK/reasons" "$WORK/ignored"
+}
+
+run_nextest() {
     local interpreter junit=target/nextest/$TEST_PROFILE/junit.xml code=0
     # where python3 is a script that looks for an interpreter, each of many thousand jobs would pay for looking
     interpreter=$(python3 -c 'import os, sys; print(os.path.dirname(os.path.realpath(sys.executable)))')
-    export PATH=$interpreter:$PATH TMPDIR=$TEST_TMPDIR QUORUN_IGNORED_TESTS=$WORK/ignored-tests
-    # nodes are the program that is shipped
+    export PATH=$interpreter:$PATH TMPDIR=$TEST_TMPDIR QUORUN_TEST_CLUSTERS=$WORK/test-clusters
     if [[ -s $WORK/program ]]; then
         QUORUN_BIN=$(cat "$WORK/program")
         export QUORUN_BIN
@@ -216,21 +268,133 @@ run_nextest() { # [OPTION]...
         export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
     fi
     rm -f "$junit"
-    cargo nextest run --profile "$TEST_PROFILE" --binaries-metadata "$WORK/test-programs" "$@" || code=$?
-    [[ ! -e $junit ]] || tests/scripts/test_report.py "$junit" > "$WORK/test-report"
+    skipped_tests > "$WORK/skipped-tests"
+    nextest run || code=$?
+    [[ ! -e $junit ]] || tests/scripts/test_report.py "$junit" "$(wc -l < "$WORK/skipped-tests")" > "$WORK/test-report"
     return "$code"
+}
+
+run_test_programs() {
+    # A test that is killed leaves its folders here. The path is short because those of sockets are limited.
+    TEST_TMPDIR=$(mktemp -d /tmp/qt.XXXX)
+    chmod 1777 "$TEST_TMPDIR"
+    step "tests" run_nextest
+    step "nothing is left behind" check_leftovers
 }
 
 # Prints what matters most last, because CI may keep only the end of the output.
 report() {
-    if [[ -s $WORK/ignored-tests ]]; then
-        printf '\n==> ignored tests, which nextest counts as passed\n'
-        sort "$WORK/ignored-tests"
+    if [[ -s $WORK/skipped-tests ]]; then
+        printf '\n==> skipped tests\n'
+        cat "$WORK/skipped-tests"
     fi
     summarize
     printf '\n%d s in all\n' "$SECONDS"
     [[ ! -s $WORK/test-report ]] || cat "$WORK/test-report"
     RESULT="$PASSED passed, $FAILED failed"
+}
+
+# Sets TEST_TARGETS and TEST_SELECTION. A word is a crate, a test program (CRATE::PROGRAM), or else a part of a test's name.
+select_tests() { # WORD...
+    local word members crates=() programs=() names=()
+    members=$(cargo metadata --format-version 1 --no-deps --locked | jq -r '.packages[].name')
+    for word; do
+        if ! grep -qxF -- "${word%%::*}" <<< "$members"; then
+            names+=("$word")
+        elif [[ $word == *::* ]]; then
+            programs+=("--test=${word#*::}")
+            TEST_SELECTION+=(-E "binary_id(=$word)")
+        else
+            crates+=("--package=$word")
+            TEST_SELECTION+=(-E "package(=$word)")
+        fi
+    done
+    TEST_SELECTION+=(-- "${names[@]}")
+    if ((${#crates[@]} == 0 && ${#programs[@]} > 0)); then
+        TEST_TARGETS=(--workspace "${programs[@]}")
+    # the tests with nodes need nearly all crates anyway
+    elif ((${#crates[@]} > 0 && ${#programs[@]} == 0)) && [[ " $* " != *" quorun-tests "* ]]; then
+        TEST_TARGETS=("${crates[@]}" --tests)
+    fi
+}
+
+build_selected_tests() {
+    list_test_programs cargo
+    selected_tests --run-ignored all > "$WORK/selected"
+    [[ -s $WORK/selected ]] || die "no test matches ${TEST_FILTERS[*]}; those of the long run need --long"
+}
+
+# Builds and runs only what the filters select.
+run_selected_tests() {
+    select_tests "${TEST_FILTERS[@]}"
+    step "tests are built" build_selected_tests
+    ((STEP_OK)) || return 0
+    if grep -qE '^quorun-(tests::cluster|executor::integration)' "$WORK/selected"; then
+        require_engine
+        note_engine
+        step "images" prepare_images
+    fi
+    if [[ -z ${QUORUN_BIN-} ]] && grep -q '^quorun-tests::cluster' "$WORK/selected"; then
+        step "program" build_test_nodes
+    fi
+    ((! TEST_UPGRADE)) || prepare_last_release
+    if ((FAILED == 0)); then
+        run_test_programs
+    else
+        skipped "tests"
+    fi
+}
+
+run_all_tests() {
+    require_engine
+    prepare_npm
+    note_engine
+
+    # The two compilations keep all processors busy, one after the other. Steps that mostly wait run beside them.
+    beside "images" prepare_images
+    beside "scripts and links" check_scripts
+    beside "formatting" cargo fmt --all --check
+    step "program" build_program
+    local program=$STEP_OK
+    beside "tests and lints are built" build_tests
+    finish "formatting"
+    finish "images"
+    if ((STEP_OK && program)); then
+        read_settings
+        TEST_PROJECT=quorun-test-$$
+        TEST_IMAGE=quorun.invalid/node:test-$$
+        beside "deployment" try_deployment
+        beside "console" test_console
+    else
+        skipped "deployment"
+        skipped "console"
+        skipped "package, chart, monitoring and proxies"
+        skipped "installed program"
+        skipped "published version"
+    fi
+    finish "scripts and links"
+    if [[ $TEST_PROJECT ]]; then
+        finish "console"
+        finish "deployment"
+        ((! STEP_OK)) || TEST_PROJECT=
+        # after the console, because both use apt
+        step "package, chart, monitoring and proxies" deploy/check.sh "$(cat "$WORK/program")"
+        step "installed program" tests/scripts/installed.sh "$(cat "$WORK/program")"
+        step "published version" tests/scripts/published.sh "$(cat "$WORK/program")"
+    fi
+    if ((program)); then
+        step "clients" clients/test.sh "$(cat "$WORK/program")"
+    else
+        skipped "clients"
+    fi
+    step "settings of deploy.sh" tests/scripts/deploy_settings.sh
+    finish "tests and lints are built"
+    [[ $TEST_PROFILE != long ]] || prepare_last_release
+    if [[ -s $WORK/test-programs ]]; then
+        run_test_programs
+    else
+        skipped "tests"
+    fi
 }
 
 run_tests() {
@@ -246,54 +410,29 @@ run_tests() {
         ((INSTALL)) || die "missing: ${missing[*]}, which the tests need; install it, or run again with --install-engine"
         apt_install "${missing[@]}"
     fi
-    require_engine
     prepare_python
-    prepare_npm
     prepare_nextest
-
-    # What keeps both processors busy is done alone: the compilation. The rest runs beside it, or side by side.
-    beside "images" prepare_images
-    beside "scripts and links" check_scripts
-    step "formatting" cargo fmt --all --check
-    step "program" build_program
-    local program=$STEP_OK
-    finish "images"
-    if ((STEP_OK && program)); then
-        read_settings
-        TEST_PROJECT=quorun-test-$$
-        TEST_IMAGE=quorun/node:test-$$
-        beside "deployment" try_deployment
-        beside "console" test_console
-    else
-        skipped "deployment"
-        skipped "console"
-        skipped "package, chart, monitoring and proxies"
-        skipped "installed program"
+    if ((TEST_UPGRADE && ${#TEST_FILTERS[@]} == 0)) && [[ $TEST_PROFILE != long ]]; then
+        TEST_FILTERS=(quorun-tests::cluster rolling_upgrade)
     fi
-    beside "tests and lints are built" build_tests
-    finish "scripts and links"
-    if [[ $TEST_PROJECT ]]; then
-        finish "console"
-        finish "deployment"
-        ((! STEP_OK)) || TEST_PROJECT=
-        # after the console, because both use apt
-        step "package, chart, monitoring and proxies" deploy/check.sh "$(cat "$WORK/program")"
-        step "installed program" tests/scripts/installed.sh "$(cat "$WORK/program")"
-    fi
-    if ((program)); then
-        step "clients" clients/test.sh "$(cat "$WORK/program")"
+    if ((${#TEST_FILTERS[@]} > 0)); then
+        run_selected_tests
     else
-        skipped "clients"
-    fi
-    step "settings of deploy.sh" tests/scripts/deploy_settings.sh
-    finish "tests and lints are built"
-    if [[ -s $WORK/test-programs ]]; then
-        # A test that is killed leaves its folders here. The path is short because those of sockets are limited.
-        TEST_TMPDIR=$(mktemp -d /tmp/qt.XXXX)
-        chmod 1777 "$TEST_TMPDIR"
-        step "tests" run_nextest
-    else
-        skipped "tests"
+        run_all_tests
     fi
     report
+}
+
+# Ends and removes what a run of the tests has started, however far it came.
+clean_up_tests() {
+    if ((${#STEP[@]} > 0)); then
+        stop_steps
+        RESULT="$PASSED passed, $((FAILED + ${#STEP[@]})) failed"
+    fi
+    if [[ $TEST_PROJECT ]]; then
+        (separate_deployment && stop_cluster --volumes) > /dev/null 2>&1
+    fi
+    remove_leftovers
+    [[ -z $TEST_IMAGE ]] || docker rmi -f "$TEST_IMAGE" > /dev/null 2>&1
+    [[ -z $TEST_TMPDIR ]] || rm -rf --one-file-system "$TEST_TMPDIR"
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Prints the failed tests of nextest's JUnit report with their messages, without the logs around them.
+"""Prints the failed tests of nextest's JUnit report with their messages, without the logs around them, and the counts.
 
-Usage: tests/scripts/test_report.py target/nextest/default/junit.xml
+Usage: tests/scripts/test_report.py target/nextest/default/junit.xml NUMBER_OF_SKIPPED_TESTS
 """
 
 import re
@@ -30,15 +30,19 @@ def message(case: ElementTree.Element, failure: ElementTree.Element) -> list[str
 
 
 def main() -> None:
-    for case in ElementTree.parse(sys.argv[1]).iter("testcase"):
+    cases = [case for case in ElementTree.parse(sys.argv[1]).iter("testcase") if case.find("skipped") is None]
+    failed = 0
+    for case in cases:
         name = f"{case.get('name')} in {case.get('classname')}"
         failures = case.findall("failure") + case.findall("error")
         if failures:
+            failed += 1
             print(f"\nFAILED: {name}")
             for line in message(case, failures[0]):
                 print(f"    {line[:COLUMNS]}")
         elif case.find("flakyFailure") is not None:
             print(f"\npassed at the second attempt: {name}")
+    print(f"\ntests: {len(cases) - failed} passed, {failed} failed, {sys.argv[2]} skipped")
 
 
 if __name__ == "__main__":

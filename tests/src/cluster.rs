@@ -166,6 +166,23 @@ impl Cluster {
         cluster
     }
 
+    /// Forms a cluster of the nodes 1 and 2. A member that has never started may be of an older
+    /// version, so they keep to the rules that a new cluster begins with until node 3 starts.
+    ///
+    /// # Panics
+    /// Panics if a data folder cannot be removed.
+    pub async fn start_without_third(plan: Plan) -> Self {
+        let mut cluster = Self::start_unready(plan.arg("--form-incomplete")).await;
+        cluster.kill_all();
+        for node in cluster.nodes() {
+            std::fs::remove_dir_all(node.data()).expect("remove a data folder");
+        }
+        cluster.node(1).start();
+        cluster.node(2).restart().await;
+        eventually("node 1 is ready", async || cluster.node(1).ready().await).await;
+        cluster
+    }
+
     /// Waits until the leader has heard from every node that it is ready, and so gives it jobs.
     async fn known_to_be_ready(&self) {
         eventually("the leader knows that all nodes are ready", async || {
@@ -213,7 +230,7 @@ impl Cluster {
             if cluster.answers().await {
                 cluster.folder = Some(folder);
                 if plan.executor == Executor::Docker {
-                    cluster.sweep = Some(Sweep::of(&cluster.id().await));
+                    cluster.sweep = Some(Sweep::after_kill(&cluster.id().await));
                 }
                 return cluster;
             }
@@ -556,7 +573,6 @@ impl Drop for Cluster {
         if failed {
             self.show_logs();
         }
-        // No node is left that could create new containers.
         drop(self.sweep.take());
         let Some(folder) = self.folder.take() else {
             return;

@@ -1,18 +1,24 @@
 //! Container engine of this machine.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 pub use bollard::models::ContainerSummary;
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse};
 use bollard::query_parameters::{
     CreateContainerOptions, InspectContainerOptions, ListContainersOptionsBuilder,
-    ListVolumesOptionsBuilder, RemoveContainerOptionsBuilder, RemoveImageOptions,
-    RemoveVolumeOptions, StartContainerOptions, TagImageOptionsBuilder,
+    RemoveContainerOptionsBuilder, RemoveImageOptions, StartContainerOptions,
+    TagImageOptionsBuilder,
 };
-use quorun_harness::required;
+use quorun_harness::{record_cluster, required};
+
+use crate::within;
 
 /// Label with the cluster of a container.
 const LABEL: &str = "quorun.cluster";
+
+/// Time in which the containers of a cluster must be gone.
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection to the engine.
 #[derive(Clone, Debug)]
@@ -97,16 +103,9 @@ impl Engine {
         id
     }
 
-    /// Returns whether the engine has an image.
-    pub async fn has_image(&self, image: &str) -> bool {
-        self.docker.inspect_image(image).await.is_ok()
-    }
-
     /// Adds a unique tag to the image of the standard languages, and returns it.
     pub async fn tagged(&self) -> String {
-        let file = include_str!("../../sandbox/image/languages.toml");
-        let file: toml::Value = toml::from_str(file).expect("the file of languages");
-        let image = file["image"].as_str().expect("an image");
+        let image = standard_image();
         let now = std::time::SystemTime::UNIX_EPOCH
             .elapsed()
             .map_or(0, |time| time.as_nanos());
@@ -115,7 +114,7 @@ impl Engine {
             .repo(&name)
             .tag("1")
             .build();
-        let tagged = self.docker.tag_image(image, Some(options)).await;
+        let tagged = self.docker.tag_image(&image, Some(options)).await;
         tagged.expect("tag the standard image");
         format!("{name}:1")
     }
@@ -138,49 +137,87 @@ impl Engine {
             .expect("remove a container");
     }
 
+    /// Creates a container that only waits for its removal.
+    ///
+    /// The engine completes a `create` even if its client was killed, and lists the container only
+    /// afterwards. It cannot be asked for such requests, but they end before a later one does, or
+    /// while that container is removed.
+    async fn outlast_creations(&self, cluster: &str) {
+        let body = ContainerCreateBody {
+            image: Some(standard_image()),
+            entrypoint: Some(vec!["true".to_owned()]),
+            labels: Some(HashMap::from([(LABEL.to_owned(), cluster.to_owned())])),
+            network_disabled: Some(true),
+            ..ContainerCreateBody::default()
+        };
+        let options = None::<CreateContainerOptions>;
+        // Without the image, the nodes have created nothing either.
+        let _ = self.docker.create_container(options, body).await;
+    }
+
+    /// Removes the containers of a cluster until the engine lists none.
     async fn remove_all(&self, cluster: &str) {
-        for container in self.containers(cluster).await {
-            let options = RemoveContainerOptionsBuilder::default()
-                .force(true)
-                .v(true)
-                .build();
-            let id = container.id.unwrap_or_default();
-            let _ = self.docker.remove_container(&id, Some(options)).await;
-        }
-        let filters = HashMap::from([("label", vec![format!("{LABEL}={cluster}")])]);
-        let options = ListVolumesOptionsBuilder::default()
-            .filters(&filters)
+        let options = RemoveContainerOptionsBuilder::default()
+            .force(true)
+            .v(true)
             .build();
-        let volumes = self.docker.list_volumes(Some(options)).await;
-        for volume in volumes.ok().and_then(|v| v.volumes).unwrap_or_default() {
-            let _ = self
-                .docker
-                .remove_volume(&volume.name, None::<RemoveVolumeOptions>)
-                .await;
-        }
+        within(SWEEP_TIMEOUT, "the containers are removed", async || {
+            let containers = self.containers(cluster).await;
+            let ids: Vec<_> = containers.into_iter().filter_map(|one| one.id).collect();
+            for id in &ids {
+                // This fails if the engine is removing the container by itself.
+                let _ = self
+                    .docker
+                    .remove_container(id, Some(options.clone()))
+                    .await;
+            }
+            if ids.is_empty() {
+                Ok(())
+            } else {
+                Err(ids.join(" "))
+            }
+        })
+        .await;
     }
 }
 
-/// Removes the containers and volumes of a cluster when it is dropped. The nodes must have stopped
-/// by then.
+fn standard_image() -> String {
+    let file = include_str!("../../sandbox/image/languages.toml");
+    let file: toml::Value = toml::from_str(file).expect("the file of languages");
+    file["image"].as_str().expect("an image").to_owned()
+}
+
+/// Removes the containers of a cluster when it is dropped. The nodes must have stopped by then.
 #[derive(Debug)]
 pub struct Sweep {
     cluster: String,
+    is_after_kill: bool,
 }
 
 impl Sweep {
     /// Covers everything with the cluster's label.
     #[must_use]
     pub fn of(cluster: &str) -> Self {
+        record_cluster(cluster);
         Self {
             cluster: cluster.to_owned(),
+            is_after_kill: false,
         }
+    }
+
+    /// Also covers the containers that the engine is still creating for killed nodes.
+    #[must_use]
+    pub fn after_kill(cluster: &str) -> Self {
+        let mut sweep = Self::of(cluster);
+        sweep.is_after_kill = true;
+        sweep
     }
 }
 
 impl Drop for Sweep {
     fn drop(&mut self) {
         let cluster = self.cluster.clone();
+        let is_after_kill = self.is_after_kill;
         // Uses its own thread, because the current one may belong to a runtime.
         let swept = std::thread::spawn(move || {
             let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
@@ -191,7 +228,11 @@ impl Drop for Sweep {
             };
             runtime.block_on(async {
                 if let Ok(docker) = bollard::Docker::connect_with_defaults() {
-                    Engine { docker }.remove_all(&cluster).await;
+                    let engine = Engine { docker };
+                    if is_after_kill {
+                        engine.outlast_creations(&cluster).await;
+                    }
+                    engine.remove_all(&cluster).await;
                 }
             });
         });

@@ -5,7 +5,7 @@
 //! a fixed time. Its deadline is long because the machine may be busy.
 //!
 //! - `QUORUN_BIN`: program under test. By default cargo builds it in the profile of the tests.
-//! - `QUORUN_OLD_BIN`: older version for the test of the rolling upgrade.
+//! - `QUORUN_OLD_BIN`: the last release, for the tests of the rolling upgrade.
 //! - `QUORUN_KEEP=1`: keeps the data folders and logs of the nodes.
 
 pub mod ca;

@@ -318,16 +318,15 @@ impl Node {
         }
     }
 
-    /// Prints the end of the log, in one piece because other tests print as well.
+    /// Prints the end of the log.
     pub fn show_log(&self) {
-        let log = self.log();
-        let skipped = log.lines().count().saturating_sub(SHOWN);
-        let mut shown = format!("--- log of node {} (without {skipped} lines)", self.id());
-        for line in log.lines().skip(skipped) {
-            shown.push('\n');
-            shown.push_str(line);
-        }
-        say(&shown);
+        show_log(self.id(), &self.log());
+    }
+
+    /// Returns the path of the log.
+    #[must_use]
+    pub fn log_file(&self) -> &Path {
+        &self.log
     }
 
     /// Returns the data folder.
@@ -341,4 +340,15 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Prints the end of a node's log, in one piece because other tests print as well.
+pub(crate) fn show_log(id: u64, log: &str) {
+    let skipped = log.lines().count().saturating_sub(SHOWN);
+    let mut shown = format!("--- log of node {id} (without {skipped} lines)");
+    for line in log.lines().skip(skipped) {
+        shown.push('\n');
+        shown.push_str(line);
+    }
+    say(&shown);
 }

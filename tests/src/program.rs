@@ -27,6 +27,16 @@ pub fn quorun() -> &'static Path {
     })
 }
 
+/// Returns the program of the last release, for the tests of the rolling upgrade.
+///
+/// # Errors
+/// Returns the reason why these tests are skipped.
+pub fn last_release() -> Result<PathBuf, String> {
+    std::env::var_os("QUORUN_OLD_BIN")
+        .map(PathBuf::from)
+        .ok_or_else(|| "needs the last release: ./deploy.sh test --upgrade".to_owned())
+}
+
 /// Returns a command for the program under test, without the settings of the machine's owner.
 #[must_use]
 pub fn command() -> Command {
@@ -92,8 +102,18 @@ fn build(folder: &Path) {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command
         .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
-        .args(["build", "--quiet", "--package", "quorun"])
-        .args(["--bin", "quorun", "--profile", profile]);
+        .args(["build", "--quiet", "--bin", "quorun", "--profile", profile]);
+    if profile == "dev" {
+        // The dependencies then have the features of the tests' build, and are not compiled again.
+        command.args(["--workspace", "--test", "cluster"]);
+    }
+    // Build scripts run again if they see other values of these, which cargo sets for a test.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(name);
+        }
+    }
     // Cargo marks the folder that holds all targets. The name of a target may be between it and the
     // profile.
     let target_dir = folder

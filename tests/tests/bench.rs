@@ -5,7 +5,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
-use quorun_harness::ignore;
 use quorun_tests::{Cluster, Executor, Plan, node, program};
 use serde_json::Value;
 use tokio::process::Command;
@@ -246,10 +245,11 @@ async fn invalid_options_print_one_line() {
 }
 
 /// Returns the path of an etcd that is installed on this machine.
-fn etcd() -> Option<PathBuf> {
+fn etcd() -> Result<PathBuf, String> {
     std::env::split_paths(node::PATH)
         .map(|folder| folder.join("etcd"))
         .find(|program| program.is_file())
+        .ok_or_else(|| "there is no etcd".to_owned())
 }
 
 /// Returns what a benchmark has left behind: files next to its report, and processes that refer to
@@ -274,11 +274,9 @@ fn left_behind(folder: &Path) -> Vec<String> {
 /// A round lasts as long as its jobs, which a test can wait for. Their speed is not checked.
 const ROUND: [&str; 4] = ["accept", "--local", "--clients=8", "--warmup=0s"];
 
-#[test]
+#[test(needs = etcd())]
 async fn etcd_comparison_alternates_rounds() {
-    let Some(etcd) = etcd() else {
-        ignore("there is no etcd");
-    };
+    let etcd = etcd().expect("etcd");
     let folder = tempfile::tempdir().expect("a folder");
     let etcd = format!("--etcd={}", etcd.display());
     let more = [&*etcd, "--rounds=2", "--jobs=60", "--etcd-connections=2"];

@@ -236,38 +236,24 @@ async fn mistakes_name_their_field() {
     }
 }
 
-/// Upgrades from the older version that `QUORUN_OLD_BIN` names.
 #[test]
-async fn calls_wait_for_the_upgrade_of_all_nodes() {
-    let Some(old) = std::env::var_os("QUORUN_OLD_BIN") else {
-        quorun_harness::ignore("QUORUN_OLD_BIN names no older program");
-    };
-    let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old.into())).await;
+async fn calls_wait_until_all_nodes_know_them() {
+    let mut cluster = Cluster::start_without_third(Plan::new(Executor::Process)).await;
     let tests = json!([{ "assertion": "assert x" }]);
-    let job = json!({ "language": "python", "source": "x = 1", "tests": tests });
-    for id in [1, 2, 3] {
-        cluster.node(id).stop().await;
-        cluster.node(id).settings().program = None;
-        cluster.node(id).restart().await;
-        if id == 1 {
-            let client = cluster.client(id);
-            client
-                .post_json("/v1/jobs", &job)
-                .await
-                .problem(409, "older-nodes");
-            let problem = client
-                .request(Method::PUT, "/v1/problems/p")
-                .json(&json!({ "tests": tests }));
-            client.send(problem).await.problem(409, "older-nodes");
-            // This asks for buffered output, which older nodes do not know either.
-            let code = json!({ "language": "python", "code": "print(1)" });
-            assert_eq!(
-                client.post_json("/run_code", &code).await.expect(200)["status"],
-                "Success"
-            );
-            cluster.agree().await;
-        }
-    }
+    let job =
+        json!({ "language": "python", "source": "x = 1", "tests": tests, "limits": limits() });
+    let client = cluster.client(1);
+    let plain = json!({ "language": "python", "source": "x = 1", "limits": limits() });
+    assert_eq!(client.run(&plain).await["verdict"], "accepted");
+    client
+        .post_json("/v1/jobs", &job)
+        .await
+        .problem(503, "no-quorum");
+    let problem = client
+        .request(Method::PUT, "/v1/problems/p")
+        .json(&json!({ "tests": tests }));
+    client.send(problem).await.problem(503, "no-quorum");
+    cluster.node(3).restart().await;
     cluster.last_rules().await;
     assert_eq!(cluster.any().run(&job).await["verdict"], "accepted");
 }

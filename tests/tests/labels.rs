@@ -1,6 +1,5 @@
 //! Labels of nodes, and jobs and languages that require them.
 
-use quorun_harness::ignore;
 use quorun_tests::{
     Client, Cluster, ExecutionRecorder, Executor, Plan, Tokens, eventually, program,
 };
@@ -176,45 +175,6 @@ async fn invalid_requirements_are_explained() {
         let detail = problem["detail"].as_str().unwrap();
         assert!(detail.contains(words), "{problem}");
     }
-}
-
-/// Upgrades from the older version that `QUORUN_OLD_BIN` names. It does not know labels, and would
-/// place jobs differently.
-#[test]
-async fn requirements_need_new_version_on_all_nodes() {
-    let Some(old) = std::env::var_os("QUORUN_OLD_BIN") else {
-        ignore("QUORUN_OLD_BIN names no older program");
-    };
-    let help = std::process::Command::new(&old)
-        .args(["serve", "--help"])
-        .output();
-    if String::from_utf8_lossy(&help.expect("the older program").stdout).contains("--label") {
-        ignore("the older program knows labels");
-    }
-    let plan = Plan::new(Executor::Process).program(old.into());
-    let mut cluster = Cluster::start(plan).await;
-    for id in [1, 2, 3] {
-        cluster.node(id).stop().await;
-        let settings = cluster.node(id).settings();
-        settings.program = None;
-        settings.args.push(format!("--label=number={id}"));
-        cluster.node(id).restart().await;
-        if id < 3 {
-            let client = cluster.client(id);
-            let answer = client.post_json("/v1/jobs", &job(&["number=1"])).await;
-            answer.problem(409, "older-nodes");
-            let plain = json!({ "language": "bash", "source": "echo plain" });
-            let plain = futures::future::join_all((0..20).map(|_| client.run(&plain))).await;
-            cluster.all_show(&plain).await;
-            cluster.agree().await;
-        }
-    }
-    cluster.last_rules().await;
-    for id in [3, 2, 1] {
-        let done = cluster.any().run(&job(&[&format!("number={id}")])).await;
-        assert_eq!(done["node"], id, "{done}");
-    }
-    cluster.agree().await;
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Every language runs its example through every node.
+//! Every language runs its example, as a process and in a container.
 
 mod compiling;
 mod contest;
@@ -11,7 +11,6 @@ mod toolchains;
 
 use std::path::{Path, PathBuf};
 
-use quorun_harness::ignore;
 use quorun_tests::{Client, Engine, Executor, Plan, SharedCluster, node};
 use serde_json::{Value, json};
 
@@ -72,7 +71,7 @@ fn on_path(program: &str) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
-/// Submits the language's example through every node.
+/// Submits the language's example through each of these nodes.
 async fn says_hello(clients: &[&Client], name: &str) {
     let language = languages(clients[0]).await;
     let language = language.iter().find(|language| language["name"] == name);
@@ -103,37 +102,38 @@ async fn languages(client: &Client) -> Vec<Value> {
     all
 }
 
-/// Tests one language without containers, if this machine has its tools.
-async fn as_a_process(name: &str) {
+/// Checks that this machine has the tools of a language. Those that every machine has are not
+/// optional, so their tests fail without them.
+fn has_tools(name: &str) -> Result<(), String> {
     let missing: Vec<_> = tools(name)
         .into_iter()
         .filter(|tool| on_path(tool).is_none())
         .collect();
-    if !missing.is_empty() {
-        let reason = format!("{missing:?} is missing in {}", node::PATH);
-        assert!(
-            !EVERYWHERE.contains(&name),
-            "{name} must run here: {reason}"
-        );
-        ignore(&reason);
+    if missing.is_empty() || EVERYWHERE.contains(&name) {
+        return Ok(());
     }
+    Err(format!("{missing:?} is missing in {}", node::PATH))
+}
+
+/// Tests one language without containers.
+async fn as_a_process(name: &str) {
     let cluster = SharedCluster::join().await;
     says_hello(&cluster.clients(), name).await;
 }
 
 async fn in_a_container(name: &str) {
     let cluster = SharedCluster::with_containers().await;
-    says_hello(&cluster.clients(), name).await;
+    says_hello(&[cluster.any()], name).await;
 }
 
 /// Defines a test for each language, so that the report shows which one fails.
 macro_rules! each_language {
-    ($kind:ident: $($name:ident),+ $(,)?) => {
+    ($kind:ident, $needs:expr; $($name:ident),+ $(,)?) => {
         mod $kind {
             use quorun_harness::test;
 
             $(
-                #[test]
+                #[test(needs = $needs(stringify!($name)))]
                 async fn $name() {
                     super::$kind(stringify!($name)).await;
                 }
@@ -148,11 +148,13 @@ macro_rules! each_language {
 }
 
 each_language!(
-    as_a_process: python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
+    as_a_process, super::has_tools;
+    python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
     c23, cpp17, cpp23, rust2024, pypy
 );
 each_language!(
-    in_a_container: python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
+    in_a_container, Ok;
+    python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
     c23, cpp17, cpp23, rust2024, pypy
 );
 

@@ -8,6 +8,8 @@
 extern crate quorun_harness;
 
 mod access;
+mod attacks;
+mod attacks_zygotes;
 mod backup;
 mod bad_input;
 mod bench;
@@ -57,8 +59,8 @@ use std::process::ExitCode;
 const THREADS: usize = 8;
 
 fn main() -> ExitCode {
-    // Some tests start this program again, to harm the process.
-    if shim::run_child() || storage::store::run_child() {
+    // Some tests start this program again: to keep a shared cluster, or to harm the process.
+    if quorun_tests::shared::run_child() || shim::run_child() || storage::store::run_child() {
         return ExitCode::SUCCESS;
     }
     quorun_harness::run(THREADS)

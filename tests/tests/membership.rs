@@ -7,8 +7,9 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
-use quorun_harness::ignore;
-use quorun_tests::{Client, Cluster, ExecutionRecorder, Node, Plan, Tokens, eventually, say};
+use quorun_tests::{
+    Client, Cluster, ExecutionRecorder, Node, Plan, Tokens, eventually, program, say,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
@@ -551,7 +552,7 @@ impl Load {
 /// jobs.
 async fn restart_one_by_one(plan: impl FnOnce(Plan) -> Plan) {
     // Build the program now if necessary, not while a node is down.
-    let _ = quorun_tests::program::quorun();
+    let _ = program::quorun();
     let tokens = Tokens::new();
     let owners = ["a", "b"].map(|name| tokens.draw(name, "submit", &[]));
     let admin = tokens.draw("root", "admin", &[]);
@@ -617,11 +618,8 @@ async fn rolling_restart_fails_no_request() {
     restart_one_by_one(|plan| plan).await;
 }
 
-/// Upgrades from the older version that `QUORUN_OLD_BIN` names.
-#[test]
+#[test(needs = program::last_release())]
 async fn rolling_upgrade_fails_no_request() {
-    let Some(old) = std::env::var_os("QUORUN_OLD_BIN") else {
-        ignore("QUORUN_OLD_BIN names no older program");
-    };
-    restart_one_by_one(|plan| plan.program(old.into())).await;
+    let old = program::last_release().expect("the last release");
+    restart_one_by_one(|plan| plan.program(old)).await;
 }

@@ -1,19 +1,18 @@
 //! Clusters of several nodes in one process, connected over loopback.
 
-#![allow(clippy::unwrap_used)]
-
-mod common;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use common::{COMMITTED, Cluster, Link, Node, TIMEOUT, complete, job, node_up, soon, submit};
 use quorun_consensus::{Error, Notice, ProposeError, ReadError, Secrets};
 use quorun_ledger::{Event, JobState, RULES_FILES, Reply};
 use quorun_proto::v1;
 use quorun_storage::Error as StorageError;
 use tokio::time::{Instant, timeout};
 use tonic::Code;
+
+use crate::common::{
+    self, COMMITTED, Cluster, Link, Node, TIMEOUT, complete, job, node_up, soon, submit,
+};
 
 fn accepted(number: u64) -> Reply {
     Reply::Submitted {

@@ -1,9 +1,5 @@
 //! Repeatedly kills a node that runs in its own process.
 
-#![allow(clippy::unwrap_used, missing_docs)]
-
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Write as _};
 use std::net::TcpListener;
@@ -11,12 +7,13 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use common::{CLUSTER, TIMEOUT, job, soon, submit};
 use quorun_consensus::{Handle, Member, Notice, Options};
 use tokio::sync::watch;
 use tonic::service::Routes;
 
-const NAME: &str = "acknowledged_commands_survive_kill";
+use crate::common::{CLUSTER, TIMEOUT, job, soon, submit};
+
+const NAME: &str = "crash::acknowledged_commands_survive_kill";
 const DIR: &str = "QUORUN_CRASH_DIR";
 const FIRST: &str = "QUORUN_CRASH_FIRST";
 

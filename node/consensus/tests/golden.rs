@@ -10,12 +10,8 @@
 //! the old ones:
 //!
 //! ```sh
-//! QUORUN_GOLDEN=v2 cargo test -p quorun-consensus --test golden -- --ignored write_golden_folder
+//! QUORUN_GOLDEN=v2 cargo test -p quorun-consensus -- --ignored write_golden_folder
 //! ```
-
-#![allow(clippy::unwrap_used, missing_docs)]
-
-mod common;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -24,11 +20,12 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use common::{CLUSTER, TIMEOUT, complete, job, node_up, soon, submit};
 use quorun_consensus::{Handle, Member, Options};
 use quorun_ledger::{Command, JobId, JobState, NodeId, Owner, RULES_FAIR_QUEUE};
 use tokio::sync::watch;
 use tonic::service::Routes;
+
+use crate::common::{CLUSTER, TIMEOUT, complete, job, node_up, soon, submit};
 
 const JOBS: u64 = 24;
 const PIECE: usize = 512;

@@ -1,7 +1,7 @@
 //! Compares the memory and CPU time that Quorun reports for a program with the figures of GNU time.
 //! They must agree within 10%.
 //!
-//! `cargo test -p quorun-executor --test accuracy -- --nocapture` prints the figures.
+//! `cargo test -p quorun-executor accuracy:: -- --nocapture --test-threads 1` prints the figures.
 //!
 //! The image does not contain GNU time, so a few lines of C (`bare`: fork, exec, wait4) replace it.
 //! If the machine has GNU time, a test compares the two.
@@ -9,24 +9,18 @@
 //! - Memory is compared with that of the program run bare, in an idle container of the same image.
 //! - CPU time depends on what else the machine does, so both figures are taken from the same run.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-mod common;
-
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use bytes::Bytes;
-use common::docker::{docker, require_docker};
 use quorun_executor::{Executor, Kind, Task};
-use quorun_harness::ignore;
 use quorun_ledger::job::{SourceFile, Verdict};
 use tempfile::TempDir;
+
+use crate::common;
+use crate::common::docker::{docker, require_docker};
 
 const BARE: &str = include_str!("accuracy/bare.c");
 const SHAPES: &str = include_str!("accuracy/shapes.c");
@@ -375,13 +369,18 @@ fn figures_of_plain_processes_are_those_of_the_bare_programs() {
     });
 }
 
+const GNU_TIME: &str = "/usr/bin/time";
+
+fn gnu_time() -> Result<(), String> {
+    let is_there = Path::new(GNU_TIME).exists();
+    is_there
+        .then_some(())
+        .ok_or_else(|| "there is no GNU time to compare with".to_owned())
+}
+
 /// Checks that `bare` reports the same figures as GNU time.
-#[test]
+#[test(needs = gnu_time())]
 fn bare_figures_are_those_of_gnu_time() {
-    const GNU_TIME: &str = "/usr/bin/time";
-    if !Path::new(GNU_TIME).exists() {
-        ignore("there is no GNU time to compare with");
-    }
     let programs = Programs::new();
     let bare = Here(&programs);
     for shape in &ALL {
@@ -413,8 +412,4 @@ fn bare_figures_are_those_of_gnu_time() {
             shape.name
         );
     }
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }

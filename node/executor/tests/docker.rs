@@ -1,32 +1,13 @@
 //! Runs jobs in containers of a real engine.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-#[macro_use]
-#[path = "suite/contest.rs"]
-mod contest_suite;
-#[macro_use]
-#[path = "suite/files.rs"]
-mod files;
-#[macro_use]
-#[path = "suite/judging.rs"]
-mod judging;
-#[macro_use]
-#[path = "suite/network.rs"]
-mod network_suite;
-#[macro_use]
-mod suite;
-mod common;
-
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use common::docker::{containers, docker, require_docker, static_image, with_options};
 use quorun_executor::{Executor, Health, Kind};
-use quorun_harness::ignore;
+
+use crate::common;
+use crate::common::docker::{
+    containers, docker, own_engine, require_docker, rerun_with_engine, static_image, with_options,
+};
 
 fn with<F>(test: impl FnOnce(Executor) -> F + Send + 'static)
 where
@@ -473,34 +454,13 @@ fn three_nodes_start_at_once() {
     });
 }
 
-/// Runs the test in a separate process, because the engine's address comes from the environment,
-/// which must not change for other tests.
 #[test]
 fn executor_recovers_when_engine_returns() {
-    require_docker();
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("engine.sock");
-    let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "inner_executor_recovers_when_engine_returns"])
-        .env("DOCKER_HOST", format!("unix://{}", socket.display()))
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{}\n{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
-}
-
-#[test]
-fn inner_executor_recovers_when_engine_returns() {
-    let Some(socket) = std::env::var("DOCKER_HOST")
-        .ok()
-        .and_then(|host| host.strip_prefix("unix://").map(std::path::PathBuf::from))
-        .filter(|socket| socket.ends_with("engine.sock"))
-    else {
-        ignore("executor_recovers_when_engine_returns starts it in its own process");
+    let Some(socket) = own_engine() else {
+        require_docker();
+        let folder = tempfile::tempdir().unwrap();
+        rerun_with_engine(&folder.path().join("engine.sock"));
+        return;
     };
     let folder = tempfile::tempdir().unwrap();
     let options = common::options(Kind::Docker, folder.path().to_path_buf());
@@ -539,10 +499,6 @@ fn inner_executor_recovers_when_engine_returns() {
         executor.shutdown().await;
         upkeep.await.unwrap();
     });
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }
 
 #[test]

@@ -4,24 +4,18 @@
 //! source file. Comments like `#: stdin 1 2` set a program's input, arguments, limits and output
 //! files, and a line that it prints. Languages that cannot fork are compared in zygotes.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-mod common;
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use common::docker::{containers, with_labels, with_options, with_two};
-use common::seen;
 use quorun_executor::{Executor, Labels, Task};
 use quorun_harness::by_profile;
 use quorun_ledger::job::{JobResult, SourceFile};
 use quorun_ledger::language::Language;
+
+use crate::common::docker::{containers, with_labels, with_options, with_two};
+use crate::common::{self, seen};
 
 /// Returns a language whose hook is a preloaded library.
 fn hooked(name: &str, source: &str, compile: Option<&[&str]>, run: &[&str]) -> Language {
@@ -441,8 +435,4 @@ fn forks_can_be_switched_off() {
             assert!(!executor.sandboxes().contains_key("forks"));
         },
     );
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }

@@ -1,7 +1,5 @@
 //! Runs test cases on several slots at once, as child processes without isolation.
 
-mod common;
-
 use std::time::Duration;
 
 use quorun_executor::{Executor, JobStreams, Kind, LogChunk, Options, Task};
@@ -10,6 +8,8 @@ use quorun_ledger::job::{
     Verdict,
 };
 use tokio_util::sync::CancellationToken;
+
+use crate::common;
 
 const SLOTS: usize = 4;
 

@@ -1,25 +1,11 @@
 //! Runs jobs as child processes without isolation.
 
-#[macro_use]
-#[path = "suite/contest.rs"]
-mod contest_suite;
-#[macro_use]
-#[path = "suite/files.rs"]
-mod files;
-#[macro_use]
-#[path = "suite/judging.rs"]
-mod judging;
-#[macro_use]
-#[path = "suite/network.rs"]
-mod network_suite;
-#[macro_use]
-mod suite;
-mod common;
-
 use quorun_executor::machines::{Order, Request};
 use quorun_executor::{Executor, Kind, OutputLog};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
+
+use crate::common;
 
 fn with<F>(test: impl FnOnce(Executor) -> F + Send + 'static)
 where

@@ -3,22 +3,17 @@
 //! The test starts an engine of its own, so that it cannot harm other containers. This requires
 //! root privileges and `dockerd`.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-mod common;
-
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use common::docker::{containers, docker, static_image};
 use quorun_executor::{Executor, Health, Kind};
-use quorun_harness::{ignore, required};
+use quorun_harness::required;
+
+use crate::common;
+use crate::common::docker::{containers, docker, own_engine, rerun_with_engine, static_image};
 
 const IMAGE: &str = "quorun-test-static:own";
 
@@ -194,10 +189,12 @@ fn stop(daemon: &mut Child, signal: &str) {
     daemon.wait().unwrap();
 }
 
-/// Runs the test in a separate process, because the engine's address comes from the environment,
-/// which must not change for other tests.
 #[test]
 fn executor_recovers_from_engine_restart() {
+    if let Some(socket) = own_engine() {
+        restart_engine(socket.parent().unwrap());
+        return;
+    }
     let missing = missing().map(|missing| format!("an engine of its own takes {missing}"));
     required(missing.map_or(Ok(()), Err));
     let own = Own {
@@ -206,32 +203,13 @@ fn executor_recovers_from_engine_restart() {
             .tempdir()
             .unwrap(),
     };
-    let socket = own.folder.path().join("engine.sock");
-    let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "inner_executor_recovers_from_engine_restart"])
-        .env("DOCKER_HOST", format!("unix://{}", socket.display()))
-        .output()
-        .unwrap();
-    assert!(
-        output.status.success(),
-        "{}\n{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
+    rerun_with_engine(&own.folder.path().join("engine.sock"));
     assert_eq!(own.processes(), [""; 0], "left behind");
 }
 
-#[test]
-fn inner_executor_recovers_from_engine_restart() {
-    let Some(folder) = std::env::var("DOCKER_HOST").ok().and_then(|host| {
-        let socket = PathBuf::from(host.strip_prefix("unix://")?);
-        let own = socket.ends_with("engine.sock");
-        own.then(|| socket.parent().map(Path::to_path_buf))?
-    }) else {
-        ignore("executor_recovers_from_engine_restart starts it in its own process");
-    };
-    let mut containerd = start_containerd(&folder);
-    let mut daemon = start(&folder);
+fn restart_engine(folder: &Path) {
+    let mut containerd = start_containerd(folder);
+    let mut daemon = start(folder);
     static_image(IMAGE);
     let mut options = common::options(Kind::Docker, folder.join("node"));
     options.slots = 2;
@@ -254,7 +232,7 @@ fn inner_executor_recovers_from_engine_restart() {
                 .await
                 .unwrap()
                 .unwrap();
-            daemon = start(&folder);
+            daemon = start(folder);
             common::ready(&executor).await;
             runs(&executor).await;
             gone(|| {
@@ -289,8 +267,4 @@ async fn gone(is_gone: impl Fn() -> bool) {
     tokio::time::timeout(common::TIMEOUT, wait)
         .await
         .expect("what was there before is gone");
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }

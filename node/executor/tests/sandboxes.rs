@@ -1,17 +1,12 @@
 //! Tests of the pool on a real engine: the number, owners, settings and removal of sandboxes.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-mod common;
-
 use std::collections::BTreeMap;
 
-use common::docker::{containers, docker, require_docker, with_labels, with_options};
 use quorun_executor::{Health, Kind};
 use quorun_ledger::job::Verdict;
+
+use crate::common;
+use crate::common::docker::{containers, docker, require_docker, with_labels, with_options};
 
 /// Command whose output differs between any two sandboxes.
 const WHICH: &str = "cksum < /proc/self/mountinfo";
@@ -259,8 +254,4 @@ fn only_program_can_open_its_stdin() {
             common::assert_prints(&result, format!("{}\n", name.trim()).as_bytes());
         },
     );
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }

@@ -2,31 +2,39 @@
 //!
 //! The node and the sandboxes share a folder only if the tests run on the engine's machine, as root.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-mod common;
-
 use std::path::PathBuf;
+use std::process::Command;
 
-use common::docker::{containers, docker, with_labels};
-use quorun_harness::ignore;
 use quorun_ledger::job::Verdict;
 
-/// Returns the folder with the sockets of these containers. On another machine than the engine's,
-/// the test is ignored.
+use crate::common;
+use crate::common::docker::{containers, docker, with_labels};
+
+/// Checks that this process can reach the volumes of the engine.
+fn local_engine() -> Result<(), String> {
+    let info = Command::new("docker")
+        .args(["info", "--format", "{{.DockerRootDir}}/volumes"])
+        .output();
+    // Without an engine, the test fails like all others that require one.
+    let Some(info) = info.ok().filter(|info| info.status.success()) else {
+        return Ok(());
+    };
+    let folder = String::from_utf8_lossy(&info.stdout);
+    let folder = folder.trim();
+    std::fs::read_dir(folder)
+        .map(drop)
+        .map_err(|error| format!("the engine's volumes in {folder}: {error}"))
+}
+
+/// Returns the folder with the sockets of these containers.
 fn shared_folder(container: &str) -> PathBuf {
     let volume = "{{range .Mounts}}{{.Source}}{{end}}";
     let folder = PathBuf::from(docker(&["inspect", "--format", volume, container])).join("node");
-    if !folder.is_dir() {
-        ignore(&format!("{} is not on this machine", folder.display()));
-    }
+    assert!(folder.is_dir(), "{} is missing", folder.display());
     folder
 }
 
-#[test]
+#[test(needs = local_engine())]
 fn warden_uses_socket() {
     with_labels(
         |_| {},
@@ -74,7 +82,7 @@ for _ in range(300):
 print("nothing")
 "#;
 
-#[test]
+#[test(needs = local_engine())]
 fn job_cannot_take_the_place_of_a_warden() {
     with_labels(
         |options| {
@@ -105,8 +113,4 @@ fn job_cannot_take_the_place_of_a_warden() {
             common::assert_prints(&result, b"nothing\n");
         },
     );
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }

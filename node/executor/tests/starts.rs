@@ -1,18 +1,13 @@
 //! Interpreters that start quickly, as the image has them, run programs as they do after a plain
 //! start. The folder `starts` has the programs.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-mod common;
-
 use std::path::{Path, PathBuf};
 
-use common::docker::with_options;
 use quorun_executor::{Executor, Task};
 use quorun_ledger::job::{JobResult, SourceFile, Verdict};
+
+use crate::common;
+use crate::common::docker::with_options;
 
 /// Node as conda-forge builds it.
 const PLAIN_NODE: &str = "/opt/node/bin/node";
@@ -136,8 +131,4 @@ fn each_start_of_node_draws_its_own_random_numbers() {
             assert_ne!(first.output.stdout, second.output.stdout);
         },
     );
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }

@@ -5,19 +5,11 @@
 //! waiting. The further tests run the same programs in such an interpreter and in an ordinary one,
 //! and compare the results.
 
-#![allow(clippy::unwrap_used)]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
-#[macro_use]
-mod suite;
-mod common;
-
-use common::docker::{with_options, with_two};
-use common::{assert_same, seen};
 use quorun_executor::{Executor, Task};
 use quorun_ledger::job::JobResult;
+
+use crate::common::docker::{with_options, with_two};
+use crate::common::{self, assert_same, seen};
 
 fn with<F>(test: impl FnOnce(Executor) -> F + Send + 'static)
 where
@@ -392,8 +384,4 @@ fn measured_times_are_those_of_the_program() {
             "{result:?}"
         );
     });
-}
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(common::docker::AT_ONCE)
 }

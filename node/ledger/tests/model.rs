@@ -17,19 +17,16 @@
 //! The checker visits every reachable state and verifies the properties in each. Models with a
 //! deliberate fault prove that the checker can detect a violation.
 
-#![allow(clippy::unwrap_used)] // a test that cannot go on has failed
-
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
-use common::{complete, id, node_up, spec};
 use quorun_ledger::{
     Applied, Batch, Command, Completion, Event, IdempotencyKey, JobFilter, JobId, JobState,
     MemoryStore, NodeId, Reply, Transaction, Verdict, View, first_commands,
 };
 use stateright::{Checker, HasDiscoveries, Model, Property};
+
+use crate::common::{complete, id, node_up, spec};
 
 /// Deliberate fault in a wrapper around the rules, which must violate a property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -571,7 +568,7 @@ fn model_of_two_jobs() {
 
 /// Takes minutes in a release build, and some gigabytes of memory.
 #[test]
-#[ignore = "long: cargo test --release -p quorun-ledger --test model -- --ignored"]
+#[ignore = "long: cargo test --release -p quorun-ledger model:: -- --ignored"]
 fn model_of_two_jobs_with_retry() {
     let cluster = Cluster {
         attempts: 3,

@@ -2,7 +2,7 @@
 //! each block they show the replies, the events, and the content of the ledger where `dump` asks
 //! for it. The invariants are checked after every command.
 //!
-//! `UPDATE_GOLDENFILES=1 cargo test -p quorun-ledger --test scripts` writes the results anew.
+//! `UPDATE_GOLDENFILES=1 cargo test -p quorun-ledger --test integration scripts::` writes the results anew.
 //! Review the differences like code.
 //!
 //! ```text
@@ -38,17 +38,11 @@
 //! result. `[twice]` after a command applies it two times, like a proposer that had no reply to the
 //! first proposal.
 
-#![allow(clippy::unwrap_used)] // a test that cannot go on has failed
-
-mod common;
-
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::fmt::Write as _;
 use std::str::FromStr;
 
-use common::invariants::{InvariantChecker, submitted};
-use common::{Ledger, file, id, language, node_up, result, spec};
 use goldenscript::{ArgumentConsumer, Context};
 use quorun_ledger::requirement::{format_label, parse_label};
 use quorun_ledger::{
@@ -57,6 +51,9 @@ use quorun_ledger::{
     ProblemContent, QueueBound, RULES_FAIR_QUEUE, Settings, SizeMethod, StoredContent, Verdict,
     keys,
 };
+
+use crate::common::invariants::{InvariantChecker, submitted};
+use crate::common::{Ledger, file, id, language, node_up, result, spec};
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 

@@ -16,7 +16,6 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use quorun_harness::ignore;
 use quorun_warden::protocol::{
     self, Collect, Decoder, End, Event, File, Limits, Program, Report, Request, Run, Step,
     StepKind, Stream, Zygote, handover,
@@ -281,8 +280,11 @@ fn waited(folder: &std::path::Path, number: usize) -> Vec<String> {
     }
 }
 
-fn has_runner() -> bool {
-    std::env::var_os("QUORUN_WARDEN_RUNNER").is_some()
+fn no_runner() -> Result<(), String> {
+    match std::env::var_os("QUORUN_WARDEN_RUNNER") {
+        Some(_) => Err("under an emulator of single processes no job runs".to_owned()),
+        None => Ok(()),
+    }
 }
 
 #[test]
@@ -323,11 +325,8 @@ fn unreachable_socket_leaves_stdin_and_stdout() {
     }
 }
 
-#[test]
+#[test(needs = no_runner())]
 fn zygote_serves_one_matching_run() {
-    if has_runner() {
-        ignore("under an emulator of single processes no job runs");
-    }
     let folder = tempfile::tempdir().unwrap();
     let mut warden = Warden::start(folder.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
@@ -376,11 +375,8 @@ fn zygote_serves_one_matching_run() {
     assert!(!std::path::Path::new(&format!("/proc/{}", pids[5])).exists());
 }
 
-#[test]
+#[test(needs = no_runner())]
 fn zygote_can_rewind_stdin() {
-    if has_runner() {
-        ignore("under an emulator of single processes no job runs");
-    }
     let folder = tempfile::tempdir().unwrap();
     let mut warden = Warden::start(folder.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
@@ -406,14 +402,11 @@ fn zygote_can_rewind_stdin() {
     assert_eq!((ahead, printed.as_str()), (false, "fifo\n34603008\n"));
 }
 
-#[test]
+#[test(needs = no_runner())]
 fn run_without_program_ends_after_compile() {
     let folder = tempfile::tempdir().unwrap();
     let mut warden = Warden::start(folder.path());
     assert!(matches!(warden.event(), Event::Ready(_)));
-    if has_runner() {
-        ignore("under an emulator of single processes no job runs");
-    }
     let mut compiled = job();
     compiled.program = Program::Files(Vec::new());
     compiled.compile = compiled.run.take();
@@ -439,11 +432,8 @@ fn run_without_program_ends_after_compile() {
     assert!(matches!(end, Event::Done(End::Failed { .. })), "{end:?}");
 }
 
-#[test]
+#[test(needs = no_runner())]
 fn broken_zygote_disables_zygotes() {
-    if has_runner() {
-        ignore("under an emulator of single processes no job runs");
-    }
     for hook in [
         // ends at once; never waits; closes the descriptor without a byte; opens the missing
         // program
@@ -468,11 +458,8 @@ fn main() -> std::process::ExitCode {
     quorun_harness::run(2)
 }
 
-#[test]
+#[test(needs = no_runner())]
 fn files_follow_the_run() {
-    if has_runner() {
-        ignore("under an emulator of single processes no job runs");
-    }
     let folder = tempfile::tempdir().unwrap();
     let mut warden = Warden::start(folder.path());
     assert!(matches!(warden.event(), Event::Ready(_)));

@@ -1,11 +1,11 @@
-//! Test harness whose tests can be ignored while they run.
+//! Test harness whose tests are ignored on machines that lack what they need.
 //!
-//! The harness of `rustc` decides at compile time which tests are ignored, but a test finds out
-//! only when it runs whether this machine has a container engine. Here it then counts as ignored,
-//! and not as passed. The command line and the output are those of the usual harness.
+//! The harness of `rustc` decides at compile time which tests are ignored. Here a test names a
+//! condition, which returns the reason as an error: `#[test(needs = etcd())]`. The harness checks it
+//! when it lists the tests, so nextest counts the test as skipped. The command line and the output
+//! are those of the usual harness.
 //!
-//! nextest sees only exit codes, and shows such a test as passed. So a test that lacks a
-//! [`required`] tool fails there, and `./deploy.sh test` lists the others that were ignored.
+//! Tools that every run of the whole suite has, such as a container engine, are [`required`] instead.
 //!
 //! A test program sets `harness = false`, and begins and ends with:
 //!
@@ -36,6 +36,8 @@ pub struct Test {
     /// Path of its module, which begins with the name of the test program.
     pub module: &'static str,
     pub name: &'static str,
+    /// Returns the reason why this machine cannot run the test.
+    pub needs: fn() -> Result<(), String>,
     pub run: fn(),
 }
 
@@ -45,15 +47,23 @@ inventory::collect!(Test);
 #[doc(hidden)]
 #[macro_export]
 macro_rules! register {
-    (async $name:ident) => {
-        $crate::register! { @ $name, || $crate::block_on($name()) }
+    ([$(needs = $needs:expr)?] async $name:ident) => {
+        $crate::register! { @ [$($needs)?] $name, || $crate::block_on($name()) }
     };
-    ($name:ident) => {
-        $crate::register! { @ $name, $name }
+    ([$(needs = $needs:expr)?] $name:ident) => {
+        $crate::register! { @ [$($needs)?] $name, $name }
     };
-    (@ $name:ident, $run:expr) => {
+    (@ [] $name:ident, $run:expr) => {
+        $crate::register! { @ [Ok(())] $name, $run }
+    };
+    (@ [$needs:expr] $name:ident, $run:expr) => {
         $crate::inventory::submit! {
-            $crate::Test { module: module_path!(), name: stringify!($name), run: $run }
+            $crate::Test {
+                module: module_path!(),
+                name: stringify!($name),
+                needs: || Result::map($needs, drop),
+                run: $run,
+            }
         }
     };
 }
@@ -71,12 +81,6 @@ pub fn block_on(test: impl Future<Output = ()>) {
 /// Reason why a running test is ignored.
 struct Ignored(String);
 
-/// Ends the current test as ignored.
-pub fn ignore(reason: &str) -> ! {
-    // Unlike a panic, this prints nothing.
-    resume_unwind(Box::new(Ignored(reason.to_owned())))
-}
-
 /// Returns a tool that the current test needs. If it is missing, `cargo test` ignores the test.
 /// Under nextest the test fails, because nextest would count it as passed.
 ///
@@ -86,7 +90,8 @@ pub fn required<T>(tool: Result<T, String>) -> T {
     match tool {
         Ok(tool) => tool,
         Err(reason) if std::env::var_os("NEXTEST").is_some() => panic!("{reason}"),
-        Err(reason) => ignore(&reason),
+        // Unlike a panic, this prints nothing.
+        Err(reason) => resume_unwind(Box::new(Ignored(reason))),
     }
 }
 
@@ -113,14 +118,20 @@ pub fn runtime() -> Option<String> {
     is_gvisor().then(|| "runsc".to_owned())
 }
 
-/// Appends a line about an ignored test to the file that `QUORUN_IGNORED_TESTS` names, if any.
-fn record_ignored(path: &str, reason: &str) -> std::io::Result<()> {
-    let Some(list) = std::env::var_os("QUORUN_IGNORED_TESTS") else {
-        return Ok(());
+/// Appends a line to the file that a variable names, if it is set.
+fn record(variable: &str, line: &str) {
+    let Some(path) = std::env::var_os(variable) else {
+        return;
     };
-    let mut list = File::options().create(true).append(true).open(list)?;
+    let file = File::options().create(true).append(true).open(path);
     // One write, because other test processes append as well.
-    list.write_all(format!("{path}: {reason}\n").as_bytes())
+    let written = file.and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()));
+    written.unwrap_or_else(|error| panic!("{variable}: {error}"));
+}
+
+/// Tells `./deploy.sh test` that the containers with this cluster label belong to a test.
+pub fn record_cluster(label: &str) {
+    record("QUORUN_TEST_CLUSTERS", label);
 }
 
 impl Test {
@@ -131,17 +142,29 @@ impl Test {
         }
     }
 
-    fn complete(&self) -> Result<Completion, Failed> {
+    /// Returns whether this machine lacks what the test needs, and records the reason.
+    fn is_ignored(&self) -> bool {
+        let Err(reason) = (self.needs)() else {
+            return false;
+        };
+        record(
+            "QUORUN_IGNORED_TESTS",
+            &format!("{}\t{reason}", self.path()),
+        );
+        true
+    }
+
+    fn complete(&'static self) -> Result<Completion, Failed> {
         // The name of the thread is part of the message of a panic.
-        let thread = thread::Builder::new().name(self.path()).spawn(self.run)?;
+        let thread = thread::Builder::new().name(self.path()).spawn(|| {
+            required((self.needs)());
+            (self.run)();
+        })?;
         let Err(payload) = thread.join() else {
             return Ok(Completion::Completed);
         };
         match payload.downcast::<Ignored>() {
-            Ok(ignored) => {
-                record_ignored(&self.path(), &ignored.0)?;
-                Ok(Completion::ignored_with(ignored.0))
-            }
+            Ok(ignored) => Ok(Completion::ignored_with(ignored.0)),
             Err(panic) => resume_unwind(panic),
         }
     }
@@ -155,8 +178,11 @@ pub fn run(threads: usize) -> ExitCode {
     arguments.test_threads.get_or_insert(threads);
     let mut tests: Vec<_> = inventory::iter::<Test>.into_iter().collect();
     tests.sort_by_key(|test| test.path());
-    let trials = tests
-        .into_iter()
-        .map(|test| Trial::ignorable_test(test.path(), || test.complete()));
+    // An ordinary run checks the needs of only those tests that it selects.
+    let checks_all = arguments.list || arguments.ignored;
+    let trials = tests.into_iter().map(|test| {
+        Trial::ignorable_test(test.path(), || test.complete())
+            .with_ignored_flag(checks_all && test.is_ignored())
+    });
     libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }

@@ -5,7 +5,7 @@
 
 use quorun_ledger::job::{JobResult, Verdict};
 
-use crate::fixture::{
+use super::fixture::{
     After, Job, assert_message, assert_verdict, compiler_text, large, show, small, text,
 };
 

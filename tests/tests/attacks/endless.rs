@@ -2,7 +2,7 @@
 
 use quorun_ledger::job::Verdict;
 
-use crate::fixture::{After, Job, assert_message, assert_verdict, small, text};
+use super::fixture::{After, Job, assert_message, assert_verdict, small, text};
 
 /// Long enough for every program here to start.
 const WALL_MS: u64 = 700;

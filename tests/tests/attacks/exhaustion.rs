@@ -2,7 +2,7 @@
 
 use quorun_ledger::job::{JobResult, Verdict};
 
-use crate::fixture::{
+use super::fixture::{
     After, Job, OUTPUT_KB, PROCESSES, assert_message, assert_verdict, show, small, text,
 };
 

@@ -2,7 +2,7 @@
 
 use quorun_ledger::job::Verdict;
 
-use crate::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
+use super::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
 
 /// Leaves links under the file names of the next jobs, and then runs jobs with files of these
 /// names.

@@ -16,10 +16,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::{TEMPLATES, ZYGOTES};
-
-/// Number of tests that run at the same time, each in its own sandbox.
-pub(crate) const SANDBOXES: usize = 4;
+use super::{TEMPLATES, ZYGOTES};
 
 const IMAGE: &str = match option_env!("QUORUN_TEST_IMAGE") {
     Some(image) => image,
@@ -365,7 +362,9 @@ impl Sandbox {
         let engine = runtime.block_on(Engine::find());
         let data = tempfile::tempdir().expect("a folder");
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let cluster = format!("attacks-{}-{number}", std::process::id());
+        // Both suites of attacks have their own counter.
+        let suite = if ZYGOTES { "zygotes" } else { "attacks" };
+        let cluster = format!("{suite}-{}-{number}", std::process::id());
         let labels = Labels {
             cluster: cluster.clone(),
             node: 1,

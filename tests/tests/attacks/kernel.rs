@@ -6,7 +6,7 @@
 
 use quorun_ledger::job::Verdict;
 
-use crate::fixture::{After, Job, assert_verdict, small, text};
+use super::fixture::{After, Job, assert_verdict, small, text};
 
 /// Permission errors, or the error for an unknown system call.
 const DENIED: &[&str] = &["EPERM", "EACCES", "ENOSYS"];

@@ -5,7 +5,7 @@
 
 use quorun_ledger::job::Verdict;
 
-use crate::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
+use super::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
 
 /// Runs a program that leaves something behind. It may also report that this was refused.
 #[track_caller]

@@ -5,7 +5,7 @@ use std::net::{TcpListener, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-use crate::fixture::{After, Job, small};
+use super::fixture::{After, Job, small};
 
 const PREPARE: &str = r#"
 import errno, os, socket, sys

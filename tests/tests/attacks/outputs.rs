@@ -2,7 +2,7 @@
 
 use quorun_ledger::job::{OutputFile, Verdict};
 
-use crate::fixture::{Job, Sandbox, assert_verdict, show, small};
+use super::fixture::{Job, Sandbox, assert_verdict, show, small};
 
 /// Runs a job, and an ordinary one after it. Returns the output files of the first.
 #[track_caller]

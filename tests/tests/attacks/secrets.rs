@@ -2,7 +2,7 @@
 
 use quorun_ledger::job::Verdict;
 
-use crate::fixture::{After, Job, assert_verdict, show, small, text};
+use super::fixture::{After, Job, assert_verdict, show, small, text};
 
 /// The program that searches for the secret contains it in two parts, so that it does not find
 /// itself.

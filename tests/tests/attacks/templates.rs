@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use quorun_ledger::job::Verdict;
 
-use crate::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
-use crate::spoil::{SPOIL, STATE};
+use super::fixture::{After, Job, Sandbox, assert_verdict, show, small, text};
+use super::spoil::{SPOIL, STATE};
 
 /// Runs a program that is forked, and returns its output.
 #[track_caller]

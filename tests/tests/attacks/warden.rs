@@ -1,7 +1,7 @@
 //! Attacks on the warden: PID 1 of the sandbox, with root rights and the only connection to the
 //! node.
 
-use crate::fixture::{After, Job, small};
+use super::fixture::{After, Job, small};
 
 /// Runs a Python program that prints the error of each attempt, or that there was none.
 #[track_caller]

@@ -7,8 +7,8 @@ use std::time::Instant;
 use quorun_ledger::job::Verdict;
 use quorun_tests::LONG;
 
-use crate::fixture::{After, Job, PROCESSES, Sandbox, assert_verdict, show, small, text};
-use crate::spoil::{SPOIL, STATE};
+use super::fixture::{After, Job, PROCESSES, Sandbox, assert_verdict, show, small, text};
+use super::spoil::{SPOIL, STATE};
 
 /// Makes an interpreter wait.
 #[track_caller]

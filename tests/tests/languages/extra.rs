@@ -2,9 +2,9 @@
 //! ignored here.
 
 use std::collections::BTreeSet;
+use std::process::Command;
 
-use quorun_harness::ignore;
-use quorun_tests::{Client, Cluster, Engine, Executor, Plan, eventually};
+use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
 use serde_json::json;
 
 use crate::drop_in::table;
@@ -67,12 +67,21 @@ async fn check(client: &Client, language: &toml::Value) -> Vec<String> {
     wrong
 }
 
-/// Runs the programs of all languages of an image, if the engine has it.
-async fn of(name: &str) {
-    let (image, languages) = of_image(name);
-    if !Engine::find().await.has_image(&image).await {
-        ignore(&format!("the image {image} is not built"));
+/// Checks that the engine has an image.
+fn is_built(name: &str) -> Result<(), String> {
+    let (image, _) = of_image(name);
+    match Command::new("docker")
+        .args(["image", "inspect", &image])
+        .output()
+    {
+        Ok(output) if output.status.success() => Ok(()),
+        _ => Err(format!("the image {image} is not built")),
     }
+}
+
+/// Runs the programs of all languages of an image.
+async fn of(name: &str) {
+    let (_, languages) = of_image(name);
     let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1)).await;
     let client = cluster.any();
     let mut wrong = Vec::new();
@@ -99,7 +108,7 @@ async fn of(name: &str) {
 macro_rules! each_image {
     ($($name:ident),+ $(,)?) => {
         $(
-            #[test]
+            #[test(needs = is_built(stringify!($name)))]
             async fn $name() {
                 of(stringify!($name)).await;
             }

@@ -39,11 +39,15 @@ async fn passes_on_ends(cluster: SharedCluster) {
     }
 }
 
-#[test]
+fn root() -> Result<(), String> {
+    let is_root = rustix::process::geteuid().is_root();
+    is_root
+        .then_some(())
+        .ok_or_else(|| "only root's nodes reach their sandboxes through sockets".to_owned())
+}
+
+#[test(needs = root())]
 async fn nothing_lies_between_the_two_in_a_hidden_case() {
-    if !rustix::process::geteuid().is_root() {
-        quorun_harness::ignore("only root's nodes reach their sandboxes through sockets");
-    }
     let cluster = SharedCluster::with_containers().await;
     let same_pipes =
         "sys.exit(42 if input() == f'{os.fstat(1).st_ino} {os.fstat(0).st_ino}' else 43)";

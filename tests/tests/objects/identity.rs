@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use quorun_harness::ignore;
 use quorun_tests::{Cluster, Node, Plan, eventually, program};
 use tempfile::TempDir;
 
@@ -157,16 +156,9 @@ async fn nodes_join_a_cluster_with_an_identity() {
     }
 }
 
-/// Upgrades from the older version that `QUORUN_OLD_BIN` names.
-#[test]
-async fn upgraded_cluster_keeps_its_storage() {
-    let Some(old) = std::env::var_os("QUORUN_OLD_BIN").map(PathBuf::from) else {
-        ignore("QUORUN_OLD_BIN names no older program");
-    };
-    let help = program::command_of(&old).args(["serve", "--help"]).output();
-    if !String::from_utf8_lossy(&help.expect("its help").stdout).contains("--file-store") {
-        ignore("the older program has no object storage");
-    }
+#[test(needs = program::last_release())]
+async fn rolling_upgrade_keeps_the_storage() {
+    let old = program::last_release().expect("the last release");
     let storage = Folder::new();
     let mut cluster = Cluster::start(storage.used_by(plan().program(old))).await;
     let files = [1, 2, 3].map(|seed| content(seed, 1_000));

@@ -1,7 +1,6 @@
-//! Sessions from before the cluster kept records of them.
+//! Sessions that are in use while the cluster changes its rules or its version.
 
-use quorun_harness::ignore;
-use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
+use quorun_tests::{Client, Cluster, Executor, Plan, eventually, program};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -140,19 +139,9 @@ impl InUse {
         assert_eq!(listed["sessions"].as_array().unwrap().len(), 3, "{listed}");
     }
 
-    /// Checks that the sessions have got records, with all their runs.
-    async fn check_converted(mut self, cluster: &mut Cluster) {
+    /// Checks that the sessions have records, with all their runs.
+    async fn check_records(mut self, cluster: &Cluster) {
         cluster.last_rules().await;
-        eventually(
-            "the leader converts the sessions that nobody uses",
-            async || {
-                let mut nodes = cluster.nodes();
-                let logged =
-                    nodes.any(|node| node.log().contains("sessions have got their records"));
-                logged.then_some(()).ok_or("not yet")
-            },
-        )
-        .await;
         for client in cluster.clients() {
             self.go_on(client).await;
         }
@@ -185,32 +174,29 @@ impl InUse {
     }
 }
 
-/// A member that has never started may be of the previous release, so the others keep to its rules.
 #[test]
 async fn sessions_get_records_when_the_last_node_has_started() {
-    let plan = Plan::new(Executor::Process).arg("--form-incomplete");
-    let mut cluster = Cluster::start_unready(plan).await;
-    cluster.kill_all();
-    for node in cluster.nodes() {
-        std::fs::remove_dir_all(node.data()).unwrap();
-    }
-    cluster.node(1).start();
-    cluster.node(2).restart().await;
-    eventually("node 1 is ready", async || cluster.node(1).ready().await).await;
+    let mut cluster = Cluster::start_without_third(Plan::new(Executor::Process)).await;
     let mut sessions = InUse::create(cluster.client(1)).await;
     sessions.go_on(cluster.client(2)).await;
     assert!(!changes_without_run(cluster.client(1), &sessions.sandbox).await);
     cluster.node(3).restart().await;
-    sessions.check_converted(&mut cluster).await;
+    eventually(
+        "the leader converts the sessions that nobody uses",
+        async || {
+            let mut nodes = cluster.nodes();
+            let logged = nodes.any(|node| node.log().contains("sessions have got their records"));
+            logged.then_some(()).ok_or("not yet")
+        },
+    )
+    .await;
+    sessions.check_records(&cluster).await;
 }
 
-/// Upgrades from the older version that `QUORUN_OLD_BIN` names.
-#[test]
+#[test(needs = program::last_release())]
 async fn sessions_are_used_throughout_a_rolling_upgrade() {
-    let Some(old) = std::env::var_os("QUORUN_OLD_BIN") else {
-        ignore("QUORUN_OLD_BIN names no older program");
-    };
-    let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old.into())).await;
+    let old = program::last_release().expect("the last release");
+    let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old)).await;
     cluster.last_rules().await;
     let mut sessions = InUse::create(cluster.any()).await;
     for id in cluster.ids() {
@@ -222,5 +208,5 @@ async fn sessions_are_used_throughout_a_rolling_upgrade() {
         cluster.node(id).stop().await;
         cluster.node(id).restart().await;
     }
-    sessions.check_converted(&mut cluster).await;
+    sessions.check_records(&cluster).await;
 }

@@ -1,5 +1,6 @@
 //! Helpers for tests that use this machine's container engine.
 
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use quorun_executor::{Executor, Kind, Labels, Options};
@@ -7,8 +8,31 @@ use quorun_harness::required;
 
 use super::{IMAGE, options, ready, with_executor};
 
-/// Number of tests that run at the same time. They mostly wait for the engine and for time limits.
-pub const AT_ONCE: usize = 4;
+/// Variable with the socket of the engine, in a process that [`rerun_with_engine`] has started.
+const OWN_ENGINE: &str = "QUORUN_TEST_ENGINE";
+
+/// Runs the current test again in a process whose engine is at `socket`. The address comes from the
+/// environment, which must not change for other tests.
+pub fn rerun_with_engine(socket: &Path) {
+    let thread = std::thread::current();
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", thread.name().expect("the name of the test")])
+        .env(OWN_ENGINE, socket)
+        .env("DOCKER_HOST", format!("unix://{}", socket.display()))
+        .output()
+        .unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success() && stdout.contains(" 1 passed"),
+        "{stdout}\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+}
+
+/// Returns the socket of the engine if [`rerun_with_engine`] has started this process.
+pub fn own_engine() -> Option<PathBuf> {
+    std::env::var_os(OWN_ENGINE).map(PathBuf::from)
+}
 
 /// Looks for an engine with the image. It is [`required`] for the test.
 pub fn require_docker() {

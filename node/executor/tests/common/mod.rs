@@ -313,6 +313,7 @@ pub fn options(kind: Kind, data_dir: PathBuf) -> Options {
         node: NEXT.fetch_add(1, Ordering::Relaxed),
         incarnation: 7,
     };
+    quorun_harness::record_cluster(&labels.cluster);
     Options {
         images: vec![(IMAGE.to_owned(), 256 << 10)],
         ..Options::new(kind, 1, labels, data_dir)

@@ -1,5 +1,14 @@
 //! Tests that every executor must pass, as a macro that each kind of executor uses.
 
+#[macro_use]
+mod contest;
+#[macro_use]
+mod files;
+#[macro_use]
+mod judging;
+#[macro_use]
+mod network;
+
 macro_rules! suite {
     ($with:path) => {
         use bytes::Bytes;

@@ -1,8 +1,5 @@
 //! An in-memory ledger, and functions that create commands for it.
 
-#![allow(dead_code)] // every suite uses its own part
-#![allow(clippy::unwrap_used)] // a test that cannot go on has failed
-
 pub mod invariants;
 
 use std::collections::{BTreeMap, BTreeSet};

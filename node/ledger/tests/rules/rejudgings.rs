@@ -8,7 +8,7 @@ use quorun_ledger::{
 };
 
 use crate::common::{Ledger, file, id, node_up, spec};
-use crate::{owned, state_of};
+use crate::rules::{owned, state_of};
 
 const REJUDGING: RejudgingId = RejudgingId::from_u128(7);
 

@@ -4,7 +4,7 @@ use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{Command, Rejection, Reply, stored_size};
 
 use crate::common::{Ledger, complete, file, id, invariants::check_hash, node_up};
-use crate::session_records::{QUOTA, create, next, settings};
+use crate::rules::session_records::{QUOTA, create, next, settings};
 
 fn started() -> Ledger {
     let mut ledger = Ledger::default();

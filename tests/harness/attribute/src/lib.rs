@@ -1,10 +1,10 @@
 //! The attribute `#[test]` of the harness.
 
-use proc_macro::{TokenStream, TokenTree};
+use proc_macro::{Delimiter, Group, TokenStream, TokenTree};
 
-/// Registers a function as a test. It may be `async`.
+/// Registers a function as a test. It may be `async`, and the argument may be `needs = CONDITION`.
 #[proc_macro_attribute]
-pub fn test(_arguments: TokenStream, function: TokenStream) -> TokenStream {
+pub fn test(arguments: TokenStream, function: TokenStream) -> TokenStream {
     let words = function
         .clone()
         .into_iter()
@@ -17,13 +17,14 @@ pub fn test(_arguments: TokenStream, function: TokenStream) -> TokenStream {
     let mut words = words.skip_while(|word| !["async", "fn"].contains(&word.as_str()));
     keywords.extend(words.by_ref().take_while(|word| word != "fn"));
     let name = words.next().unwrap_or_default();
-    let register = format!(
-        "::quorun_harness::register! {{ {} {name} }}",
-        keywords.join(" ")
-    );
-    let register: TokenStream = match register.parse() {
-        Ok(register) => register,
+    let parse = |text: &str| match text.parse::<TokenStream>() {
+        Ok(tokens) => tokens,
         Err(error) => panic!("{name} cannot be registered: {error}"),
     };
-    function.into_iter().chain(register).collect()
+    let mut input = TokenStream::from(TokenTree::from(Group::new(Delimiter::Bracket, arguments)));
+    input.extend(parse(&format!("{} {name}", keywords.join(" "))));
+    let mut output = function;
+    output.extend(parse("::quorun_harness::register!"));
+    output.extend([TokenTree::from(Group::new(Delimiter::Brace, input))]);
+    output
 }

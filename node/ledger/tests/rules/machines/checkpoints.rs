@@ -5,7 +5,7 @@ use quorun_ledger::{Command, Rejection, Reply, Store, keys};
 
 use super::fixture::{Cluster, PARKED, STAYS, rewind, saved};
 use crate::common::{file, node_up};
-use crate::session_records::settings;
+use crate::rules::session_records::settings;
 
 #[test]
 fn newest_checkpoint_wins_in_any_order() {

@@ -10,8 +10,8 @@ use uuid::Uuid;
 
 use super::invariants;
 use crate::common::{Ledger, file, node_up, result, spec};
-use crate::numbered;
-use crate::session_records::settings;
+use crate::rules::numbered;
+use crate::rules::session_records::settings;
 
 /// Size of a segment, in bytes.
 const SEGMENT: u64 = 1 << 20;

@@ -6,7 +6,7 @@ use quorun_ledger::{Command, JobState, NodeId, Transaction};
 
 use super::fixture::{Cluster, saved};
 use crate::common::{id, node_up, submit};
-use crate::session_records::settings;
+use crate::rules::session_records::settings;
 
 /// Wakes `count` new sessions of 256 MiB, and returns their nodes.
 fn wake(cluster: &mut Cluster, settings: &SessionSettings, count: usize) -> Vec<NodeId> {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::fixture::{Cluster, rewind, saved};
 use crate::common::node_up;
-use crate::session_records::settings;
+use crate::rules::session_records::settings;
 
 /// Applies one of 16 kinds of steps. `attempts` has all so far, so that reports can be late or repeated.
 fn step(cluster: &mut Cluster, id: Uuid, attempts: &[Job], kind: u8, n: u8) {

@@ -2,10 +2,10 @@
 //!
 //! Before each attack in Python another job runs, so that an interpreter waits for the attack.
 
-#![cfg(target_os = "linux")]
-
-#[macro_use(test)]
-extern crate quorun_harness;
+#![allow(
+    clippy::duplicate_mod,
+    reason = "the same attacks with other constants"
+)]
 
 /// Interpreters start ahead of the job, and serve it alone.
 const TEMPLATES: bool = false;
@@ -40,7 +40,3 @@ mod spoil;
 mod warden;
 
 mod waiting;
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(fixture::SANDBOXES)
-}

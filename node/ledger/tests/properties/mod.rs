@@ -1,21 +1,18 @@
 //! Properties that must hold for any sequence of commands: no job is lost, no result changes, no
 //! node exceeds its slots, and equal logs result in equal ledgers.
 
-#![allow(clippy::unwrap_used)] // a test that cannot go on has failed
-
-#[path = "../common/mod.rs"]
-mod common;
 mod languages;
 mod queue;
 
-use common::invariants::{InvariantChecker, submitted};
-use common::{Ledger, complete, id, node_up, spec};
 use proptest::prelude::*;
 use quorun_ledger::{
     Batch, Callback, Command, DeliveryAttempt, IdempotencyKey, JobSpec, Labels, MemoryStore,
     NodeId, Owner, Priority, QueueBound, RULES, Reply, SizeMethod, Submission, Transaction, View,
     codec,
 };
+
+use crate::common::invariants::{InvariantChecker, submitted};
+use crate::common::{self, Ledger, complete, id, node_up, spec};
 
 const NODES: NodeId = 4;
 const JOBS: u8 = 24;

@@ -4,15 +4,11 @@
 //!
 //! A difference in `written.txt` is a change of the format. An intended change takes three steps:
 //!
-//! - Update the file with `UPDATE_GOLDENFILES=1 cargo test -p quorun-ledger --test encodings`.
+//! - Update the file with `UPDATE_GOLDENFILES=1 cargo test -p quorun-ledger --test integration encodings::`.
 //! - Add the former bytes to `read.txt` as a new block.
 //! - Make sure that nodes with the old and the new version still compute the same ledger, because a
 //!   cluster contains both during an upgrade.
 
-#![allow(clippy::unwrap_used)] // a test that cannot go on has failed
-
-#[path = "../common/mod.rs"]
-mod common;
 mod problems;
 mod rejudgings;
 mod samples;
@@ -22,7 +18,6 @@ mod values;
 use std::error::Error;
 use std::fmt::{Debug, Write as _};
 
-use common::{file, id};
 use quorun_ledger::codec::{decode, encode};
 use quorun_ledger::rejudging::RejudgingId;
 use quorun_ledger::view::KeyRecord;
@@ -32,6 +27,8 @@ use quorun_ledger::{
 };
 use samples::sample;
 use serde::de::DeserializeOwned;
+
+use crate::common::{file, id};
 
 fn play(name: &str) {
     let path = format!("{}/tests/golden/{name}.txt", env!("CARGO_MANIFEST_DIR"));

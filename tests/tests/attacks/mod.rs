@@ -5,11 +5,6 @@
 //! attack must end with a verdict. After every attack, an ordinary job runs in the same sandbox and
 //! must find it as good as new (see [`fixture::Sandbox::attack`]).
 
-#![cfg(target_os = "linux")]
-
-#[macro_use(test)]
-extern crate quorun_harness;
-
 /// Programs in Python are forked from a template. In `attacks_zygotes` each has an interpreter of
 /// its own, which waits for it.
 const TEMPLATES: bool = true;
@@ -30,7 +25,3 @@ mod secrets;
 mod spoil;
 mod templates;
 mod warden;
-
-fn main() -> std::process::ExitCode {
-    quorun_harness::run(fixture::SANDBOXES)
-}

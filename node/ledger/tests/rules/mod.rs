@@ -1,10 +1,5 @@
 //! Tests of the ledger's rules, one behaviour each.
 
-#![allow(clippy::unwrap_used)] // a test that cannot go on has failed
-
-#[path = "../common/mod.rs"]
-mod common;
-
 mod attempts;
 mod callbacks;
 mod gate;
@@ -25,8 +20,9 @@ mod sessions;
 mod storage_wait;
 mod submissions;
 
-use common::{Ledger, id, spec};
 use quorun_ledger::{Command, IdempotencyKey, JobId, JobSpec, JobState, Owner, Submission};
+
+use crate::common::{Ledger, id, spec};
 
 fn with_key(n: u8, key: &str, fingerprint: u8) -> Command {
     Command::Submit {
