@@ -116,16 +116,39 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
         .output()
         .map_err(|error| format!("cargo for the warden: {error}"))?;
     if !result.status.success() {
+        let output = String::from_utf8_lossy(&result.stderr);
+        let cause = if lacks_static_libc(&output) {
+            "the C library cannot be linked statically; install the package glibc-static \
+             (Fedora, RHEL), glibc-devel-static (SUSE) or libc6-dev (Debian, Ubuntu). "
+        } else {
+            ""
+        };
         return Err(format!(
-            "building the static warden failed ({}): {}",
-            result.status,
-            String::from_utf8_lossy(&result.stderr)
+            "{cause}building the static warden failed ({}): {output}",
+            result.status
         ));
     }
     Ok(target_dir
         .join(triple)
         .join("release")
         .join("quorun-warden"))
+}
+
+/// Returns whether the linker has missed a part of the static C library.
+fn lacks_static_libc(output: &str) -> bool {
+    // The words of GNU ld and gold, of LLD, and of mold.
+    let messages = [
+        "cannot find -l",
+        "unable to find library -l",
+        "library not found: ",
+    ];
+    let mut rests = messages
+        .iter()
+        .flat_map(|words| output.split(words).skip(1));
+    rests.any(|rest| {
+        let name = rest.split(|sign: char| !sign.is_alphanumeric()).next();
+        matches!(name, Some("c" | "m"))
+    })
 }
 
 fn variable(name: &str) -> Result<String, String> {

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::fmt::Write as _;
+#[cfg(unix)]
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::{env, fs};
@@ -32,7 +33,11 @@ fn list(name: &str, entries: &mut String) -> Result<(), Box<dyn Error>> {
     let path = format!("../../{name}");
     let metadata = fs::metadata(&path)?;
     if metadata.is_file() {
+        #[cfg(unix)]
         let executable = metadata.permissions().mode() & 0o100 != 0;
+        // The program for Windows does not include the list.
+        #[cfg(not(unix))]
+        let executable = false;
         let mode = if executable { 0o755 } else { 0o644 };
         let content =
             format!(r#"include_bytes!(concat!(env!("CARGO_MANIFEST_DIR"), "/", {path:?}))"#);

@@ -16,10 +16,10 @@ use quorun_client::target::Target;
 use quorun_client::{Answer, success_body};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::partial_file::{PartialFile, free};
 use super::progress;
+use crate::system::{Signal, Signals};
 
 /// Arguments of `quorun cluster backup`.
 #[derive(Args, Debug)]
@@ -78,11 +78,13 @@ pub fn backup(args: BackupArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCo
             return Ok(ExitCode::SUCCESS);
         };
         let mut unfinished = PartialFile::create_beside(&path)?;
-        let mut terminate = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
+        let mut signals = Signals::listen()?;
         let received = tokio::select! {
             received = receive(answer, args.skip_missing, &mut unfinished.file) => received,
-            _ = tokio::signal::ctrl_c() => bail!("interrupted; there is no backup"),
-            _ = terminate.recv() => bail!("told to end; there is no backup"),
+            signal = signals.next() => match signal {
+                Signal::Interrupt => bail!("interrupted; there is no backup"),
+                Signal::Terminate => bail!("told to end; there is no backup"),
+            },
         };
         let received = received?;
         free(&args.file, args.force)?;

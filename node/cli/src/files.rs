@@ -86,7 +86,7 @@ async fn put(files: &[PathBuf], target: &Target) -> anyhow::Result<ExitCode> {
     let client = target.client()?;
     let uploads = Uploads::new(&client);
     let mut stored = Vec::new();
-    for file in files {
+    for file in crate::system::expand_wildcards(files).iter() {
         let one = uploads.file(file).await?;
         if !target.json {
             uploads.print(&format!("{}  {}", one.sha256, file.display()));

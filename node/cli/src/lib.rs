@@ -9,12 +9,14 @@ mod backup;
 pub mod cluster;
 mod cluster_wait;
 mod cluster_watch;
+mod command;
 pub mod completions;
 pub mod eval;
 pub mod files;
 pub mod health;
 pub mod jobs;
 mod languages_set;
+#[cfg(target_os = "linux")]
 pub mod local;
 pub mod mcp;
 mod outcome;
@@ -28,9 +30,12 @@ mod retry;
 pub mod run;
 pub mod session;
 mod stream;
+mod system;
 mod table;
 mod uploads;
 mod websocket;
+
+pub use command::ClientCommand;
 
 /// Exit code of `quorun run` and `quorun logs` if Quorun, not the program, is the reason. These
 /// commands otherwise exit with the program's code. `docker run` uses 125 in the same way.

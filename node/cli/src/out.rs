@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::Context as _;
 
+use crate::system;
+
 /// Exit code if the reader of the output is gone. A shell reports the same code for a program that
 /// SIGPIPE ended.
 pub const READER_GONE: u8 = 128 + 13;
@@ -33,7 +35,7 @@ pub fn written() -> usize {
 /// Returns [`ReaderGone`] if the reader is gone, or another error if the write fails.
 pub fn write(bytes: &[u8]) -> anyhow::Result<()> {
     WRITTEN.fetch_add(bytes.len(), Ordering::Relaxed);
-    write_all_to(io::stdout().lock(), bytes).context("write to stdout")
+    write_all_to(system::stdout(), bytes).context("write to stdout")
 }
 
 /// Writes to stderr.
@@ -41,7 +43,7 @@ pub fn write(bytes: &[u8]) -> anyhow::Result<()> {
 /// # Errors
 /// Returns [`ReaderGone`] if the reader is gone, or another error if the write fails.
 pub fn write_to_stderr(bytes: &[u8]) -> anyhow::Result<()> {
-    write_all_to(io::stderr().lock(), bytes).context("write to stderr")
+    write_all_to(system::stderr(), bytes).context("write to stderr")
 }
 
 fn write_all_to(mut stream: impl Write, bytes: &[u8]) -> anyhow::Result<()> {
@@ -76,7 +78,7 @@ pub fn catch_print_error<T>(command: impl FnOnce() -> anyhow::Result<T>) -> anyh
 
 /// Prints to stderr. Errors are ignored, because there is no other place to report them.
 pub fn print_to_stderr(words: Arguments<'_>) {
-    let _ = io::stderr().write_all(words.to_string().as_bytes());
+    let _ = system::stderr().write_all(words.to_string().as_bytes());
 }
 
 /// Prints to stdout.

@@ -1,11 +1,12 @@
 //! Downloads that appear under their final name only when they are complete.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+
+use crate::system;
 
 /// Returns the path to write to. Returns an error if a file exists there and `force` is not set.
 pub fn free(path: &Path, force: bool) -> anyhow::Result<PathBuf> {
@@ -36,14 +37,16 @@ impl PartialFile {
         let path = path.with_file_name(name);
         // Only the user may read it. A backup contains the sources of all jobs and the secrets of
         // their callbacks.
-        let file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)
+        let file = system::create_private_file(&path)
             .with_context(|| format!("create {}", path.display()))?;
         let path = Some(path);
         Ok(Self { file, path })
+    }
+
+    /// Sets the mode of the file.
+    pub fn set_mode(&self, mode: u32) -> io::Result<()> {
+        let path = self.path.as_deref();
+        path.map_or(Ok(()), |path| system::set_mode(path, mode))
     }
 
     /// Syncs the file to disk and renames it to `path`.
@@ -56,7 +59,7 @@ impl PartialFile {
         let folder = path
             .parent()
             .filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+        system::sync_folder(folder.unwrap_or(Path::new(".")))
     }
 }
 

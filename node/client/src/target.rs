@@ -142,11 +142,12 @@ impl Target {
     }
 }
 
-/// Returns the default path of the configuration file.
+/// Returns the default path of the configuration file. Windows names the home folder in
+/// `USERPROFILE`.
 fn default_config_file(set: impl Fn(&str) -> Option<String>) -> Option<PathBuf> {
     let folder = match set("XDG_CONFIG_HOME") {
         Some(folder) => PathBuf::from(folder),
-        None => PathBuf::from(set("HOME")?).join(".config"),
+        None => PathBuf::from(set("HOME").or_else(|| set("USERPROFILE"))?).join(".config"),
     };
     Some(folder.join("quorun").join("config.toml"))
 }
@@ -223,10 +224,12 @@ mod tests {
             "url = [\"http://a\", \"http://b\"]\ntoken = \"of-file\"\n",
         );
         let both = ["http://a", "http://b"];
-        assert_eq!(
-            find(&target, &[("HOME", &home)]).unwrap(),
-            found(&both, Some("of-file"))
-        );
+        for variable in ["HOME", "USERPROFILE"] {
+            assert_eq!(
+                find(&target, &[(variable, &home)]).unwrap(),
+                found(&both, Some("of-file"))
+            );
+        }
         let token = file("token", "of-token-file\n").display().to_string();
         let home_and = |name, value| [("HOME", home.as_str()), (name, value)];
         assert_eq!(

@@ -411,7 +411,11 @@ fn folder(path: &Path, around: Option<&Path>) -> anyhow::Result<BTreeMap<String,
                 continue;
             } else if kind.is_symlink() {
                 let target = fs::read_link(&path).with_context(|| relative.clone())?;
-                Found::Link(target.to_string_lossy().into_owned())
+                Found::Link(
+                    target
+                        .to_string_lossy()
+                        .replace(std::path::MAIN_SEPARATOR, "/"),
+                )
             } else if kind.is_file() {
                 let (size, place) = (kind.len(), Place::Path(path));
                 Found::File(Entry { size, place })

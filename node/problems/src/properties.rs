@@ -200,6 +200,7 @@ fn linked_folder_may_have_only_links() {
     assert_eq!(package.groups[0].tests[0].name, "sample/1");
 }
 
+#[cfg(unix)]
 #[test]
 fn links_count_towards_size() {
     let folder = tempfile::tempdir().unwrap();

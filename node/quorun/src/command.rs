@@ -1,19 +1,19 @@
 //! The command line: parses it and runs the command.
 
+#[cfg(target_os = "linux")]
+mod linux;
+mod missing;
+
 use std::process::ExitCode;
 
-use anyhow::Context as _;
 use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
-use quorun_cli::session::SessionCommand;
-use quorun_cli::{
-    NOT_RUN, cluster, completions, eval, files, health, jobs, mcp, out, problem, rejudge, run,
-    session,
-};
+use quorun_cli::{ClientCommand, completions, out};
 use quorun_client::error::is_usage;
 
-use crate::usage::{json_is_asked, of_clap, tell};
-use crate::{dev, doctor, restore, serve, settings, token, up};
+#[cfg(unix)]
+use crate::up;
+use crate::usage::{json_is_asked, of_clap, parse, tell};
 
 /// Exit code for a mistake in the command line or in the configuration.
 const USAGE: u8 = 2;
@@ -23,6 +23,14 @@ const USAGE: u8 = 2;
 /// post it: curl --data-binary @hello.py http://127.0.0.1:8080/lang/python
 #[derive(Debug, Parser)]
 #[command(name = "quorun", version, arg_required_else_help = true)]
+#[cfg_attr(
+    windows,
+    command(
+        long_about = "Run other people's code on a small cluster of identical nodes.\n\n\
+        Name a cluster with --url or QUORUN_URL, or start one in WSL with `quorun up`. \
+        Then run a program with `quorun run FILE`."
+    )
+)]
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -38,55 +46,19 @@ enum Command {
     /// Settings are variables in the environment or in ~/.local/share/quorun-local/.env: those of
     /// quorun serve, QUORUN_HTTP_PORT_1 to _3, and QUORUN_REGISTRY for released images. The file
     /// docker-compose.yaml in that folder lists them.
+    #[cfg(unix)]
     Up(up::UpArgs),
     /// Stop the nodes of `quorun up`, and keep their data
+    #[cfg(unix)]
     Down(up::DownArgs),
     /// Build the images of sandboxes, or pull the standard one from QUORUN_REGISTRY
+    #[cfg(unix)]
     Images(up::ImagesArgs),
-    /// Run one node of a cluster
-    Serve(Box<serve::ServeArgs>),
-    /// Run a whole cluster on this machine, for development
-    Dev(dev::DevArgs),
-    /// Run a program on a cluster; prints its output and exits with its exit code
-    Run(Box<run::RunArgs>),
-    /// List jobs, newest first
-    Jobs(jobs::JobsArgs),
-    /// Show the output of a job
-    Logs(jobs::LogsArgs),
-    /// Cancel jobs
-    Cancel(jobs::CancelArgs),
-    /// List or change the languages of a cluster
-    Languages(jobs::LanguagesArgs),
-    /// Store files on a cluster, and get them back
-    #[command(subcommand)]
-    Files(files::FilesCommand),
-    /// Offer the tools of a cluster to a language model, over stdin and stdout
-    Mcp(mcp::McpArgs),
-    /// Run code in several steps that share files and variables
-    #[command(subcommand)]
-    Session(session::SessionCommand),
-    /// Import problem packages, and judge submissions by them
-    #[command(subcommand)]
-    Problem(problem::ProblemCommand),
-    /// Judge finished jobs again, and compare the verdicts before they count
-    #[command(subcommand)]
-    Rejudge(rejudge::RejudgeCommand),
-    /// Score a model's samples against the problems of a benchmark, and print pass@k
-    Eval(eval::EvalArgs),
-    /// Show and change the nodes and settings of a cluster
-    #[command(subcommand)]
-    Cluster(cluster::ClusterCommand),
-    Restore(restore::RestoreArgs),
-    /// Create API tokens
-    #[command(subcommand)]
-    Token(token::TokenCommand),
-    Bench(Box<quorun_bench::BenchArgs>),
-    /// Check a node: exits with 0 if it serves requests and executes jobs, otherwise with 1
-    Health(health::HealthArgs),
-    /// Check this machine: names each problem with its remedy, and then exits with 1
-    Doctor(doctor::DoctorArgs),
-    /// Print the OpenAPI 3.1 description of the HTTP API
-    Openapi,
+    #[command(flatten)]
+    Client(ClientCommand),
+    #[cfg(target_os = "linux")]
+    #[command(flatten)]
+    Node(linux::NodeCommand),
     /// Generate shell completions
     Completions(completions::CompletionsArgs),
 }
@@ -94,7 +66,7 @@ enum Command {
 /// Parses the command line and runs the command.
 pub fn main() -> ExitCode {
     let json = json_is_asked::<Cli>(std::env::args_os());
-    let cli = match settings::parse::<Cli>(std::env::args_os()) {
+    let cli = match parse::<Cli>(std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) if is_help(error.kind()) => {
             let unread = error
@@ -104,16 +76,14 @@ pub fn main() -> ExitCode {
             return ExitCode::from(if unread { out::READER_GONE } else { code });
         }
         Err(error) => {
-            tell(&of_clap(&error), json);
+            let command = std::env::args_os().nth(1).unwrap_or_default();
+            let missing = missing::explain(&error, &command.to_string_lossy());
+            tell(&missing.unwrap_or_else(|| of_clap(&error)), json);
             return ExitCode::from(USAGE);
         }
     };
-    let failed = match cli.command {
-        Command::Run(_)
-        | Command::Logs(_)
-        | Command::Session(
-            SessionCommand::Run(_) | SessionCommand::Exec(_) | SessionCommand::Shell(_),
-        ) => NOT_RUN,
+    let failed = match &cli.command {
+        Command::Client(command) => command.failure_code(),
         _ => 1,
     };
     let runtime = match tokio::runtime::Builder::new_multi_thread()
@@ -128,33 +98,15 @@ pub fn main() -> ExitCode {
     };
     let command = async {
         match cli.command {
+            #[cfg(unix)]
             Command::Up(args) => up::up(&args),
+            #[cfg(unix)]
             Command::Down(args) => up::down(&args),
+            #[cfg(unix)]
             Command::Images(args) => up::images(&args),
-            Command::Serve(args) => serve::serve(*args).await,
-            Command::Dev(args) => dev::dev(args).await,
-            Command::Run(args) => Box::pin(run::run(*args)).await,
-            Command::Jobs(args) => jobs::jobs(args).await,
-            Command::Logs(args) => jobs::logs(args).await,
-            Command::Cancel(args) => jobs::cancel(args).await,
-            Command::Languages(args) => jobs::languages(args).await,
-            Command::Files(command) => files::files(command).await,
-            Command::Mcp(args) => mcp::mcp(args).await,
-            Command::Session(command) => session::session(command).await,
-            Command::Problem(command) => problem::problem(command).await,
-            Command::Eval(args) => eval::eval(args).await,
-            Command::Rejudge(command) => rejudge::rejudge(command).await,
-            Command::Cluster(command) => cluster::cluster(command).await,
-            Command::Restore(args) => restore::restore(args).await,
-            Command::Token(command) => token::token(command),
-            Command::Bench(args) => quorun_bench::bench(*args).await,
-            Command::Health(args) => health::health(args).await,
-            Command::Doctor(args) => Box::pin(doctor::doctor(args)).await,
-            Command::Openapi => {
-                let document = quorun_http::openapi_json().context("make the document")?;
-                out::write(document.as_bytes())?;
-                Ok(ExitCode::SUCCESS)
-            }
+            Command::Client(command) => command.run().await,
+            #[cfg(target_os = "linux")]
+            Command::Node(command) => Box::pin(command.run()).await,
             Command::Completions(args) => completions::completions::<Cli>(&args),
         }
     };

@@ -1,39 +1,55 @@
 //! The `quorun` program: a node of a cluster, and the command line to talk to one.
 //!
 //! [`settings`] reads options, environment and file; [`config`] checks them as a whole; [`node`]
-//! composes the parts of a node and runs them.
+//! composes the parts of a node and runs them. On macOS and Windows, the program has no node.
 
 mod command;
+#[cfg(target_os = "linux")]
 mod config;
+#[cfg(target_os = "linux")]
 mod cores;
+#[cfg(target_os = "linux")]
 mod dev;
+#[cfg(target_os = "linux")]
 mod doctor;
+#[cfg(target_os = "linux")]
 mod file_store;
+#[cfg(target_os = "linux")]
 mod identity;
+#[cfg(target_os = "linux")]
 mod join;
+#[cfg(target_os = "linux")]
 mod node;
+#[cfg(target_os = "linux")]
 mod restore;
+#[cfg(target_os = "linux")]
 mod roster;
+#[cfg(target_os = "linux")]
 mod serve;
+#[cfg(target_os = "linux")]
 mod settings;
+#[cfg(target_os = "linux")]
 mod stderr;
+#[cfg(target_os = "linux")]
 mod telemetry;
+#[cfg(target_os = "linux")]
 mod token;
+#[cfg(unix)]
 mod up;
 mod usage;
 
 use std::process::ExitCode;
 
-use tikv_jemallocator::Jemalloc;
-
-/// Memory that a job needs is often allocated on one thread and freed on another. With glibc's
-/// allocator this took a quarter of a node's CPU time under load (docs/internals/decisions/0025-jemalloc.md).
-/// `.cargo/config.toml` contains the allocator's settings.
-#[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
-
 fn main() -> ExitCode {
+    if cfg!(windows) {
+        // The main thread has 1 MiB of stack there, and the commands expect the 8 MiB of Unix.
+        let thread = std::thread::Builder::new().stack_size(8 << 20);
+        if let Ok(thread) = thread.spawn(command::main) {
+            return thread.join().unwrap_or(ExitCode::FAILURE);
+        }
+    }
     let code = command::main();
+    #[cfg(target_os = "linux")]
     stderr::end(None);
     code
 }

@@ -1,11 +1,33 @@
-//! Reporting of command-line errors.
+//! Parsing of the command line, and reporting of its errors.
 
 use std::ffi::{OsStr, OsString};
 
-use clap::{ArgAction, CommandFactory};
+use clap::builder::Resettable;
+use clap::{ArgAction, Command, CommandFactory, Parser};
 use quorun_client::error::{UsageError, to_json};
 
-use crate::stderr;
+/// Parses a command line. An empty environment variable counts as not set, because compose files
+/// pass one for each missing setting.
+///
+/// # Errors
+/// Returns an error if an argument is invalid, or if help was requested.
+pub fn parse<P: Parser>(arguments: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
+    fn without_empty_variables(command: Command) -> Command {
+        command
+            .mut_args(|argument| {
+                let value = argument.get_env().and_then(std::env::var_os);
+                if value.is_some_and(|value| value.is_empty()) {
+                    argument.env(Resettable::Reset)
+                } else {
+                    argument
+                }
+            })
+            .mut_subcommands(without_empty_variables)
+    }
+    let mut command = without_empty_variables(P::command());
+    let mut matches = command.try_get_matches_from_mut(arguments)?;
+    P::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+}
 
 /// Returns `true` if a command line asks for JSON, even if it is otherwise invalid: it contains
 /// `--json`, and its command has such a switch.
@@ -43,7 +65,10 @@ pub fn tell(error: &anyhow::Error, json: bool) {
     if json {
         eprintln!("{}", to_json(error));
     } else {
-        stderr::end(Some(&format!("{error:#}")));
+        #[cfg(target_os = "linux")]
+        crate::stderr::end(Some(&format!("{error:#}")));
+        #[cfg(not(target_os = "linux"))]
+        quorun_cli::eprintln!("quorun: {error:#}");
     }
 }
 
@@ -81,7 +106,6 @@ mod tests {
 
     #[test]
     fn usage_error_is_one_line() {
-        use clap::Parser as _;
         let error = Cli::try_parse_from(["quorun", "jobs", "--limit", "x"]).unwrap_err();
         let message = of_clap(&error).to_string();
         assert!(

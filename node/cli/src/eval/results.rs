@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
-use std::io::{Read as _, Write as _};
+use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -48,10 +48,12 @@ pub struct Results {
 
 impl Results {
     pub fn open(path: &Path) -> anyhow::Result<Self> {
+        // Windows cannot shorten a file that is open for appending.
         let mut file = File::options()
             .read(true)
-            .append(true)
+            .write(true)
             .create(true)
+            .truncate(false)
             .open(path)?;
         anyhow::ensure!(file.metadata()?.is_file(), "it is no regular file");
         file.try_lock().context("another evaluation uses it")?;
@@ -68,6 +70,7 @@ impl Results {
             }
             length += line.len() as u64;
         }
+        file.seek(SeekFrom::End(0))?;
         let results = Self {
             path: path.to_owned(),
             file,

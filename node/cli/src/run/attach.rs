@@ -18,13 +18,12 @@ use quorun_api::attach::{
 use quorun_api::job::Job;
 use quorun_client::Client;
 use quorun_client::error::NoAnswer;
-use rustix::termios::{OptionalActions, Termios};
 use serde_json::{Value, json};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_tungstenite::tungstenite::{self, Message};
 
 use super::input::StdinReader;
 use super::write;
+use crate::system::{self, RawMode, Resizes, Signal, Signals};
 use crate::websocket::{self, ConnectError, Socket};
 
 /// Maximum time without a connection to any node. Nodes end the stdin of a program that has had no
@@ -53,34 +52,11 @@ fn on_a_terminal() -> bool {
 
 /// Returns the size of this terminal, limited to the API's range of 1 to 1000.
 fn size() -> Option<Terminal> {
-    let size = rustix::termios::tcgetwinsize(rustix::stdio::stdout()).ok()?;
+    let (rows, columns) = system::terminal_size()?;
     Some(Terminal {
-        rows: size.ws_row.clamp(1, 1000).into(),
-        columns: size.ws_col.clamp(1, 1000).into(),
+        rows: rows.clamp(1, 1000).into(),
+        columns: columns.clamp(1, 1000).into(),
     })
-}
-
-/// Puts the terminal into raw mode, and restores its previous mode when dropped.
-struct RawMode(Termios);
-
-impl RawMode {
-    fn begin() -> Option<Self> {
-        if !on_a_terminal() {
-            return None;
-        }
-        let before = rustix::termios::tcgetattr(rustix::stdio::stdin()).ok()?;
-        let mut raw = before.clone();
-        raw.make_raw();
-        rustix::termios::tcsetattr(rustix::stdio::stdin(), OptionalActions::Now, &raw).ok()?;
-        Some(Self(before))
-    }
-}
-
-impl Drop for RawMode {
-    fn drop(&mut self) {
-        let stdin = rustix::stdio::stdin();
-        let _ = rustix::termios::tcsetattr(stdin, OptionalActions::Now, &self.0);
-    }
 }
 
 /// Position in the output: the attempt, and the number of bytes received of its stdout and stderr.
@@ -93,30 +69,27 @@ struct OutputPosition {
 /// Input for the program. It outlives the connection that carries it.
 struct InputMessages {
     stdin: StdinReader,
-    interrupt: Signal,
-    terminate: Signal,
-    resized: Signal,
+    signals: Signals,
+    resizes: Resizes,
     /// True once a part of stdin was read, or its end.
     has_read: bool,
     /// True once stdin has ended.
     ended: bool,
     /// Number of signals received by this process.
-    signals: u32,
+    received: u32,
     /// Messages for signals that arrived while another message was being sent.
     pending: VecDeque<Message>,
 }
 
 impl InputMessages {
     fn begin(stdin: StdinReader) -> anyhow::Result<Self> {
-        let listen = |kind| signal(kind).context("listen for signals");
         Ok(Self {
             stdin,
-            interrupt: listen(SignalKind::interrupt())?,
-            terminate: listen(SignalKind::terminate())?,
-            resized: listen(SignalKind::window_change())?,
+            signals: Signals::listen()?,
+            resizes: Resizes::listen()?,
             has_read: false,
             ended: false,
-            signals: 0,
+            received: 0,
             pending: VecDeque::new(),
         })
     }
@@ -138,9 +111,8 @@ impl InputMessages {
                         }
                     });
                 }
-                _ = self.interrupt.recv() => return self.signal("INT"),
-                _ = self.terminate.recv() => return self.signal("TERM"),
-                _ = self.resized.recv() => {
+                signal = self.signals.next() => return self.signal(signal),
+                () = self.resizes.next() => {
                     if let Some(size) = size() {
                         return Ok(frame(SIZE, json!(size).to_string().as_bytes()));
                     }
@@ -153,11 +125,8 @@ impl InputMessages {
     /// for as long as it runs. Returns an error at the third signal.
     async fn collect_signals(&mut self) -> anyhow::Error {
         loop {
-            let name = tokio::select! {
-                _ = self.interrupt.recv() => "INT",
-                _ = self.terminate.recv() => "TERM",
-            };
-            match self.signal(name) {
+            let signal = self.signals.next().await;
+            match self.signal(signal) {
                 Ok(message) => self.pending.push_back(message),
                 Err(error) => return error,
             }
@@ -166,13 +135,13 @@ impl InputMessages {
 
     /// Returns the message that forwards a signal. The program may handle a signal and continue, so
     /// the third one returns an error instead, which ends this process.
-    fn signal(&mut self, name: &str) -> anyhow::Result<Message> {
-        self.signals += 1;
-        if self.signals > 2 {
+    fn signal(&mut self, signal: Signal) -> anyhow::Result<Message> {
+        self.received += 1;
+        if self.received > 2 {
             bail!("interrupted before the program had ended");
         }
         let signal = json!(quorun_api::attach::Signal {
-            signal: name.to_owned()
+            signal: signal.name().to_owned()
         });
         Ok(frame(SIGNAL, signal.to_string().as_bytes()))
     }
@@ -227,7 +196,7 @@ pub struct AttachOptions {
 /// Returns an error if the job cannot be reached any more, or at the third signal to this process.
 /// If `streamed` is set and a part of stdin may be lost, cancels the job and returns an error.
 pub async fn attach(client: &Client, id: &str, options: AttachOptions) -> anyhow::Result<Job> {
-    let raw = RawMode::begin();
+    let raw = on_a_terminal().then(RawMode::begin).flatten();
     let mut input = InputMessages::begin(options.stdin)?;
     let shows = !options.silent;
     let mut position = OutputPosition::default();

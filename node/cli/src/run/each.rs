@@ -2,7 +2,6 @@
 
 use std::io::IsTerminal as _;
 
-use anyhow::Context;
 use futures::{StreamExt, stream};
 use http::Method;
 use quorun_api::job::Job;
@@ -10,7 +9,6 @@ use quorun_client::error::{self as errors, ErrorResponse};
 use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse};
 use quorun_problems::handins::{self, HandIn, Tree};
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::super::outcome::{self, SIGNALLED, narrow};
 use super::super::table::{cell, score, table};
@@ -19,6 +17,7 @@ use super::job::{LANGUAGES, Languages};
 use super::unfinished_jobs::UnfinishedJobs;
 use super::{RunArgs, RunExit, cases, handin, job};
 use crate::retry::{ask, finished};
+use crate::system::Signals;
 use crate::uploads::Uploads;
 
 /// Number of files that are judged concurrently. The limit keeps the queue short for other users.
@@ -72,24 +71,14 @@ pub async fn until_interrupted<T>(
     explains: bool,
     work: impl Future<Output = T>,
 ) -> anyhow::Result<Result<T, u8>> {
+    let mut signals = Signals::listen()?;
     let ended = tokio::select! {
-        ended = work => Ok(Ok(ended)),
-        signal = interrupted() => {
-            signal.map(|signal| Err(narrow(SIGNALLED + signal.as_raw_value())))
-        }
+        ended = work => Ok(ended),
+        signal = signals.next() => Err(narrow(SIGNALLED + signal.number())),
         never = unfinished.explain_wait(client), if explains => match never {},
     };
     unfinished.cancel(client).await;
-    ended
-}
-
-async fn interrupted() -> anyhow::Result<SignalKind> {
-    let mut interrupt = signal(SignalKind::interrupt()).context("listen for signals")?;
-    let mut terminate = signal(SignalKind::terminate()).context("listen for signals")?;
-    Ok(tokio::select! {
-        _ = interrupt.recv() => SignalKind::interrupt(),
-        _ = terminate.recv() => SignalKind::terminate(),
-    })
+    Ok(ended)
 }
 
 /// A file that was judged.

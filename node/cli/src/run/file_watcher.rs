@@ -20,13 +20,14 @@ impl FileWatcher {
     /// Watches the folders of the files, because many editors replace a file instead of writing to
     /// it.
     pub fn of<'a>(files: impl Iterator<Item = &'a Path>) -> anyhow::Result<Self> {
-        let files: Vec<PathBuf> = files
-            .map(|file| {
-                std::path::absolute(file).with_context(|| format!("watch {}", file.display()))
-            })
-            .collect::<Result<_, _>>()?;
+        let mut names = Vec::new();
+        for file in files {
+            names.push(resolve_folder(file).with_context(|| format!("watch {}", file.display()))?);
+            // The file that a link leads to, or the spelling on a disk that ignores case.
+            names.extend(file.canonicalize());
+        }
+        let files = names.clone();
         let (tell, changed) = mpsc::unbounded_channel();
-        let names = files.clone();
         let mut watcher =
             notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
                 let Ok(event) = event else { return };
@@ -57,6 +58,15 @@ impl FileWatcher {
             std::future::pending::<()>().await;
         }
         while let Ok(Some(())) = tokio::time::timeout(QUIET, self.changed.recv()).await {}
+    }
+}
+
+/// Returns the path of a file without links in its folders. That is how macOS reports changes.
+fn resolve_folder(file: &Path) -> std::io::Result<PathBuf> {
+    let file = std::path::absolute(file)?;
+    match (file.parent(), file.file_name()) {
+        (Some(folder), Some(name)) => Ok(folder.canonicalize()?.join(name)),
+        _ => file.canonicalize(),
     }
 }
 

@@ -7,9 +7,6 @@
 //! `--interactive`.
 
 use std::collections::VecDeque;
-use std::fs::File;
-use std::os::fd::AsFd;
-use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -20,6 +17,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 
 use super::RunArgs;
+use crate::system;
 
 /// Path that stands for the stdin of this process.
 const STDIN: &str = "-";
@@ -35,39 +33,42 @@ const WITH_THE_JOB: usize = 1 << 20;
 const MAX_STDIN: usize = 256 << 20;
 
 /// Stdin of this process, read once in chunks.
+///
+/// Reading begins with the first call for a chunk. On Windows, a read that began before raw mode
+/// would wait for a whole line.
+#[derive(Default)]
 pub struct StdinReader {
     /// Chunks that were read but not yet returned.
     first: VecDeque<Bytes>,
-    rest: mpsc::Receiver<Bytes>,
+    /// Further chunks, once reading has begun.
+    rest: Option<mpsc::Receiver<Bytes>>,
 }
 
 impl StdinReader {
-    /// Starts to read stdin.
-    pub fn begin() -> Self {
-        let (to, rest) = mpsc::channel(4);
-        // A blocking read of a terminal or a pipe cannot be cancelled. This process exits without
-        // waiting for it.
-        tokio::spawn(async move {
-            let mut stdin = tokio::io::stdin();
-            let mut buffer = vec![0; CHUNK];
-            while let Ok(length @ 1..) = stdin.read(&mut buffer).await {
-                let chunk = Bytes::copy_from_slice(&buffer[..length]);
-                if to.send(chunk).await.is_err() {
-                    return;
+    fn rest(&mut self) -> &mut mpsc::Receiver<Bytes> {
+        self.rest.get_or_insert_with(|| {
+            let (to, rest) = mpsc::channel(4);
+            // A blocking read of a terminal or a pipe cannot be cancelled. This process exits
+            // without waiting for it.
+            tokio::spawn(async move {
+                let mut stdin = tokio::io::stdin();
+                let mut buffer = vec![0; CHUNK];
+                while let Ok(length) = stdin.read(&mut buffer).await {
+                    let chunk = system::program_input(&buffer[..length]);
+                    if chunk.is_empty() || to.send(chunk.into()).await.is_err() {
+                        return;
+                    }
                 }
-            }
-        });
-        Self {
-            first: VecDeque::new(),
-            rest,
-        }
+            });
+            rest
+        })
     }
 
     /// Returns the next chunk, or `None` at the end. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Bytes> {
         match self.first.pop_front() {
             Some(chunk) => Some(chunk),
-            None => self.rest.recv().await,
+            None => self.rest().recv().await,
         }
     }
 
@@ -79,7 +80,7 @@ impl StdinReader {
         let mut length = 0;
         loop {
             tokio::select! {
-                chunk = self.rest.recv() => match chunk {
+                chunk = self.rest().recv() => match chunk {
                     None => return Ok(Vec::from(self.first).concat()),
                     Some(chunk) => {
                         length += chunk.len();
@@ -137,7 +138,7 @@ pub fn check(args: &RunArgs) -> anyhow::Result<()> {
 
 /// Reads stdin to its end.
 pub async fn read_all() -> anyhow::Result<Vec<u8>> {
-    StdinReader::begin()
+    StdinReader::default()
         .whole(Duration::MAX, MAX_STDIN)
         .await
         .map_err(|_| usage(&anyhow!("stdin has more than {MAX_STDIN} bytes")))
@@ -148,24 +149,18 @@ pub async fn read_all() -> anyhow::Result<Vec<u8>> {
 /// `--watch` or a program on stdin.
 pub async fn program_stdin(args: &RunArgs) -> anyhow::Result<Input> {
     let taken = args.interactive || args.is_judged() || args.files.iter().any(|f| is_stdin(f));
+    let is_redirected = || system::stdin_is_redirected().context("look at stdin");
     match &args.stdin {
         Some(path) if is_stdin(path) => return Ok(Input::Whole(read_all().await?)),
-        None if !taken && !args.watch && may_have_input()? => {}
+        None if !taken && !args.watch && is_redirected()? => {}
         _ => return Ok(Input::NotRead),
     }
-    Ok(match StdinReader::begin().whole(SOON, WITH_THE_JOB).await {
-        Ok(bytes) => Input::Whole(bytes),
-        Err(reader) => Input::Streamed(reader),
-    })
-}
-
-/// Returns whether stdin is a pipe, a file or a socket, so that it may hold input for the program.
-fn may_have_input() -> anyhow::Result<bool> {
-    let stdin = std::io::stdin();
-    let own = stdin.as_fd().try_clone_to_owned();
-    let own = File::from(own.context("look at stdin")?);
-    let kind = own.metadata().context("look at stdin")?.file_type();
-    Ok(kind.is_fifo() || kind.is_file() || kind.is_socket())
+    Ok(
+        match StdinReader::default().whole(SOON, WITH_THE_JOB).await {
+            Ok(bytes) => Input::Whole(bytes),
+            Err(reader) => Input::Streamed(reader),
+        },
+    )
 }
 
 #[cfg(test)]
@@ -175,6 +170,7 @@ mod tests {
     fn reader() -> (mpsc::Sender<Bytes>, StdinReader) {
         let (to, rest) = mpsc::channel(4);
         let first = VecDeque::new();
+        let rest = Some(rest);
         (to, StdinReader { first, rest })
     }
 

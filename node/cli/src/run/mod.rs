@@ -32,11 +32,11 @@ use quorun_client::error::{self as errors, ErrorResponse};
 use quorun_client::target::Target;
 use quorun_client::{self as client, Client, IDEMPOTENCY_KEY};
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::outcome::{self, SIGNALLED, narrow};
 use super::pages::escaped;
 use super::stream::{Event, Events};
+use super::system::{self, Signal, Signals};
 use super::uploads::Uploads;
 use super::{NOT_RUN, out, printable};
 use attach::AttachOptions;
@@ -182,6 +182,7 @@ impl From<u8> for RunExit {
 pub fn run(mut args: RunArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         let client = args.target.client()?;
+        args.files = system::expand_wildcards(&args.files).into_owned();
         input::check(&args)?;
         args.is_library = args.has_unit_tests(&client).await;
         if let Some(folder) = &args.output {
@@ -240,7 +241,7 @@ async fn run_job(
     };
     let streamed = matches!(input, Input::Streamed(_));
     let stdin = match input {
-        Input::NotRead if args.interactive => Some(StdinReader::begin()),
+        Input::NotRead if args.interactive => Some(StdinReader::default()),
         Input::NotRead => None,
         Input::Whole(bytes) => {
             request["stdin_base64"] = BASE64.encode(bytes).into();
@@ -368,7 +369,7 @@ async fn run_on_change(client: &Client, args: &RunArgs) -> anyhow::Result<RunExi
         .chain(args.tests.paths())
         .chain(&args.with);
     let mut watcher = FileWatcher::of(files.map(PathBuf::as_path))?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("listen for signals")?;
+    let mut signals = Signals::listen()?;
     loop {
         let unfinished = UnfinishedJobs::default();
         let ended = tokio::select! {
@@ -390,8 +391,9 @@ async fn run_on_change(client: &Client, args: &RunArgs) -> anyhow::Result<RunExi
         }
         tokio::select! {
             () = watcher.next() => eprintln!("quorun: changed, running again"),
-            _ = interrupt.recv() => {
-                return Ok(RunExit { code: 130, interrupted: true });
+            signal = signals.next() => {
+                let code = narrow(SIGNALLED + signal.number());
+                return Ok(RunExit { code, interrupted: true });
             }
         }
     }
@@ -431,19 +433,14 @@ async fn submit(client: &Client, request: &Value) -> anyhow::Result<client::Answ
 /// Follows a job until it finishes and prints its output. SIGINT and SIGTERM cancel the job.
 /// Returns the job and the signal, if there was one.
 pub async fn watch(client: &Client, id: &str, json: bool) -> anyhow::Result<(Value, Option<i32>)> {
-    let mut interrupt = signal(SignalKind::interrupt()).context("listen for signals")?;
-    let mut terminate = signal(SignalKind::terminate()).context("listen for signals")?;
+    let mut signals = Signals::listen()?;
     let mut events = Events::of(client, id);
     let mut received = None;
     loop {
         let event = tokio::select! {
             event = events.next() => event?,
-            _ = interrupt.recv() => {
-                cancel(client, id, &mut received, SignalKind::interrupt()).await?;
-                continue;
-            }
-            _ = terminate.recv() => {
-                cancel(client, id, &mut received, SignalKind::terminate()).await?;
+            signal = signals.next() => {
+                cancel(client, id, &mut received, signal).await?;
                 continue;
             }
         };
@@ -479,12 +476,12 @@ async fn cancel(
     client: &Client,
     id: &str,
     received: &mut Option<i32>,
-    signal: SignalKind,
+    signal: Signal,
 ) -> anyhow::Result<()> {
     if received.is_some() {
         bail!("interrupted before job {id} had ended");
     }
-    *received = Some(signal.as_raw_value());
+    *received = Some(signal.number());
     // The event stream reports the end of the job, whether it was cancelled or had already
     // finished.
     client

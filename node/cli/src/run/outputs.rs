@@ -3,37 +3,25 @@
 //! The file names come from a server, which has them from a program. Therefore nothing is written
 //! outside the folder, and no symbolic link is followed.
 
-use std::fs::File;
 use std::io::Write as _;
-use std::os::fd::OwnedFd;
 use std::path::Path;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorun_api::job::OutputFile;
 use quorun_client::Client;
-use rustix::fs::{Access, AtFlags, CWD, Mode, OFlags};
-use rustix::io::Errno;
 
 use super::super::files::download;
 use super::super::printable;
+use crate::system::{self, Folder};
 
 /// Pattern that matches every file.
 pub const ALL: &str = "**";
-const FOLDER: OFlags = OFlags::RDONLY
-    .union(OFlags::DIRECTORY)
-    .union(OFlags::CLOEXEC);
-/// Permissions of new folders and files, before the umask applies.
-const FOLDER_MODE: Mode = Mode::from_raw_mode(0o777);
-const FILE_MODE: Mode = Mode::from_raw_mode(0o666);
 
 /// Creates the folder if necessary, and checks that files can be created in it.
 pub fn prepare(folder: &Path) -> anyhow::Result<()> {
-    let prepared = std::fs::create_dir_all(folder).and_then(|()| {
-        let access = Access::WRITE_OK | Access::EXEC_OK;
-        Ok(rustix::fs::accessat(CWD, folder, access, AtFlags::EACCESS)?)
-    });
+    let prepared = std::fs::create_dir_all(folder).and_then(|()| system::check_writable(folder));
     prepared.with_context(|| format!("--output {}", folder.display()))
 }
 
@@ -87,28 +75,23 @@ async fn write(client: &Client, folder: &Path, file: &OutputFile) -> anyhow::Res
         (None, None) => bail!("it came without its content"),
     };
     let mut parts: Vec<&str> = file.name.split('/').collect();
-    ensure!(
-        !parts.iter().any(|part| matches!(*part, "" | "." | "..")),
-        "its name leads out of the folder"
-    );
+    let checked = parts.iter().copied().try_for_each(system::check_name);
+    checked.map_err(anyhow::Error::msg)?;
     let name = parts.pop().unwrap_or_default();
-    let mut within = rustix::fs::openat(CWD, folder, FOLDER, Mode::empty())?;
+    let mut within = Folder::open(folder)?;
     for part in parts {
-        within =
-            enter(&within, part).with_context(|| format!("folder {}", printable::line(part)))?;
+        let entered = within.enter(part);
+        within = entered.with_context(|| format!("folder {}", printable::line(part)))?;
     }
-    let stat = rustix::fs::statat(&within, name, AtFlags::SYMLINK_NOFOLLOW);
-    let written = match stat {
-        Ok(_) => Written::Replaced,
-        Err(Errno::NOENT) => Written::New,
-        Err(error) => return Err(error.into()),
+    let written = if within.has(name)? {
+        Written::Replaced
+    } else {
+        Written::New
     };
     // Write to a temporary file and rename it. If `name` is a symbolic link, the rename replaces
     // the link instead of following it.
     let temporary = format!(".quorun-{}", uuid::Uuid::now_v7());
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let new = rustix::fs::openat(&within, &temporary, flags, FILE_MODE)?;
-    let mut new = File::from(new);
+    let mut new = within.create_new(&temporary)?;
     let renamed = async {
         match &file.sha256 {
             Some(sha256) => {
@@ -117,22 +100,13 @@ async fn write(client: &Client, folder: &Path, file: &OutputFile) -> anyhow::Res
             }
             None => new.write_all(&content)?,
         }
-        anyhow::Ok(rustix::fs::renameat(&within, &temporary, &within, name)?)
+        anyhow::Ok(within.rename(&temporary, name)?)
     };
     if let Err(error) = renamed.await {
-        let _ = rustix::fs::unlinkat(&within, &temporary, AtFlags::empty());
+        let _ = within.remove(&temporary);
         return Err(error);
     }
     Ok(written)
-}
-
-/// Opens a subfolder, and creates it if necessary.
-fn enter(within: &OwnedFd, name: &str) -> Result<OwnedFd, Errno> {
-    match rustix::fs::mkdirat(within, name, FOLDER_MODE) {
-        Ok(()) | Err(Errno::EXIST) => {}
-        Err(error) => return Err(error),
-    }
-    rustix::fs::openat(within, name, FOLDER | OFlags::NOFOLLOW, Mode::empty())
 }
 
 #[cfg(test)]
@@ -152,6 +126,7 @@ mod tests {
         }
     }
 
+    #[cfg(unix)]
     #[tokio::test]
     async fn outputs_stay_in_folder() {
         // Nothing is asked of it.

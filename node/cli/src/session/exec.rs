@@ -116,7 +116,7 @@ async fn follow(args: &ProcessArgs, command: &str, interactive: bool) -> anyhow:
     let (json, id) = (args.target.json, begun.job.id.to_string());
     let ended = if interactive {
         let options = AttachOptions {
-            stdin: StdinReader::begin(),
+            stdin: StdinReader::default(),
             streamed: !std::io::stdin().is_terminal(),
             silent: json,
         };

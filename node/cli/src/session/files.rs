@@ -15,6 +15,7 @@ use super::path;
 use crate::files::{receive, remove, save};
 use crate::pages::escaped;
 use crate::run::job::name_of;
+use crate::system::expand_wildcards;
 use crate::table::table;
 use crate::uploads::Uploads;
 
@@ -166,7 +167,7 @@ pub async fn diff(
 pub async fn stored(client: &Client, files: &[PathBuf]) -> anyhow::Result<Vec<Value>> {
     let uploads = Uploads::new(client);
     let mut stored = Vec::new();
-    for file in files {
+    for file in expand_wildcards(files).iter() {
         let name = name_of(file)?;
         stored.push(json!({ "name": name, "sha256": uploads.file(file).await?.sha256 }));
     }
@@ -176,7 +177,8 @@ pub async fn stored(client: &Client, files: &[PathBuf]) -> anyhow::Result<Vec<Va
 async fn put(session: &str, files: &[PathBuf], target: &Target) -> anyhow::Result<ExitCode> {
     let path = format!("{}/runs", path(session)?);
     let client = target.client()?;
-    let request = json!({ "files": stored(&client, files).await? });
+    let files = expand_wildcards(files);
+    let request = json!({ "files": stored(&client, &files).await? });
     let body = super::post_once(&client, &path, &request).await?;
     let SessionRun { job, not_saved, .. } = parse(&body)?;
     if let Some(why) = not_saved {
@@ -186,7 +188,7 @@ async fn put(session: &str, files: &[PathBuf], target: &Target) -> anyhow::Resul
     if target.json {
         println!("{body:#}");
     } else {
-        for file in files {
+        for file in files.iter() {
             println!("{}", name_of(file)?);
         }
     }

@@ -7,33 +7,30 @@
 //! - Such a folder is never a link, and nothing replaces it.
 //! - A file is renamed to its path, so it replaces a link instead of following it.
 
-use std::fs::{self, Permissions};
-use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink};
-use std::path::{Path, PathBuf};
+use std::collections::HashSet;
+use std::fs;
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf, is_separator};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorun_api::session::{PathEntry, PathType};
 
-use super::{CONCURRENCY, HOME, PERMISSIONS, Transfer, label, within};
+use super::{CONCURRENCY, HOME, PERMISSIONS, Transfer, join, label, own_name};
 use crate::files::receive;
 use crate::partial_file::PartialFile;
+use crate::system::{self, IGNORES_CASE};
 
 impl Transfer<'_> {
     /// Copies a path of the session, and returns the path of the copy.
-    pub(super) async fn download(
-        &self,
-        source: &str,
-        destination: &str,
-    ) -> anyhow::Result<PathBuf> {
-        let mut entry = self.stat(&Path::new(HOME).join(source)).await?;
+    pub(super) async fn download(&self, source: &str, destination: &str) -> anyhow::Result<String> {
+        let mut entry = self.stat(&join(HOME, source)).await?;
         // As in cp, a slash leads through a link.
         if entry.kind == PathType::Link && (source.ends_with('/') || source.ends_with("/.")) {
             entry.kind = PathType::Folder;
         }
         let mut top = PathBuf::from(destination);
-        if destination.ends_with('/') {
+        if destination.ends_with(is_separator) {
             fs::create_dir_all(&top).with_context(|| label(&top))?;
         }
         // An earlier copy may have made this link.
@@ -41,13 +38,16 @@ impl Transfer<'_> {
             !top.is_symlink(),
             "{destination} is a link; to copy into its folder, write {destination}/"
         );
-        if top.is_dir() {
-            top = within(&top, source);
+        if top.is_dir()
+            && let Some(name) = name_of(source)
+        {
+            system::check_name(name).map_err(|reason| anyhow!("{}: {reason}", label(source)))?;
+            top.push(name);
         }
         let mut pending = vec![(entry, top.clone())];
         let (mut files, mut new_folders) = (Vec::new(), Vec::new());
         while let Some((entry, local)) = pending.pop() {
-            let remote = Path::new(&entry.path);
+            let remote = entry.path.as_str();
             // Listings have this character in place of bytes that are not UTF-8.
             if entry.path.contains(char::REPLACEMENT_CHARACTER) && self.stat(remote).await.is_err()
             {
@@ -57,16 +57,23 @@ impl Transfer<'_> {
             match entry.kind {
                 PathType::Folder => {
                     if make_folder(&local).with_context(|| label(&local))? {
-                        new_folders.push((local.clone(), permissions(&entry)?));
+                        new_folders.push((local.clone(), mode(&entry)?));
                     }
+                    let mut taken = HashSet::new();
                     for child in self.list(remote, 1).await? {
-                        let name = Path::new(&child.path).file_name();
-                        let path =
-                            local.join(name.context("the session lists a path without a name")?);
-                        pending.push((child, path));
+                        let name = name_of(&child.path);
+                        let name = name.context("the session lists a path without a name")?;
+                        if let Err(reason) = system::check_name(name) {
+                            self.skip(&child.path, reason);
+                        } else if IGNORES_CASE && !taken.insert(name.to_lowercase()) {
+                            self.skip(&child.path, "its name differs from another only in case");
+                        } else {
+                            let path = local.join(name);
+                            pending.push((child, path));
+                        }
                     }
                 }
-                PathType::Link => make_link(&entry, &local).with_context(|| label(&local))?,
+                PathType::Link => self.link(&entry, &local).with_context(|| label(&local))?,
                 PathType::File => {
                     self.bar.inc_length(entry.size);
                     files.push((entry, local));
@@ -87,9 +94,25 @@ impl Transfer<'_> {
             .await?;
         // Last and from the inside, because a mode can close its folder.
         for (folder, mode) in new_folders.into_iter().rev() {
-            fs::set_permissions(&folder, mode).with_context(|| label(&folder))?;
+            system::set_mode(&folder, mode).with_context(|| label(&folder))?;
         }
-        Ok(top)
+        Ok(top.to_string_lossy().into_owned())
+    }
+
+    fn link(&self, entry: &PathEntry, local: &Path) -> anyhow::Result<()> {
+        let target = entry.target.as_ref().context("the link has no target")?;
+        check_replaceable(local)?;
+        match system::create_link(target, local) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                fs::remove_file(local)?;
+                system::create_link(target, local)?;
+            }
+            Err(error) if error.kind() == ErrorKind::Unsupported => {
+                self.skip(&entry.path, &error.to_string());
+            }
+            created => created?,
+        }
+        Ok(())
     }
 
     async fn save(&self, entry: &PathEntry, local: &Path) -> anyhow::Result<()> {
@@ -101,21 +124,20 @@ impl Transfer<'_> {
             self.bar.inc(piece.len() as u64);
             Ok(partial.file.write_all(piece)?)
         };
-        receive(
-            &self.client,
-            &self.url(Path::new(&entry.path), ""),
-            &mut write,
-        )
-        .await?;
-        partial.file.set_permissions(permissions(entry)?)?;
+        receive(&self.client, &self.url(&entry.path, ""), &mut write).await?;
+        partial.set_mode(mode(entry)?)?;
         Ok(partial.finish(local)?)
     }
 }
 
-fn permissions(entry: &PathEntry) -> anyhow::Result<Permissions> {
+fn name_of(remote: &str) -> Option<&str> {
+    own_name(remote, |sign| sign == '/')
+}
+
+fn mode(entry: &PathEntry) -> anyhow::Result<u32> {
     let mode = u32::from_str_radix(&entry.mode, 8).context("the node has sent an invalid mode")?;
     // A session must not let other users of this machine write.
-    Ok(Permissions::from_mode(mode & PERMISSIONS & !0o022))
+    Ok(mode & PERMISSIONS & !0o022)
 }
 
 /// Makes a folder unless it exists. Returns whether it is new.
@@ -124,16 +146,8 @@ fn make_folder(path: &Path) -> anyhow::Result<bool> {
         ensure!(found.is_dir(), "a folder cannot replace a file or a link");
         return Ok(false);
     }
-    fs::DirBuilder::new().mode(0o700).create(path)?;
+    system::create_private_folder(path)?;
     Ok(true)
-}
-
-fn make_link(entry: &PathEntry, path: &Path) -> anyhow::Result<()> {
-    let target = entry.target.as_ref().context("the link has no target")?;
-    check_replaceable(path)?;
-    // If something stays in the way, creating the link says so.
-    let _ = fs::remove_file(path);
-    Ok(symlink(target, path)?)
 }
 
 fn check_replaceable(path: &Path) -> anyhow::Result<()> {

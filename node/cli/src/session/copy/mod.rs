@@ -1,10 +1,12 @@
 //! The `quorun session cp` command.
+//!
+//! Paths of a session are strings, because a `Path` follows the rules of this machine.
 
 mod download;
 mod upload;
 
 use std::cell::Cell;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
@@ -54,8 +56,8 @@ struct Transfer<'a> {
 
 impl Transfer<'_> {
     /// Returns the API path of an absolute path in the session.
-    fn url(&self, path: &Path, query: &str) -> String {
-        let path = escaped(path.to_string_lossy().trim_matches('/'));
+    fn url(&self, path: &str, query: &str) -> String {
+        let path = escaped(path.trim_matches('/'));
         let url = format!("{}/root/{path}", self.session);
         let user = self.user.map(|user| format!("&user={}", escaped(user)));
         format!(
@@ -65,28 +67,28 @@ impl Transfer<'_> {
         )
     }
 
-    async fn list(&self, path: &Path, depth: u32) -> anyhow::Result<Vec<PathEntry>> {
+    async fn list(&self, path: &str, depth: u32) -> anyhow::Result<Vec<PathEntry>> {
         let url = self.url(path, &format!("depth={depth}"));
         let listed: PathEntries = self.client.ask(Method::GET, &url, None).await?;
         Ok(listed.entries)
     }
 
-    async fn stat(&self, path: &Path) -> anyhow::Result<PathEntry> {
+    async fn stat(&self, path: &str) -> anyhow::Result<PathEntry> {
         self.list(path, 0)
             .await?
             .pop()
             .context("the node has not described the path")
     }
 
-    fn skip(&self, path: &Path, reason: &str) {
+    fn skip(&self, path: impl AsRef<Path>, reason: &str) {
         self.skipped.set(self.skipped.get() + 1);
         self.bar
             .suspend(|| eprintln!("quorun: skipped {}: {reason}", label(path)));
     }
 }
 
-fn label(path: &Path) -> String {
-    printable::line(&path.to_string_lossy())
+fn label(path: impl AsRef<Path>) -> String {
+    printable::line(&path.as_ref().to_string_lossy())
 }
 
 /// Splits `SESSION:PATH` into the session's API path and the path. Returns `None` for a local path.
@@ -100,12 +102,20 @@ fn in_session(argument: &str) -> Option<(String, &str)> {
     Some((super::path(id).ok()?, path))
 }
 
-/// Returns the path that the copy of `source` has in a folder.
-fn within(folder: &Path, source: &str) -> PathBuf {
-    match source.trim_end_matches('/').rsplit('/').next() {
-        None | Some("" | "." | "..") => folder.to_owned(),
-        Some(name) => folder.join(name),
+/// Returns the path of the session that `path` means in a folder.
+fn join(folder: &str, path: &str) -> String {
+    if path.starts_with('/') {
+        path.to_owned()
+    } else {
+        format!("{}/{path}", folder.trim_end_matches('/'))
     }
+}
+
+/// Returns the name that the copy of `source` has in a folder, or `None` if only its content is
+/// copied.
+fn own_name(source: &str, is_separator: fn(char) -> bool) -> Option<&str> {
+    let name = source.rsplit(is_separator).find(|name| !name.is_empty());
+    name.filter(|name| !matches!(*name, "." | ".."))
 }
 
 /// Copies a file, a link or a folder.
@@ -135,7 +145,7 @@ pub async fn copy(args: &CopyArgs) -> anyhow::Result<ExitCode> {
         "the copy is incomplete; skipped paths: {skipped}"
     );
     if args.target.json {
-        println!("{:#}", json!({ "path": copy.to_string_lossy() }));
+        println!("{:#}", json!({ "path": copy }));
     }
     Ok(ExitCode::SUCCESS)
 }

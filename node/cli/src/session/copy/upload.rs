@@ -1,8 +1,7 @@
 //! Copies into a session.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf, is_separator};
 
 use anyhow::{Context, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -11,9 +10,10 @@ use quorun_client::error::{ErrorResponse, usage};
 use quorun_client::{RequestBody, parse, success_body};
 use serde_json::{Value, json};
 
-use super::{CONCURRENCY, HOME, PERMISSIONS, Transfer, label, within};
+use super::{CONCURRENCY, HOME, PERMISSIONS, Transfer, join, label, own_name};
 use crate::pages::escaped;
 use crate::session::post_once;
+use crate::system;
 use crate::uploads::content;
 
 /// Mode that a new folder has in a session.
@@ -21,33 +21,37 @@ const FOLDER_MODE: u32 = 0o755;
 
 impl Transfer<'_> {
     /// Copies a local path, and returns the path of the copy.
-    pub(super) async fn upload(&self, source: &str, destination: &str) -> anyhow::Result<PathBuf> {
+    pub(super) async fn upload(&self, source: &str, destination: &str) -> anyhow::Result<String> {
         let found = fs::symlink_metadata(source).with_context(|| source.to_owned());
         found.map_err(|error| usage(&error))?;
-        let mut top = Path::new(HOME).join(destination);
-        if destination.ends_with('/') || self.is_folder(&top, true).await? {
-            top = within(&top, source);
+        let mut top = join(HOME, destination);
+        if (destination.ends_with('/') || self.is_folder(&top, true).await?)
+            && let Some(name) = own_name(source, is_separator)
+        {
+            top = join(&top, name);
         }
         let mut pending = vec![(PathBuf::from(source), top.clone())];
         let (mut files, mut new_folders) = (Vec::new(), Vec::new());
         while let Some((local, remote)) = pending.pop() {
             let found = fs::symlink_metadata(&local).with_context(|| label(&local))?;
-            let mode = found.mode() & PERMISSIONS;
-            if remote.to_str().is_none() {
-                self.skip(&local, "its name is not UTF-8");
-            } else if found.is_dir() {
+            let mode = system::mode(&local, &found).with_context(|| label(&local))? & PERMISSIONS;
+            if found.is_dir() {
                 if !self.is_folder(&remote, remote == top).await? {
                     self.make(&remote, "type=folder").await?;
                     new_folders.extend((mode != FOLDER_MODE).then(|| (remote.clone(), mode)));
                 }
                 for child in fs::read_dir(&local).with_context(|| label(&local))? {
                     let name = child?.file_name();
-                    pending.push((local.join(&name), remote.join(&name)));
+                    match name.to_str() {
+                        Some(name) => pending.push((local.join(name), join(&remote, name))),
+                        None => self.skip(local.join(name), "its name is not UTF-8"),
+                    }
                 }
             } else if found.is_symlink() {
                 match fs::read_link(&local)?.to_str() {
                     Some(target) => {
-                        self.make(&remote, &format!("target={}", escaped(target)))
+                        let target = target.replace(MAIN_SEPARATOR, "/");
+                        self.make(&remote, &format!("target={}", escaped(&target)))
                             .await?;
                     }
                     None => self.skip(&local, "its target is not UTF-8"),
@@ -73,7 +77,7 @@ impl Transfer<'_> {
     }
 
     /// Returns whether a path of the session is a folder.
-    async fn is_folder(&self, path: &Path, follows_link: bool) -> anyhow::Result<bool> {
+    async fn is_folder(&self, path: &str, follows_link: bool) -> anyhow::Result<bool> {
         let is_missing = |refused: &ErrorResponse| refused.is("unknown-session-file");
         match self.stat(path).await {
             Ok(entry) if follows_link && entry.kind == PathType::Link => {
@@ -85,7 +89,7 @@ impl Transfer<'_> {
         }
     }
 
-    async fn set_mode(&self, folder: &Path, mode: u32) -> anyhow::Result<()> {
+    async fn set_mode(&self, folder: &str, mode: u32) -> anyhow::Result<()> {
         let request =
             json!({ "command": format!("chmod {mode:o} ."), "cwd": folder, "user": self.user });
         let runs = format!("{}/runs", self.session);
@@ -100,7 +104,7 @@ impl Transfer<'_> {
     }
 
     /// Makes a folder or a link.
-    async fn make(&self, path: &Path, query: &str) -> anyhow::Result<()> {
+    async fn make(&self, path: &str, query: &str) -> anyhow::Result<()> {
         self.put(&self.url(path, query), 0, &RequestBody::default)
             .await
     }

@@ -1,0 +1,51 @@
+//! The commands that need the node's crates, and therefore Linux.
+
+use std::process::ExitCode;
+
+use anyhow::Context as _;
+use clap::Subcommand;
+use quorun_cli::out;
+use tikv_jemallocator::Jemalloc;
+
+use crate::{dev, doctor, restore, serve, token};
+
+/// Memory that a job needs is often allocated on one thread and freed on another. With glibc's
+/// allocator this took a quarter of a node's CPU time under load (docs/internals/decisions/0025-jemalloc.md).
+/// `.cargo/config.toml` contains the allocator's settings.
+#[global_allocator]
+static ALLOCATOR: Jemalloc = Jemalloc;
+
+#[derive(Debug, Subcommand)]
+pub enum NodeCommand {
+    /// Run one node of a cluster
+    Serve(Box<serve::ServeArgs>),
+    /// Run a whole cluster on this machine, for development
+    Dev(dev::DevArgs),
+    Restore(restore::RestoreArgs),
+    /// Create API tokens
+    #[command(subcommand)]
+    Token(token::TokenCommand),
+    Bench(Box<quorun_bench::BenchArgs>),
+    /// Check this machine: names each problem with its remedy, and then exits with 1
+    Doctor(doctor::DoctorArgs),
+    /// Print the OpenAPI 3.1 description of the HTTP API
+    Openapi,
+}
+
+impl NodeCommand {
+    pub async fn run(self) -> anyhow::Result<ExitCode> {
+        match self {
+            Self::Serve(args) => serve::serve(*args).await,
+            Self::Dev(args) => dev::dev(args).await,
+            Self::Restore(args) => restore::restore(args).await,
+            Self::Token(command) => token::token(command),
+            Self::Bench(args) => quorun_bench::bench(*args).await,
+            Self::Doctor(args) => Box::pin(doctor::doctor(args)).await,
+            Self::Openapi => {
+                let document = quorun_http::openapi_json().context("make the document")?;
+                out::write(document.as_bytes())?;
+                Ok(ExitCode::SUCCESS)
+            }
+        }
+    }
+}
