@@ -55,10 +55,10 @@ enum Command {
     #[cfg(unix)]
     Images(up::ImagesArgs),
     #[command(flatten)]
-    Client(ClientCommand),
+    Client(Box<ClientCommand>),
     #[cfg(target_os = "linux")]
     #[command(flatten)]
-    Node(linux::NodeCommand),
+    Node(Box<linux::NodeCommand>),
     /// Generate shell completions
     Completions(completions::CompletionsArgs),
 }
