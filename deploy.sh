@@ -100,6 +100,7 @@ prepare_deployment() {
 }
 
 complete_sandbox() {
+    announce_sandbox
     has_begun sandbox || begin sandbox prepare_sandbox
     complete_or_exit sandbox
     exec 8>&-
@@ -197,7 +198,6 @@ images() {
     find_release
     probe_if_building
     prepare_python_image
-    announce_sandbox
     complete_sandbox
     prepare_extra "${names[@]}"
     say "the images are ready"

@@ -198,6 +198,8 @@ if [[ ${1:--} == -* ]]; then
     exit
 fi
 declare -F "release_$1" > /dev/null || misuse "there is no step \"$1\""
+# Windows has no /var/tmp
+[[ -d /var/tmp ]] || : "${TMPDIR:=/tmp}"
 WORK=$(mktemp -d "${TMPDIR:-/var/tmp}/quorun-release.XXXXXX")
 trap 'stop_background; remove_work' EXIT
 find_proxies

@@ -44,7 +44,8 @@ is_linux() { [[ "$(uname -s)" == Linux ]]; }
 architecture() { uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/'; }
 
 if ! have timeout; then
-    timeout() { # SECONDS COMMAND...
+    timeout() { # [--foreground] SECONDS COMMAND...
+        [[ $1 != --foreground ]] || shift
         perl -e '
             my $seconds = shift;
             my $child = fork // exit 125;

@@ -6,7 +6,7 @@ readonly PULL_SECONDS=60
 prepare_base() {
     image_exists "$BASE" && return
     say "getting the image $BASE"
-    if timeout "$PULL_SECONDS" docker pull -q "$BASE" > "$WORK/pull.log" 2>&1; then
+    if timeout --foreground "$PULL_SECONDS" docker pull -q "$BASE" > "$WORK/pull.log" 2>&1; then
         return
     fi
     say "the registry gave none ($(tail -n 1 "$WORK/pull.log")); making it from Debian's packages"
@@ -34,7 +34,7 @@ make_base() {
     local mirror security root=$WORK/base
     mirror=$(find_archive "$SUITE" Debian) || mirror=
     # the package manager's proxy holds for what is fetched here too
-    if ! logged "$WORK/debootstrap.log" as_root env "${PROXIES[@]}" timeout 1200 debootstrap --variant=minbase \
+    if ! logged "$WORK/debootstrap.log" as_root env "${PROXIES[@]}" timeout --foreground 1200 debootstrap --variant=minbase \
         --include=ca-certificates --keyring="$keyring" "$SUITE" "$root" "$mirror" "$script"; then
         die "debootstrap failed; what it said is above"
     fi
@@ -64,15 +64,16 @@ make_base() {
 
 # Prints the first archive that has the suite under Debian's own name: those that apt uses, then the given one.
 find_archive() { # SUITE LABEL [FALLBACK]
-    local archives archive
+    local archives archive file
+    file=$(mktemp "$WORK/InRelease.XXXXXX")
     # shellcheck disable=SC2016
     archives=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 2> /dev/null | sort -u) || true
     for archive in $archives "${3-}"; do
         [[ $archive == http://* || $archive == https://* ]] || continue
         archive=${archive%/}
-        rm -f "$WORK/InRelease"
-        if apt_download "$archive/dists/$1/InRelease" "$WORK/InRelease" \
-            && grep -q "^Label: $2\$" "$WORK/InRelease" && grep -q '^Origin: Debian$' "$WORK/InRelease"; then
+        rm -f "$file"
+        if apt_download "$archive/dists/$1/InRelease" "$file" \
+            && grep -q "^Label: $2\$" "$file" && grep -q '^Origin: Debian$' "$file"; then
             printf '%s\n' "$archive"
             return
         fi

@@ -107,7 +107,8 @@ name_missing_parts() {
 # Tells the nodes of this engine that the standard image is on its way, by a container with that label. The container reads a pipe
 # from this script, so it ends with the script, however that ends.
 announce_sandbox() {
-    ! image_exists "$SANDBOX_IMAGE" || return 0
+    [[ -z ${ANNOUNCED-} ]] && ! image_exists "$SANDBOX_IMAGE" || return 0
+    ANNOUNCED=1
     exec 8> >(exec docker run -i --rm --pull never --network none --label "quorun.coming=$SANDBOX_IMAGE" "$PYTHON_IMAGE" cat > /dev/null 2>&1)
 }
 

@@ -6,9 +6,9 @@ BACKGROUND=()
 # Begins a command whose output goes to a log. It is a job of its own, so that the end of this script ends it at once.
 begin() { # NAME COMMAND...
     : > "$WORK/$1.log"
-    # within such a job, the command stays in that job's group
+    # Within such a job, the command stays in that job's group. 8 is the pipe of announce_sandbox.
     ((BASH_SUBSHELL > 0)) || set -m
-    "${@:2}" < /dev/null >> "$WORK/$1.log" 2>&1 &
+    "${@:2}" < /dev/null >> "$WORK/$1.log" 2>&1 8>&- &
     set +m
     echo "$!" > "$WORK/$1.pid"
     BACKGROUND+=("$!")
@@ -59,7 +59,7 @@ complete_or_exit() { # NAME
 stop_background() {
     local process
     for process in "${BACKGROUND[@]}"; do
-        kill -TERM -- "-$process" 2> /dev/null && wait "$process" 2> /dev/null
+        kill -TERM -- "-$process" 2> /dev/null || continue
+        wait "$process" 2> /dev/null || true
     done
-    return 0
 }

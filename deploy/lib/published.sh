@@ -89,7 +89,7 @@ pull_released() { # node|base|sandbox LOCAL_NAME
 }
 
 # The second try keeps the layers of the first.
-pull_image() { timeout 3600 docker pull "$1" || timeout 3600 docker pull "$1"; }
+pull_image() { timeout --foreground 3600 docker pull "$1" || timeout --foreground 3600 docker pull "$1"; }
 
 # Downloads the command line of macOS to a path.
 get_released_client() { # PATH

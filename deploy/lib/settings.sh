@@ -55,7 +55,7 @@ check_names() {
         fi
     done < <(
         [[ ! -f .env ]] || names_in .env
-        compgen -e
+        awk 'BEGIN { for (name in ENVIRON) print name }'
     )
 }
 

@@ -3,6 +3,7 @@
 # Seconds that a source may take to answer a probe.
 readonly PROBE_SECONDS=10
 readonly DEBIAN_ARCHIVE=http://deb.debian.org/debian
+readonly PYPI_PROBE=py-rattler/ NPM_PROBE=js-md5 CONDA_PROBE=noarch/repodata.json.zst
 
 # What a build or a bootstrap needs to get out: the usual variables, and apt's own proxy where they are not set.
 PROXIES=()
@@ -22,18 +23,29 @@ find_mirrors() {
     [[ -z ${MIRRORS_FOUND-} ]] || return 0
     MIRRORS_FOUND=1
     local alias
-    DEBIAN_MIRROR=${DEBIAN_MIRROR:-$(find_archive "$SUITE" Debian || true)}
+    APT_ARCHIVE=${DEBIAN_MIRROR:-$(find_archive "$SUITE" Debian || true)}
     # Debian's image has no certificates yet, and an image's history shows this address.
-    [[ $DEBIAN_MIRROR == http://+([^@]) && $DEBIAN_MIRROR != "$DEBIAN_ARCHIVE" ]] || DEBIAN_MIRROR=
-    PYPI_MIRROR=${PIP_INDEX_URL:-$(pip3 config get global.index-url 2> /dev/null || true)}
-    NPM_MIRROR=$(cd "$WORK" && npm config get registry 2> /dev/null) || NPM_MIRROR=${npm_config_registry:-${NPM_CONFIG_REGISTRY-}}
+    if [[ $APT_ARCHIVE == http://+([^@]) ]]; then
+        DEBIAN_MIRROR=${APT_ARCHIVE#"$DEBIAN_ARCHIVE"}
+        DEBIAN_MIRROR=${DEBIAN_MIRROR:+$APT_ARCHIVE}
+    else
+        [[ -z ${DEBIAN_MIRROR-} ]] || die "DEBIAN_MIRROR must begin with http:// and have no password; apt checks the signatures"
+        DEBIAN_MIRROR=
+    fi
+    PYPI_MIRROR=${PIP_INDEX_URL:-$(if_usable "$(pip3 config get global.index-url 2> /dev/null)" "$PYPI_PROBE")}
+    NPM_MIRROR=${npm_config_registry:-${NPM_CONFIG_REGISTRY:-$(if_usable "$(cd "$WORK" && npm config get registry 2> /dev/null)" "$NPM_PROBE")}}
     alias=${CONDA_CHANNEL_ALIAS:-$(sed -nE "s/^channel_alias: *[\"']?([^\"' $(printf '\r')]+).*/\\1/p" "${CONDARC:-${HOME-}/.condarc}" 2> /dev/null || true)}
-    CONDA_FORGE=${CONDA_FORGE:-${alias:+${alias%/}/conda-forge}}
+    CONDA_FORGE=${CONDA_FORGE:-$(if_usable "${alias:+${alias%/}/conda-forge}" "$CONDA_PROBE")}
+}
+
+# Prints the address of a mirror if it answers. One that needs a token from its tool's own files does not.
+if_usable() { # URL PATH
+    [[ -z $1 ]] || ! answers "${1%/}/$2" 2> /dev/null || echo "$1"
 }
 
 # Writes the files of sandbox/image/build/online. A proxy on the way may have a certificate that only this machine trusts.
 write_host_files() { # FOLDER
-    local file setting
+    local file setting plain=
     find_mirrors
     mkdir -p "$1"
     for file in "${SSL_CERT_FILE-}" /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/cert.pem; do
@@ -41,7 +53,10 @@ write_host_files() { # FOLDER
         cat "$file" > "$1/host.crt"
         break
     done
-    for setting in "PIP_INDEX_URL=$PYPI_MIRROR" "UV_DEFAULT_INDEX=$PYPI_MIRROR" "npm_config_registry=$NPM_MIRROR" "CONDA_FORGE=$CONDA_FORGE"; do
+    # pip ignores an index without TLS unless it is told to trust it
+    [[ ! $PYPI_MIRROR =~ ^http://([^/]*@)?([^/]+) ]] || plain=${BASH_REMATCH[2]}
+    for setting in "PIP_INDEX_URL=$PYPI_MIRROR" "PIP_TRUSTED_HOST=$plain" \
+        "UV_DEFAULT_INDEX=$PYPI_MIRROR" "npm_config_registry=$NPM_MIRROR" "CONDA_FORGE=$CONDA_FORGE"; do
         [[ -z ${setting#*=} ]] || printf 'export %s\n' "$setting" | sed "s/'/'\\\\''/g; s/=/='/; s/\$/'/"
     done > "$1/host.env"
 }
@@ -64,7 +79,7 @@ answers() { # URL
 
 # Prints a line for each source of the sandbox image that does not answer.
 missing_sources() {
-    local debian=${DEBIAN_MIRROR:-$DEBIAN_ARCHIVE} name setting url
+    local debian=${APT_ARCHIVE:-$DEBIAN_ARCHIVE} name setting url
     {
         while IFS='|' read -r name setting url; do
             {
@@ -75,9 +90,9 @@ missing_sources() {
         done << END
 Debian's archive|DEBIAN_MIRROR|$debian/dists/$SUITE/InRelease
 Debian's archive of backports|DEBIAN_MIRROR|$debian/dists/$SUITE-backports/InRelease
-PyPI|PIP_INDEX_URL|$(url_or "$PYPI_MIRROR" https://pypi.org/simple)/py-rattler/
-npm's registry|npm_config_registry|$(url_or "$NPM_MIRROR" https://registry.npmjs.org)/js-md5
-conda-forge|CONDA_FORGE|$(url_or "$CONDA_FORGE" https://conda.anaconda.org/conda-forge)/noarch/repodata.json.zst
+PyPI|PIP_INDEX_URL|$(url_or "$PYPI_MIRROR" https://pypi.org/simple)/$PYPI_PROBE
+npm's registry|npm_config_registry|$(url_or "$NPM_MIRROR" https://registry.npmjs.org)/$NPM_PROBE
+conda-forge|CONDA_FORGE|$(url_or "$CONDA_FORGE" https://conda.anaconda.org/conda-forge)/$CONDA_PROBE
 END
     } | sort
 }

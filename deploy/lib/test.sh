@@ -388,6 +388,7 @@ run_all_tests() {
         skipped "clients"
     fi
     step "settings of deploy.sh" tests/scripts/deploy_settings.sh
+    step "refusals of deploy.sh" tests/scripts/first_start.sh
     finish "tests and lints are built"
     [[ $TEST_PROFILE != long ]] || prepare_last_release
     if [[ -s $WORK/test-programs ]]; then

@@ -128,10 +128,7 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
             result.status
         ));
     }
-    Ok(target_dir
-        .join(triple)
-        .join("dist")
-        .join("quorun-warden"))
+    Ok(target_dir.join(triple).join("dist").join("quorun-warden"))
 }
 
 /// Returns whether the linker has missed a part of the static C library.

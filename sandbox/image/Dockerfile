@@ -1,6 +1,6 @@
 # The images in which programs run. `base` has Python and Bash, and is ready in a minute. `sandbox` adds the other compilers and
 # interpreters of languages.toml. Node is from conda-forge, TypeScript from npm, and the other toolchains from Debian.
-# docs/reference/languages.md lists where the image departs from them.
+# docs/internals/toolchains.md lists where the image departs from them.
 #
 # A sandbox runs an image with a read-only root, no network and a user id that is not in /etc/passwd, so whatever a tool
 # would otherwise prepare on its first run is prepared here. Slow steps come first, and files that change often last. For

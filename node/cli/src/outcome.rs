@@ -42,6 +42,9 @@ pub fn words(job: &Job) -> String {
     let message = job.message.as_deref().unwrap_or_default();
     let mut words = compiler(job);
     match verdict(job) {
+        Verdict::Accepted if message.starts_with("ran in the image ") => {
+            words += &format!("quorun: {message}\n");
+        }
         Verdict::Accepted => {}
         // The exit code is enough.
         Verdict::RuntimeError if message.is_empty() => {}

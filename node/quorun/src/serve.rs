@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::config::Config;
-use crate::settings::{LayeredSettings, Settings, parse};
-use crate::usage::of_clap;
+use crate::settings::{LayeredSettings, Settings};
+use crate::usage::{of_clap, parse};
 use crate::{identity, node, telemetry};
 
 /// Run one node of a cluster.

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use clap::builder::{BoolishValueParser, Resettable};
+use clap::builder::BoolishValueParser;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{
@@ -522,29 +522,6 @@ fn with_variable(option: Arg) -> Arg {
         .value_name("BOOL")
 }
 
-/// Parses a command line. An empty environment variable counts as not set, because compose files
-/// pass one for each missing setting.
-///
-/// # Errors
-/// Returns an error if an argument is invalid, or if help was requested.
-pub fn parse<P: Parser>(arguments: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
-    fn without_empty_variables(command: Command) -> Command {
-        command
-            .mut_args(|argument| {
-                let value = argument.get_env().and_then(std::env::var_os);
-                if value.is_some_and(|value| value.is_empty()) {
-                    argument.env(Resettable::Reset)
-                } else {
-                    argument
-                }
-            })
-            .mut_subcommands(without_empty_variables)
-    }
-    let mut command = without_empty_variables(P::command());
-    let mut matches = command.try_get_matches_from_mut(arguments)?;
-    P::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
-}
-
 #[cfg(test)]
 impl Default for Settings {
     fn default() -> Self {
@@ -581,7 +558,7 @@ mod tests {
         let merged = |text: &[u8]| {
             std::fs::write(&path, text).unwrap();
             let config = format!("--config={}", path.display());
-            parse::<Alone>(["--id=1".into(), "--peers=1=a:1".into(), config.into()])
+            crate::usage::parse::<Alone>(["--id=1".into(), "--peers=1=a:1".into(), config.into()])
                 .map(|alone| alone.settings.0)
                 .map_err(|error| of_clap(&error))
         };

@@ -46,7 +46,7 @@ impl UnfinishedJobs {
         let oldest = self.ids().first().map(|id| format!("/v1/jobs/{id}"));
         if let Some(path) = oldest
             && let Ok(job) = client.ask::<Job>(Method::GET, &path, None).await
-            && job.state == JobState::Queued
+            && (job.state == JobState::Queued || job.waiting_for.is_some())
             && let Ok(cluster) = client.ask(Method::GET, "/v1/cluster", None).await
         {
             // An interactive program may have put the terminal into raw mode, which needs the

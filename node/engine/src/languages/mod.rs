@@ -71,6 +71,8 @@ pub fn load(file: Option<&Path>, most: &Limits) -> anyhow::Result<Vec<Language>>
 /// Returns an error if the built-in file is not a valid set of languages.
 pub fn extra(most: &Limits) -> anyhow::Result<Vec<Language>> {
     let mut languages = parse(EXTRA).context("the languages of the extra images")?;
+    // Its programs are for x86-64, and would not link elsewhere.
+    languages.retain(|language| cfg!(target_arch = "x86_64") || language.name != "nasm");
     lower_all(&mut languages, most);
     Ok(languages)
 }
