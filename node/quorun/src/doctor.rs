@@ -16,8 +16,8 @@ use self::report::Report;
 use crate::config::Config;
 use crate::cores::Cores;
 use crate::identity;
-use crate::settings::{LayeredSettings, parse};
-use crate::usage::of_clap;
+use crate::settings::LayeredSettings;
+use crate::usage::{of_clap, parse};
 
 /// Options of `quorun doctor`.
 #[derive(Debug, clap::Args)]

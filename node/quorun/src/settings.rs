@@ -3,17 +3,14 @@
 #[cfg(test)]
 mod page;
 
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
-use clap::builder::BoolishValueParser;
+use clap::builder::{BoolishValueParser, Resettable};
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
-use clap::{
-    Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser, ValueEnum, value_parser,
-};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum, value_parser};
 use quorun_cli::local::ExecutorKind;
 use quorun_engine::limits::{HIGHEST, KEPT_MB, LEAST, LONGEST_S};
 use quorun_executor::Options;
@@ -544,7 +541,7 @@ pub enum SessionRoot {
 mod tests {
     use super::*;
 
-    #[derive(Debug, Parser)]
+    #[derive(Debug, clap::Parser)]
     #[command(no_binary_name = true)]
     struct Alone {
         #[command(flatten)]

@@ -525,7 +525,7 @@ impl Inner {
         if before != after {
             match missing {
                 Some(_) if is_coming => {
-                    info!(image = target.language.image, "an image is on its way")
+                    info!(image = target.language.image, "an image is on its way");
                 }
                 Some(_) if target.extra => {}
                 Some(reason) => warn!(
