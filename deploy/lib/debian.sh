@@ -9,7 +9,7 @@ prepare_base() {
     if timeout --foreground "$PULL_SECONDS" docker pull -q "$BASE" > "$WORK/pull.log" 2>&1; then
         return
     fi
-    say "the registry gave none ($(tail -n 1 "$WORK/pull.log")); making it from Debian's packages"
+    say "the registry gave none ($(tail -n 1 "$WORK/pull.log")); making it from Debian's packages, in a minute or two"
     make_base
 }
 

@@ -31,7 +31,7 @@ run_builder() { # NAME CONTEXT BASE [OPTION]...
         write_host_files "$context"
         # whatever the umask: programs in the image are not root
         chmod -R a+rX "$context"
-        options+=(--build-arg "DEBIAN_MIRROR=$DEBIAN_MIRROR")
+        [[ -z $DEBIAN_MIRROR ]] || options+=(--build-arg "DEBIAN_MIRROR=$DEBIAN_MIRROR")
     fi
     ((! FORCE)) || options+=(--no-cache)
     for proxy in "${PROXIES[@]}"; do

@@ -49,23 +49,40 @@ place_program() { # FILE PATH
     mkdir -p "${2%/*}" && cp "$1" "$2.new" && chmod 755 "$2.new" && mv "$2.new" "$2"
 }
 
-# Builds the program of the nodes, and writes its path to $WORK/program.
-build_program() {
-    local reason path
+# Gets what the compilation downloads, so that a source that is missing shows at once.
+prepare_compiler() {
+    local reason
     reason=$(why_not_on_host)
-    path=$(program_path)
     if [[ -z $reason ]]; then
         say "building the program with cargo"
         find_cargo
+        logged "$WORK/fetch.log" cargo fetch --locked --target host-tuple || die "cargo cannot get its packages; what it said is above"
+        return
+    fi
+    say "building the program in a container ($reason)"
+    ! image_exists "$RUST_IMAGE" || return 0
+    begin rust pull_image "$RUST_IMAGE"
+    await rust \
+        || die "$reason, and the image $RUST_IMAGE cannot be had: install what is missing (Rust: https://rustup.rs), or give the engine a registry"
+}
+
+# Builds the program of the nodes, and writes its path to $WORK/program.
+compile_program() {
+    local path
+    path=$(program_path)
+    if [[ -z $(why_not_on_host) ]]; then
+        find_cargo
         cargo build --release --locked -p quorun || die "cargo could not build the program"
     else
-        say "building the program in a container ($reason)"
-        image_exists "$RUST_IMAGE" || pull_image "$RUST_IMAGE" \
-            || die "$reason, and the image $RUST_IMAGE cannot be had: install what is missing (Rust: https://rustup.rs), or give the engine a registry"
         is_linux || path=$WORK/quorun
         build_in_container "$RUST_IMAGE" release "$path"
     fi
     echo "$path" > "$WORK/program"
+}
+
+build_program() {
+    prepare_compiler
+    compile_program
 }
 
 build_in_container() { # IMAGE_WITH_RUST PROFILE PATH [OPTION]...
@@ -100,7 +117,10 @@ prepare_node() { # PROGRAM
 
 # Begins to compile unless there is a program to take. The images are prepared meanwhile: they mostly wait for downloads and the disk.
 begin_program() {
-    [[ ${INSTALLED_QUORUN-} || $(setting QUORUN_PROGRAM) ]] || is_published || begin program build_program
+    [[ ${INSTALLED_QUORUN-} || $(setting QUORUN_PROGRAM) ]] || is_published || {
+        prepare_compiler
+        begin program compile_program
+    }
 }
 
 provide_node_image() {

@@ -30,7 +30,7 @@ await() { # NAME
             if [[ $line =~ $message ]]; then
                 printf '%s\n' "$line"
                 shown=$SECONDS latest=
-            else
+            elif [[ $line != ' ---> '* ]]; then
                 latest=${line:-$latest}
                 [[ ! $line =~ $step ]] || shown=-20
             fi
