@@ -44,14 +44,14 @@ enum Command {
     /// this version and these settings, one node after the other.
     ///
     /// Settings are variables in the environment or in ~/.local/share/quorun-local/.env: those of
-    /// quorun serve, QUORUN_HTTP_PORT_1 to _3, and QUORUN_REGISTRY for released images. The file
+    /// quorun serve, QUORUN_HTTP_PORT_1 to _3, and QUORUN_RELEASES or QUORUN_REGISTRY. The file
     /// docker-compose.yaml in that folder lists them.
     #[cfg(unix)]
     Up(up::UpArgs),
     /// Stop the nodes of `quorun up`, and keep their data
     #[cfg(unix)]
     Down(up::DownArgs),
-    /// Build the images of sandboxes, or pull the standard one from QUORUN_REGISTRY
+    /// Provide the images of sandboxes: those of this program's release, or else built here
     #[cfg(unix)]
     Images(up::ImagesArgs),
     #[command(flatten)]
