@@ -81,9 +81,8 @@ provide_engine() {
 
 # Runs RESTART, the command of this script, as a member of the group docker. A login has only the groups that it began with.
 join_docker_group() {
-    local user group
+    local user
     user=$(id -un)
-    group=$(id -gn)
     if [[ " $(id -Gn "$user") " != *' docker '* ]]; then
         { ((INSTALL)) && can_be_root; } \
             || die "$user may not use the Docker engine; run again with --install-engine, or: sudo usermod -aG docker $user"
@@ -93,9 +92,8 @@ join_docker_group() {
     [[ " $(id -Gn) " != *' docker '* ]] || die "$SOCKET is closed to the group docker; see: ls -l $SOCKET"
     { [[ ${RESTART-} ]] && have sg; } || die "$user is in the group docker, but this login is older; log in again"
     rm -rf "$WORK"
-    # The second sg restores the group that new files get.
     # shellcheck disable=SC2016
-    RESTART=$RESTART OWN_GROUP=$group exec sg docker -c 'exec sg "$OWN_GROUP" -c '\''exec bash -c "$RESTART"'\'
+    RESTART=$RESTART exec sg docker -c 'exec bash -c "$RESTART"'
 }
 
 # Refuses an engine on which no node could run programs, before anything is built. Nodes check the same, and more.
