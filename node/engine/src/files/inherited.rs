@@ -19,6 +19,9 @@ impl Files {
         hash: FileHash,
     ) -> BoxFuture<'a, Result<OwnedFile, Error>> {
         Box::pin(async move {
+            // This node's ledger may still have a file that was removed through another. Without a
+            // majority, the files that it has are still served.
+            let _ = self.inner.linearize().await;
             match self.get(caller.only(), hash).await {
                 Err(Error::NotFound(_)) if caller.inherits() => self.get(Some(""), hash).await,
                 found => found,
