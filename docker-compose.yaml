@@ -210,7 +210,7 @@ services:
     security_opt: ["label=disable"]
     volumes:
       - ${QUORUN_DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock
-    command:
+    entrypoint:
       - sh
       - -c
       - >-
