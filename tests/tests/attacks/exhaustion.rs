@@ -194,7 +194,9 @@ for folder, _, names in os.walk("/usr/lib"):
         path = os.path.join(folder, name)
         if left <= 0 or os.path.islink(path) or os.path.getsize(path) < 1 << 20:
             continue
-        with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as pages:
+        # One mapping beyond the limit would be the program's own memory.
+        size = min(os.path.getsize(path), 88 << 20)
+        with open(path, "rb") as file, mmap.mmap(file.fileno(), size, prot=mmap.PROT_READ) as pages:
             for at in range(0, len(pages), 4096):
                 total += pages[at]
             left -= len(pages)

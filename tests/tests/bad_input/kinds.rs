@@ -10,7 +10,11 @@ use serde_json::json;
 use super::one_node;
 
 /// Types that unit tests of the server provoke, or that cannot be provoked.
-const ELSEWHERE: [(&str, &str); 8] = [
+const ELSEWHERE: [(&str, &str); 9] = [
+    (
+        "older-nodes",
+        "http/error/languages.rs: it takes a release before the last one",
+    ),
     (
         "machine-failed",
         "http/error/mod.rs: a machine must end within a call",
