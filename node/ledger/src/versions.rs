@@ -26,6 +26,9 @@ pub const RULES_FILES: u32 = 5;
 /// can be [calls](crate::Calls).
 pub const RULES_KEEPING: u32 = 6;
 
+/// Rules 7: a run of a session has a typed action and a typed report, and acts once.
+pub const RULES_RECORDS: u32 = 7;
+
 /// The newest rules that this program knows. The effect of a command may only change through
 /// another command, which activates new rules once every node knows them.
-pub const RULES: u32 = RULES_KEEPING;
+pub const RULES: u32 = RULES_RECORDS;

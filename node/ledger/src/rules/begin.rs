@@ -9,7 +9,7 @@
 use crate::command::{Command, Reply};
 use crate::counters::{
     AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING,
-    RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
+    RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
 };
 use crate::event::Event;
 use crate::keys;
@@ -26,7 +26,7 @@ const AT_ONCE: u32 = 500;
 const KNOWN_TO_ALL: u32 = RULES_FILES;
 
 /// Returns the rules in their order, each with the command that begins them.
-const fn steps() -> [(u32, Command); 6] {
+const fn steps() -> [(u32, Command); 7] {
     const fn begin(rules: u32) -> (u32, Command) {
         (rules, Command::Begin { rules })
     }
@@ -38,6 +38,7 @@ const fn steps() -> [(u32, Command); 6] {
         begin(RULES_TEMPLATES),
         begin(RULES_FILES),
         begin(RULES_KEEPING),
+        begin(RULES_RECORDS),
     ]
 }
 
@@ -61,6 +62,7 @@ pub fn next_rules(counters: &Counters) -> Option<(u32, Command)> {
         counters.rules >= RULES_TEMPLATES,
         counters.rules >= RULES_FILES,
         counters.rules >= RULES_KEEPING,
+        counters.rules >= RULES_RECORDS,
     ];
     let mut steps = steps().into_iter().zip(apply);
     steps.find(|(_, applies)| !applies).map(|(step, _)| step)

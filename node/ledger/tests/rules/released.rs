@@ -5,7 +5,7 @@ use crate::common::{
     Ledger, begin_rules, complete, id, node_up, result, spec, submit, submit_of, submit_with,
 };
 use quorun_ledger::{
-    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_FILES, RULES_KEEPING,
+    Batch, Command, Counters, JobSpec, Priority, RULES, RULES_FILES, RULES_KEEPING, RULES_RECORDS,
     RULES_STORED_SIZE, Reply, SizeMethod, Transaction, codec, keys, next_rules,
 };
 
@@ -127,9 +127,11 @@ fn begin_rejects_unknown_rules() {
 fn new_ledger_has_the_newest_rules_that_all_versions_know() {
     let mut ledger = Ledger::default();
     assert_eq!(ledger.view().counters().unwrap().rules, RULES_FILES);
-    let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
-    assert_eq!(rules, RULES_KEEPING);
-    ledger.run(command);
+    for expected in [RULES_KEEPING, RULES_RECORDS] {
+        let (rules, command) = next_rules(&ledger.view().counters().unwrap()).unwrap();
+        assert_eq!(rules, expected);
+        ledger.run(command);
+    }
     assert_eq!(next_rules(&ledger.view().counters().unwrap()), None);
     let mut released = Ledger::released();
     released.begin_rules();
