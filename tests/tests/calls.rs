@@ -2,7 +2,7 @@
 
 mod eval;
 
-use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster};
+use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -234,26 +234,4 @@ async fn mistakes_name_their_field() {
             "{job}"
         );
     }
-}
-
-#[test]
-async fn calls_wait_until_all_nodes_know_them() {
-    let mut cluster = Cluster::start_without_third(Plan::new(Executor::Process)).await;
-    let tests = json!([{ "assertion": "assert x" }]);
-    let job =
-        json!({ "language": "python", "source": "x = 1", "tests": tests, "limits": limits() });
-    let client = cluster.client(1);
-    let plain = json!({ "language": "python", "source": "x = 1", "limits": limits() });
-    assert_eq!(client.run(&plain).await["verdict"], "accepted");
-    client
-        .post_json("/v1/jobs", &job)
-        .await
-        .problem(503, "no-quorum");
-    let problem = client
-        .request(Method::PUT, "/v1/problems/p")
-        .json(&json!({ "tests": tests }));
-    client.send(problem).await.problem(503, "no-quorum");
-    cluster.node(3).restart().await;
-    cluster.last_rules().await;
-    assert_eq!(cluster.any().run(&job).await["verdict"], "accepted");
 }

@@ -5,6 +5,8 @@ mod diff;
 mod disk;
 mod libraries;
 mod limits;
+mod once;
+mod owners;
 mod parking;
 mod paths;
 mod ports;

@@ -107,8 +107,9 @@ pub struct RunRequest {
     /// Limits that replace those of the session in this run.
     #[serde(default, deserialize_with = "super::object::read")]
     pub limits: LimitsRequest,
-    /// Whether another node repeats the run if its node dies, as it does by default. If not, the run ends
-    /// with `internal_error` and changes no files or variables.
+    /// Whether another node repeats the run if its node dies. By default it does, unless the last checkpoint
+    /// has a part of the run's writes; `true` repeats it even then. A run that is not repeated ends with
+    /// `internal_error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<bool>,
 }

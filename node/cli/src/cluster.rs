@@ -1,5 +1,6 @@
 //! The `quorun cluster` commands.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use quorun_api::cluster::{
     Admission, Admitted, Cluster, ClusterSettings, Drain, Drained, Leader, MoveLeader, Removed,
     Settings,
 };
+use quorun_api::language::LanguageList;
 use quorun_client::parse;
 use quorun_client::target::Target;
 use serde::de::DeserializeOwned;
@@ -23,6 +25,8 @@ use super::table::{cell, table};
 
 /// Maximum length of a reason inside the table, in bytes. Longer reasons are printed below it.
 const WIDE: usize = 60;
+/// Time for which `status` waits for the images of the nodes.
+const IMAGES_WITHIN: Duration = Duration::from_secs(2);
 /// Interval at which a leaving node is asked for its running jobs.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -122,6 +126,13 @@ pub fn cluster(command: ClusterCommand) -> LocalBoxFuture<'static, anyhow::Resul
             ClusterCommand::Status { target, .. } => {
                 let body = ask(&target, Method::GET, "/v1/cluster", None).await?;
                 say(&target, &body, |cluster| print!("{}", status(&cluster)))?;
+                // The table must also appear while the cluster has no leader.
+                let languages = ask(&target, Method::GET, "/v1/languages", None);
+                if !target.json
+                    && let Ok(Ok(body)) = tokio::time::timeout(IMAGES_WITHIN, languages).await
+                {
+                    print!("{}", different_images(&parse(&body)?));
+                }
             }
             ClusterCommand::Wait(args) => wait(args).await?,
             ClusterCommand::Add { peer, http, target } => {
@@ -289,6 +300,29 @@ async fn ask(
     target.client()?.ask(method, path, body.as_ref()).await
 }
 
+/// Returns a line for each image of which the nodes have different builds.
+fn different_images(all: &LanguageList) -> String {
+    let mut images: BTreeMap<&str, BTreeMap<&str, BTreeSet<u64>>> = BTreeMap::new();
+    for language in &all.languages {
+        for node in &language.nodes {
+            if let Some(Some(id)) = &node.image_id {
+                let builds = images.entry(&language.image).or_default();
+                builds.entry(id).or_default().insert(node.node);
+            }
+        }
+    }
+    images.retain(|_, builds| builds.len() > 1);
+    let lines = images.into_iter().map(|(image, builds)| {
+        let builds = builds.into_iter().map(|(id, nodes)| {
+            let nodes = Vec::from_iter(nodes.iter().map(u64::to_string));
+            format!("{id:.19} on node {}", nodes.join(", "))
+        });
+        let builds = Vec::from_iter(builds).join("; ");
+        format!("the image {image} differs: {builds}\n")
+    });
+    lines.collect()
+}
+
 fn status(cluster: &Cluster) -> String {
     let mut rows = vec![
         [
@@ -370,4 +404,32 @@ fn status(cluster: &Cluster) -> String {
     out.push_str(&table(&rows));
     out.push_str(&notes);
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use quorun_api::language::{Language, LanguageNode};
+
+    use super::*;
+
+    #[test]
+    fn only_images_with_several_builds_are_shown() {
+        let language = |image: &str, builds: [&str; 3]| Language {
+            image: image.to_owned(),
+            nodes: Vec::from_iter((1..).zip(builds).map(|(node, id)| LanguageNode {
+                image_id: Some(Some(id.to_owned())),
+                node,
+                ..LanguageNode::default()
+            })),
+            ..Language::default()
+        };
+        let languages = vec![
+            language("same", ["a"; 3]),
+            language("other", ["b", "c", "b"]),
+        ];
+        assert_eq!(
+            different_images(&LanguageList { languages }),
+            "the image other differs: b on node 1, 3; c on node 2\n"
+        );
+    }
 }

@@ -1,30 +1,17 @@
 //! Sentences about what a run of a session has lost, for the APIs that have no fields for it.
 
-use quorun_api::session::Restored;
 use quorun_engine::jobs::Details;
 use quorun_engine::languages::images::wording;
 use quorun_engine::sessions::{Error, RunReport, Sessions};
 use quorun_executor::Stream;
-
-/// Kind of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    Code,
-    /// It uses no variables. The next code hears about those.
-    Command,
-}
+use quorun_http::render;
 
 /// Returns what was lost before a run, cut from its output, or not saved after it.
-pub fn of(kind: Kind, report: &RunReport, details: &Details) -> Vec<String> {
-    let restored = report.restored.clone().map(|restored| match kind {
-        Kind::Code => restored,
-        Kind::Command => Restored {
-            lost: Vec::new(),
-            changed: Vec::new(),
-            ..restored
-        },
-    });
-    let mut notes: Vec<_> = restored.iter().flat_map(Restored::notes).collect();
+pub fn of(report: &RunReport, details: &Details) -> Vec<String> {
+    let restored = report.restored.clone().map(render::job::restored);
+    let mut notes = restored
+        .map(|restored| restored.notes())
+        .unwrap_or_default();
     let image = details.job.outcome.as_ref().and_then(wording::notice);
     notes.extend(image.map(str::to_owned));
     let output = &details.output;
@@ -34,13 +21,11 @@ pub fn of(kind: Kind, report: &RunReport, details: &Details) -> Vec<String> {
     ] {
         notes.extend(is_cut.then(|| format!("{name} was cut after {kept} bytes")));
     }
-    let has_checkpoint = output
-        .saved
-        .as_ref()
-        .is_some_and(|saved| saved.failure.is_none());
-    notes.extend(report.not_saved.iter().map(|why| match has_checkpoint {
-        true => why.clone(),
-        false => format!("files and variables are as before: {why}"),
+    let saved = output.saved.as_ref();
+    let is_as_before = saved.is_none_or(|saved| saved.failure.is_some() && !saved.partly);
+    notes.extend(report.not_saved.iter().map(|why| match is_as_before {
+        true => format!("files and variables are as before: {why}"),
+        false => why.clone(),
     }));
     notes
 }

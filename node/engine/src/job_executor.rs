@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::files::{Content, Error, Files, StorageWatch};
 use crate::network::{JobNetwork, Proxy};
 use crate::problems::Problems;
-use crate::sessions::Host;
+use crate::sessions::{Host, decode_released_run};
 use crate::worker::{JobExecutor, NotRun};
 
 /// Executor whose jobs can refer to stored files and have a network.
@@ -44,6 +44,7 @@ impl JobExecutor for ExecutorWithFiles {
             {
                 return Err(error);
             }
+            decode_released_run(&self.files, spec).await?;
             self.problems.complete(spec).await
         })
     }
@@ -90,7 +91,7 @@ impl JobExecutor for ExecutorWithFiles {
             });
             let stored = opened.clone().map(|opened| opened as Arc<dyn StoredFiles>);
             let mut outputs = None;
-            if !task.spec.outputs.is_empty() {
+            if !task.spec.outputs.is_empty() || task.spec.session.is_some() {
                 let owner = task.spec.owner_name().unwrap_or_default().to_owned();
                 let found = self.files.outputs(owner).await;
                 outputs = found.map_err(|error| NotRun::Node(error.to_string()))?;

@@ -18,6 +18,7 @@ use std::time::Instant;
 use futures::Stream;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ReadError};
+use quorun_ledger::job::MACHINE;
 use quorun_ledger::language::needed;
 use quorun_ledger::{
     Command, Job, JobFilter, JobId, JobPage, JobSpec, JobState, NodeId, Output, QueueBound,
@@ -455,6 +456,7 @@ impl Inner {
         let found = ledger::read_few(&self.consensus, move |view| {
             let needs = match job.in_machine() {
                 Some(_) if !job.requires.is_empty() => job.needs_of_language(),
+                Some(_) if job.storage_wait.is_none() => MACHINE.into(),
                 _ => job.needs(),
             };
             let waiting_for = waiting_for::waiting_for(&needs, &view.nodes()?);
@@ -508,7 +510,7 @@ impl Inner {
             && job.state == JobState::Queued
         {
             let languages = self.registry.current();
-            let needs = needed(&job.language, job.definition);
+            let needs = needed(job.provider(), job.definition);
             if languages.runners(&needs).next().is_none() {
                 *awaited_image = languages.awaited_image(&needs);
             }

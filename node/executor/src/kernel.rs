@@ -5,13 +5,11 @@ use quorun_warden::protocol::machine::KERNEL_MARK;
 
 /// Program with which the kernel starts.
 pub const MAIN: &str = "__session__/kernel.py";
-/// Request of a run.
+/// Cells of a notebook that runs as a job. Released versions also keep the request of a run there.
 pub const REQUEST: &str = "__session__/request.json";
-/// Standard input of a run.
-pub const STDIN: &str = "__session__/stdin";
-/// Report of a run.
+/// Report of a run, or the results of such a notebook.
 pub const RESULT: &str = "__session__/result.json";
-/// Saved state in the form of released versions: the index, the small files and the variables.
+/// Saved state in the form of the second release: the index, the small files and the variables.
 pub const STATE: &str = "__session__/state";
 /// Folder of the large parts of the saved state.
 pub const PARTS: &str = "__session__/parts/";

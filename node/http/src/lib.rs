@@ -95,8 +95,8 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(problems::put, problems::get, problems::remove))
         .routes(routes!(sessions::create, sessions::list))
         .routes(routes!(sessions::get, sessions::change, sessions::remove))
-        .routes(routes!(sessions::run_code))
-        .routes(routes!(sessions::get_run))
+        .routes(routes!(sessions::runs::run_code))
+        .routes(routes!(sessions::runs::get_run))
         .routes(routes!(sessions::output::stdout))
         .routes(routes!(sessions::output::stderr))
         .routes(routes!(sessions::processes::list))
@@ -108,7 +108,7 @@ fn routes() -> OpenApiRouter<App> {
             sessions::root::put_path,
             sessions::root::remove_path
         ))
-        .routes(routes!(sessions::interrupt))
+        .routes(routes!(sessions::runs::interrupt))
         .routes(routes!(sessions::fork))
         .routes(routes!(sessions::rewind))
         .routes(routes!(sessions::diff::diff))

@@ -65,4 +65,8 @@ pub struct Saved {
     /// Number of the run that has ended before this one, unless that is the previous number. The ledger puts it in.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub follows: Option<u32>,
+    /// True if the run has saved none, but another checkpoint has a part of its writes, or can get
+    /// them. The ledger puts it in.
+    #[serde(skip_serializing_if = "is_false")]
+    pub partly: bool,
 }

@@ -14,6 +14,7 @@ use crate::checkpoint::{Checkpoint, Saved, Segment};
 use crate::command::{Command, Submission};
 use crate::content::Content;
 use crate::environment::{Build, BuildState, Environment};
+use crate::job::action::{Code, Command as RunCommand, Context, FileCall, Provider, RunSpec};
 use crate::job::{
     Calls, Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged,
     Outcome, Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup,
@@ -26,7 +27,9 @@ use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::rejudging::{NewJob, Selection};
 use crate::session::{InMachine, InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
-use crate::versions::{RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_TEMPLATES};
+use crate::versions::{
+    RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES,
+};
 
 /// The rules of what every released version knows.
 const ALWAYS: u32 = 0;
@@ -97,9 +100,25 @@ unchanged_since! { RULES_KEEPING:
     Recorded { id, max_bytes }
     Checkpoint { version, base, run, image, segments, processes, inexact, stopped }
     InMachine { ordered, awaited_ms, from, rewinds, instant }
-    Saved { checkpoint, failure, parks, follows }
     Segment { id, records_at, content }
     SessionLimits { disk_mb, cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
+}
+
+unchanged_since! { RULES_RECORDS:
+    RunSpec { calls, action, user, cwd, env, repeat, provider }
+    Code { context, source, stdin, is_initial_cwd }
+    Context { language, name }
+    RunCommand { program, stdin, input, mode, tag }
+    FileCall { path, action, content }
+    Provider { language, is_named }
+}
+
+impl Gated for Saved {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self { checkpoint, failure: _, parks: _, follows: _, partly } = self;
+        if_used(*partly, RULES_RECORDS).max(checkpoint.rules())
+    }
 }
 
 impl Command {
@@ -217,6 +236,7 @@ impl JobSpec {
             commands,
             rejudge,
             session,
+            run,
             output_order,
             buffered,
             network,
@@ -236,6 +256,7 @@ impl JobSpec {
             problem.rules(),
             commands.rules(),
             session.rules(),
+            run.rules(),
             if_used(*fresh_interpreter, RULES_TEMPLATES),
             if_used(passes.is_some(), RULES_FILES),
             if_used(parallel.is_some(), RULES_FILES),
@@ -553,25 +574,27 @@ impl Gated for Cause {
                 | Party::Interactor
                 | Party::Grader
                 | Party::Cluster,
-            reason:
-                Reason::CpuTime
-                | Reason::WallTime
-                | Reason::Memory
-                | Reason::Output
-                | Reason::FileSize
-                | Reason::Processes
-                | Reason::Sockets
-                | Reason::Signal(_)
-                | Reason::ExitCode
-                | Reason::NotStarted
-                | Reason::SyntaxError
-                | Reason::WrongAnswer
-                | Reason::LongAnswer
-                | Reason::EndedEarly
-                | Reason::NotCompiled
-                | Reason::InvalidResult
-                | Reason::Internal,
+            reason,
         } = self;
-        RULES_KEEPING
+        match reason {
+            Reason::CpuTime
+            | Reason::WallTime
+            | Reason::Memory
+            | Reason::Output
+            | Reason::FileSize
+            | Reason::Processes
+            | Reason::Sockets
+            | Reason::Signal(_)
+            | Reason::ExitCode
+            | Reason::NotStarted
+            | Reason::SyntaxError
+            | Reason::WrongAnswer
+            | Reason::LongAnswer
+            | Reason::EndedEarly
+            | Reason::NotCompiled
+            | Reason::InvalidResult
+            | Reason::Internal => RULES_KEEPING,
+            Reason::Interrupted => RULES_RECORDS,
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Jobs: what was submitted, their state and their result.
 
+pub mod action;
 mod cause;
 mod groups;
 mod judging;
@@ -38,7 +39,8 @@ use crate::requirement::with_requirements;
 
 /// [Needs](Job::needs) of a deferred job. No language can have this name, so no node meets them.
 pub const STORAGE: &str = "(storage)";
-/// Needs of a run in a session's machine. Such runs have a placement of their own.
+/// Beginning of the needs of a run in a session's machine. Such runs have a placement of their own.
+/// If a run [waits](MachineRun::waits) for a node, its [own needs](Job::needs_of_language) follow.
 pub const MACHINE: &str = "(session)";
 
 /// Permanent ID of a job. It is a UUID of version 7, so that IDs sort by the time of submission.
@@ -186,8 +188,8 @@ pub struct Job {
     /// The job whose result counts instead of this one's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_by: Option<Box<Replacement>>,
-    /// Number of attempts that were [deferred](crate::Command::Defer). They do not count towards
-    /// `max_attempts`.
+    /// Number of attempts that were [deferred](crate::Command::Defer), or that the restore of a backup
+    /// took from a run. They do not count towards `max_attempts`.
     #[serde(default, skip_serializing_if = "is_never")]
     pub deferrals: u32,
     /// Reason why the job waits for the file storage, before its run or after it.
@@ -215,6 +217,7 @@ impl Job {
             return Cow::Borrowed(STORAGE);
         }
         match self.in_machine() {
+            Some(run) if run.waits => Cow::Owned(format!("{MACHINE}{}", self.needs_of_language())),
             Some(_) => Cow::Borrowed(MACHINE),
             None => self.needs_of_language(),
         }
@@ -226,10 +229,17 @@ impl Job {
         self.run.as_ref()?.machine
     }
 
+    /// Returns the language that has the job's image.
+    #[must_use]
+    pub fn provider(&self) -> &str {
+        let provider = self.run.as_ref().and_then(|run| run.provider.as_ref());
+        provider.unwrap_or(&self.language)
+    }
+
     /// Returns the needs that follow from the job's language and its requirements.
     #[must_use]
     pub fn needs_of_language(&self) -> Cow<'_, str> {
-        let language = language::needed(&self.language, self.definition);
+        let language = language::needed(self.provider(), self.definition);
         with_requirements(language, &self.requires)
     }
 

@@ -27,7 +27,8 @@
 //!
 //! - [`job`], [`program`], [`callback`], [`file`], [`problem`], [`node`], [`owner`], [`language`] and
 //!   [`settings`] define the data types.
-//! - [`session`] defines the records of sessions, and [`checkpoint`] their saved state.
+//! - [`session`] defines the records of sessions, [`action`] the work of their runs, and
+//!   [`checkpoint`] their saved state.
 //! - [`environment`] defines named starting points for sessions.
 //! - [`rejudging`] defines what is known of jobs that are judged again.
 //! - [`requirement`] defines the labels of nodes, and what jobs require of them.
@@ -99,7 +100,7 @@ pub use job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree,
     Job, JobId, JobResult, JobSpec, JobState, Judged, Outcome, Output, OutputFile, Party, Points,
     Protocol, Reason, Score, Terminal, TestCase, TestGroup, TestResult, Tolerance, UnitTests,
-    Verdict, Words,
+    Verdict, Words, action,
 };
 pub use language::{Definition, Language, LanguageEntry, Pinned};
 pub use node::{Admission, Node, NodeId};

@@ -27,6 +27,7 @@ pub const MAX_ACTIVE: usize = 128;
 /// - The job `last_job` exists, and is the only run of the session that is marked as
 ///   [last](Run::last).
 /// - The record is removed together with that job, so the job's expiry is that of the session.
+/// - A run of `active` whose writes the checkpoint can have is in `partly_saved`.
 /// - An [ordered](InMachine::ordered) run is accepted only as the successor of `last_ordered`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
@@ -52,6 +53,9 @@ pub struct Session {
     /// Runs that have not finished. One that a client waits for has the time by which it ends.
     #[serde(default, skip_serializing_if = "is_default")]
     pub active: BTreeMap<JobId, Option<u64>>,
+    /// Runs of `active` that were under way when a checkpoint with changed files was made.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub partly_saved: BTreeSet<JobId>,
     /// Place of its machine, unless it is parked. See [`is_live_on`](Self::is_live_on).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub live: Option<Live>,
@@ -96,6 +100,7 @@ impl Session {
             last_ended: run.number,
             last_ordered: None,
             active: BTreeMap::new(),
+            partly_saved: BTreeSet::new(),
             live: None,
             epoch: 0,
             failed_on: BTreeSet::new(),

@@ -82,7 +82,11 @@ pub fn of_submission(spec: &JobSpec, key: Option<&str>) -> u64 {
         + spec
             .session
             .as_ref()
-            .map_or(0, |session| RECORD + 2 * encoded(session));
+            .map_or(0, |session| RECORD + 2 * encoded(session))
+        + spec
+            .run
+            .as_ref()
+            .map_or(0, |run| 2 * encoded(&run.provider));
     let job = RECORD + JOB_KEY + JOB + of_job;
     // A job has at most two of these at a time. A queued job has a queue entry, a running one an
     // attempt of its node, and a finished one entries in the expiry and age indexes.

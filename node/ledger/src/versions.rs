@@ -26,7 +26,8 @@ pub const RULES_FILES: u32 = 5;
 /// can be [calls](crate::Calls).
 pub const RULES_KEEPING: u32 = 6;
 
-/// Rules 7: a run of a session has a typed action and a typed report, and acts once.
+/// Rules 7: a run of a session has a typed [action](crate::action), and is not repeated on top of its
+/// own writes. Purged runs take their files with them.
 pub const RULES_RECORDS: u32 = 7;
 
 /// The newest rules that this program knows. The effect of a command may only change through

@@ -15,8 +15,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, anyhow};
 use quorun_api::cluster::Admission;
 use quorun_consensus::Handle;
-use quorun_engine::cluster::membership::Membership;
-use quorun_engine::worker::Worker;
 use quorun_http::access::config::is_loopback;
 use quorun_http::middleware::audit;
 use quorun_ledger::Command;
@@ -72,7 +70,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
 
     let result = take_part(&config, &base, &services, object_storage.as_ref(), &stop).await;
     if result.is_ok() {
-        leave(&services.membership, &services.worker, &base.consensus).await;
+        leave(&services, &base.consensus).await;
     }
 
     closing.cancel();
@@ -210,9 +208,15 @@ async fn form(consensus: &Handle, forms: bool) -> anyhow::Result<()> {
     std::future::pending().await
 }
 
-/// Leaves the cluster's work to the other nodes: accepts nothing new, finishes the running jobs and
-/// transfers the leadership.
-async fn leave(membership: &Membership, worker: &Worker, consensus: &Handle) {
+/// Leaves the cluster's work to the other nodes: accepts nothing new, finishes the running jobs, saves
+/// the sessions and transfers the leadership.
+async fn leave(services: &Services, consensus: &Handle) {
+    let Services {
+        membership,
+        worker,
+        host,
+        ..
+    } = services;
     info!("node drains");
     membership.drain();
     let command = Command::Drain {
@@ -220,10 +224,21 @@ async fn leave(membership: &Membership, worker: &Worker, consensus: &Handle) {
         draining: true,
     };
     let deadline = Instant::now() + Duration::from_secs(2);
-    if let Err(error) = consensus.propose(command, deadline.into()).await {
+    let announced = consensus.propose(command, deadline.into()).await;
+    if let Err(error) = &announced {
         warn!(%error, "the others were not told that this node drains");
     }
-    if tokio::time::timeout(DRAIN, worker.drained()).await.is_err() {
+    let saved = async {
+        // Without a majority, no checkpoint can be committed.
+        if announced.is_ok() {
+            host.emptied().await;
+        }
+    };
+    let (drained, _) = tokio::join!(
+        tokio::time::timeout(DRAIN, worker.drained()),
+        tokio::time::timeout(DRAIN, saved)
+    );
+    if drained.is_err() {
         warn!(
             attempts = worker.busy(),
             "giving back what is still running"

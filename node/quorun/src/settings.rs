@@ -145,7 +145,7 @@ pub struct Settings {
     pub live_sessions: Option<usize>,
     /// Memory that the sessions on this node may use together, MiB [default: 3/4 of the machine's]
     ///
-    /// Beyond it, idle sessions are parked, and then the largest one.
+    /// Beyond it, idle sessions are parked, and then those of the owner that uses most.
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..1 << 40))]
     pub session_memory_mb: Option<u64>,
     /// Space for the changes that a session makes to its image, MiB; a session can ask for less

@@ -29,14 +29,7 @@ async fn owner_has_bounded_number_of_sessions() {
         .await
         .expect(200);
     assert_eq!(behind["sessions"][0]["id"], last["session"]);
-    // Without its last run, a session does not fall back to an earlier one.
-    client
-        .delete(&format!(
-            "/v1/jobs/{}?purge=true",
-            last["id"].as_str().unwrap()
-        ))
-        .await;
-    client.get(&first).await.problem(404, "unknown-session");
+    assert_eq!(client.delete(&first).await.status, 204);
     create(client, &json!({})).await;
 }
 

@@ -190,3 +190,41 @@ async fn pulled_images_are_a_bounded_cache() {
     .await;
     assert!(docker(["rmi", "--force"], &images[1..]));
 }
+
+#[test]
+async fn session_keeps_the_build_of_its_image_or_names_the_other() {
+    let name = registry(2).await;
+    let [old, new, own] = ["0", "1", "own"].map(|tag| format!("{name}:{tag}"));
+    let docker = async |words: &[&str]| {
+        let done = tokio::process::Command::new("docker")
+            .args(words)
+            .output()
+            .await;
+        let done = done.expect("docker");
+        assert!(done.status.success(), "{done:?}");
+    };
+    for image in [&old, &new] {
+        docker(&["pull", image]).await;
+    }
+    docker(&["tag", &old, &own]).await;
+    let plan = Plan::new(Executor::Docker).nodes(1).slots(1);
+    let mut cluster = start(plan.arg(format!("--session-images={own}"))).await;
+    let client = cluster.any().clone();
+    let session = create(&client, &json!({ "image": own, "idle_s": 0 })).await;
+    docker(&["tag", &new, &own]).await;
+    let kept = command(&client, &session, "echo $IMAGE").await;
+    assert_eq!(kept["stdout"], format!("{old}\n"), "{kept}");
+    assert_eq!(kept["restored"]["state"], "full", "{kept}");
+
+    cluster.node(1).stop().await;
+    docker(&["rmi", "--force", &old]).await;
+    cluster.node(1).restart().await;
+    let moved = command(&client, &session, "echo $IMAGE").await;
+    assert_eq!(moved["stdout"], format!("{new}\n"), "{moved}");
+    assert_eq!(
+        moved["restored"]["changed"],
+        json!(["the image, which is another build"])
+    );
+    cluster.stop().await;
+    docker(&["rmi", "--force", &new, &own]).await;
+}

@@ -4,6 +4,7 @@ use quorun_tests::{Client, Cluster, Executor, Plan, eventually, program};
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use super::disk::{command, printed};
 use super::{create, run};
 
 /// Sessions that are in use during an upgrade.
@@ -88,7 +89,7 @@ impl InUse {
 
     /// Uses the sessions through a node.
     async fn go_on(&mut self, client: &Client) {
-        // Long code puts the request, and with it the settings of a chain, into a stored file.
+        // Long code goes into a stored file.
         let code = format!(
             "x += 1; print(x, os.environ['A']) # {}",
             "-".repeat(600_000)
@@ -175,22 +176,99 @@ impl InUse {
 }
 
 #[test]
-async fn sessions_get_records_when_the_last_node_has_started() {
+async fn sessions_are_used_while_the_rules_begin() {
     let mut cluster = Cluster::start_without_third(Plan::new(Executor::Process)).await;
     let mut sessions = InUse::create(cluster.client(1)).await;
     sessions.go_on(cluster.client(2)).await;
-    assert!(!changes_without_run(cluster.client(1), &sessions.sandbox).await);
     cluster.node(3).restart().await;
+    sessions.check_records(&cluster).await;
+}
+
+/// `chains.backup` has two sessions without a record. One has the variable `A=b` and the label `mine`, and
+/// has written `one` and `two` to the file `f` in two runs. The other is a paused sandbox of E2B.
+#[test]
+async fn sessions_without_a_record_get_one() {
+    let mut cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let node = cluster.node(1);
+    node.kill();
+    std::fs::remove_dir_all(node.data()).expect("remove the data folder");
+    let settings = node.settings().clone();
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sessions/chains.backup");
+    let mut restore = program::command();
+    restore.args(["restore", backup, "--id=1", "--retention-s=315360000"]);
+    restore.args(["--peers", &settings.peers, "--cluster", &settings.cluster]);
+    let restored = restore
+        .arg("--data")
+        .arg(&settings.data)
+        .output()
+        .expect("quorun");
+    assert!(restored.status.success(), "{restored:?}");
+    node.restart().await;
+
+    let client = cluster.any();
+    let listed = client.get("/v1/sessions").await.expect(200);
+    let session = format!(
+        "/v1/sessions/{}",
+        listed["sessions"][1]["id"].as_str().unwrap()
+    );
+    assert_eq!(
+        client.get(&format!("{session}/files/f")).await.text(),
+        "one\ntwo\n"
+    );
+    let first = client.get(&format!("{session}/runs/1")).await.expect(200);
+    assert_eq!(first["source"], "echo one > f");
+    assert_eq!(first["not_saved"], Value::Null);
+    let next = command(client, &session, "cat f; echo $A").await;
+    assert_eq!(next["stdout"], "one\ntwo\nb\n", "{next}");
+    assert_eq!(
+        (&next["run"], &next["labels"][2]),
+        (&json!(3), &json!("mine"))
+    );
+    let rewind = format!("{session}/rewind");
+    client
+        .post_json(&rewind, &json!({ "to": 1 }))
+        .await
+        .expect(200);
+    assert_eq!(printed(client, &session, "cat f").await, "one\n");
     eventually(
         "the leader converts the sessions that nobody uses",
         async || {
-            let mut nodes = cluster.nodes();
-            let logged = nodes.any(|node| node.log().contains("sessions have got their records"));
+            let logged = cluster
+                .node(1)
+                .log()
+                .contains("sessions have got their records");
             logged.then_some(()).ok_or("not yet")
         },
     )
     .await;
-    sessions.check_records(&cluster).await;
+    let sandboxes = cluster.any().get("/e2b/v2/sandboxes").await.expect(200);
+    assert_eq!(sandboxes[0]["state"], "paused", "{sandboxes}");
+}
+
+/// Moves money between accounts until it is ended. The sum stays 0.
+const BANK: &str = "
+import sqlite3, time
+db = sqlite3.connect('bank.db', isolation_level=None)
+db.execute('create table if not exists accounts (id integer primary key, money)')
+db.executemany('insert or ignore into accounts values (?, 0)', [(0,), (1,)])
+while True:
+    db.executescript('begin; update accounts set money = money + 1 where id = 0; update accounts set money = money - 1 where id = 1; commit')
+    time.sleep(0.01)
+";
+
+/// Returns the number of transfers in a session with [`BANK`], after checking the database.
+async fn transfers(client: &Client, session: &str) -> u64 {
+    let code = "import sqlite3; db = sqlite3.connect('bank.db', timeout=60); print(*db.execute('pragma integrity_check').fetchone(), *db.execute('select sum(money), max(money) from accounts').fetchone())";
+    eventually("the bank has accounts", async || {
+        let run = command(client, session, &format!("python3 -c \"{code}\"")).await;
+        let found = run["stdout"]
+            .as_str()
+            .and_then(|text| text.strip_prefix("ok 0 "));
+        found
+            .and_then(|count| count.trim().parse().ok())
+            .ok_or(run.to_string())
+    })
+    .await
 }
 
 #[test(needs = program::last_release())]
@@ -209,4 +287,26 @@ async fn sessions_are_used_throughout_a_rolling_upgrade() {
         cluster.node(id).restart().await;
     }
     sessions.check_records(&cluster).await;
+}
+
+#[test(needs = program::last_release())]
+async fn database_runs_throughout_a_rolling_upgrade() {
+    let old = program::last_release().expect("the last release");
+    let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old)).await;
+    cluster.last_rules().await;
+    let files = [json!({ "name": "bank.py", "content": BANK })];
+    let request = json!({ "files": files, "start": ["exec python3 bank.py"] });
+    let session = create(cluster.any(), &request).await;
+    for id in cluster.ids() {
+        let before = transfers(cluster.any(), &session).await;
+        cluster.node(id).settings().program = None;
+        cluster.node(id).stop().await;
+        cluster.node(id).restart().await;
+        for client in cluster.clients() {
+            assert!(transfers(client, &session).await >= before);
+        }
+    }
+    cluster.last_rules().await;
+    transfers(cluster.any(), &session).await;
+    cluster.agree().await;
 }

@@ -3,8 +3,6 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use http::{HeaderMap, header};
-use quorun_engine::sessions::is_chain;
-use quorun_ledger::session::Session;
 
 /// Name of a user, unless the request leaves the choice to the sandbox.
 #[derive(Clone)]
@@ -28,8 +26,8 @@ impl Account {
         Self(name())
     }
 
-    /// Returns the name for a session. Older nodes have one user, whatever a client calls it.
-    pub fn within(self, session: &Session) -> Option<String> {
-        self.0.filter(|name| !name.is_empty() && !is_chain(session))
+    /// Returns the name. An empty one counts as none.
+    pub fn name(self) -> Option<String> {
+        self.0.filter(|name| !name.is_empty())
     }
 }

@@ -14,17 +14,18 @@ use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::sessions::{self, LANGUAGES, Sessions, Step};
 use quorun_executor::Stream as Std;
 use quorun_ledger::Verdict;
+use quorun_ledger::action::{self, Action, Code, RunSpec};
 use quorun_ledger::session::SessionSettings;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::disk::Disk;
-use super::output::{Event, Followed, GONE, QUIET, Runs, note, take_text};
-use super::sandbox::Sandbox;
+use super::output::{Event, Followed, GONE, Kind, QUIET, Runs, note, take_text};
+use super::state::{Context, Sandbox};
 use super::{Account, Answer, Failure, entry, inside};
 use crate::home::{HOME, absolute};
-use crate::losses::{self, Kind};
+use crate::losses;
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
@@ -44,15 +45,6 @@ const FORMS: [(&str, &str); 9] = [
     ("application/javascript", "javascript"),
     ("application/pdf", "pdf"),
 ];
-
-/// Variables that cells share. Each language has a context whose id is its name; the others are in the
-/// [`Sandbox`].
-#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct Context {
-    id: String,
-    language: String,
-    cwd: String,
-}
 
 impl Context {
     fn of_language(language: &str) -> Self {
@@ -81,15 +73,18 @@ impl Context {
         })
     }
 
-    /// Returns a step that works with these variables.
-    fn step(&self) -> Step {
-        Step {
+    /// Returns these variables as a run names them.
+    fn variables(&self) -> action::Context {
+        let name = Some(&self.id).filter(|id| **id != self.language);
+        action::Context {
             language: Some(self.language.clone()),
-            context: Some(self.id.clone()).filter(|id| *id != self.language),
-            cwd: Some(absolute(&self.cwd)).filter(|cwd| cwd != HOME),
-            is_initial_cwd: true,
-            ..Step::default()
+            name: name.cloned().unwrap_or_default(),
         }
+    }
+
+    /// Returns the step that removes them.
+    fn reset(&self) -> Step {
+        Action::Reset(self.variables()).into()
     }
 }
 
@@ -121,11 +116,17 @@ pub async fn execute(
             Context::of_language(&Context::language(&languages, language.as_deref()))
         }
     };
-    let step = Step {
-        code: Some(cell.code),
-        env: cell.env_vars.unwrap_or_default(),
-        ..context.step()
+    let code = Code {
+        context: context.variables(),
+        source: cell.code.into(),
+        is_initial_cwd: true,
+        ..Code::default()
     };
+    let step = Step::from(RunSpec {
+        env: cell.env_vars.unwrap_or_default(),
+        cwd: Some(absolute(&context.cwd)).filter(|cwd| cwd != HOME),
+        ..Action::Code(code).into()
+    });
     let waits = client.requester.waiting_slot()?;
     let run = client
         .sessions
@@ -255,13 +256,17 @@ async fn results(sessions: &Sessions, details: &Details) -> String {
         Ok(report) => report,
         Err(cause) => return line(&error("Lost", &cause.to_string(), "")),
     };
-    let notes = losses::of(Kind::Code, &report, details).into_iter();
+    let notes = losses::of(&report, details).into_iter();
     let notes = notes.map(|text| printed(sessions, Std::Stderr, &note(&text)));
     let results = report.results.iter().enumerate();
     let results = results.map(|(index, forms)| line(&result(forms, report.value == Some(index))));
     let mut lines: String = notes.chain(results).collect();
-    if let Some(raised) = &report.error {
-        lines += &line(&error(&raised.name, &raised.value, &raised.traceback));
+    if let Some(raised) = report.errors.last() {
+        lines += &line(&error(
+            &raised.name,
+            &raised.value,
+            &raised.traceback.concat(),
+        ));
     } else if let Some(outcome) = &details.job.outcome
         && outcome.verdict != Verdict::Accepted
     {
@@ -304,26 +309,20 @@ pub async fn create_context(
         language: Context::language(&languages, request.language.as_deref()),
         cwd: request.cwd.unwrap_or_else(|| HOME.to_owned()),
     };
-    if !sessions::is_chain(&found.session) {
-        let folder = Disk::new(&client, &found.session, Account(None))
-            .describe(&absolute(&context.cwd))
-            .await;
-        let folder = folder.map_err(|failure| match failure {
-            Failure::Other(_, why) => Failure::new(StatusCode::BAD_REQUEST, format!("cwd: {why}")),
-            failure @ Failure::Error(_) => failure,
-        })?;
-        if !entry::is_folder(&folder) {
-            return Err(Failure::new(
-                StatusCode::BAD_REQUEST,
-                format!("cwd: {} is not a folder", quoted(&folder.path)),
-            ));
-        }
+    sessions::check_language(&context.language).map_err(sessions::Error::from)?;
+    let folder = Disk::new(&client, &found.session, Account(None))
+        .describe(&absolute(&context.cwd))
+        .await;
+    let folder = folder.map_err(|failure| match failure {
+        Failure::Other(_, why) => Failure::new(StatusCode::BAD_REQUEST, format!("cwd: {why}")),
+        failure @ Failure::Error(_) => failure,
+    })?;
+    if !entry::is_folder(&folder) {
+        return Err(Failure::new(
+            StatusCode::BAD_REQUEST,
+            format!("cwd: {} is not a folder", quoted(&folder.path)),
+        ));
     }
-    // The run fails if the language is wrong, and on an older node if the folder is.
-    client
-        .sessions
-        .apply(&client.user, &found.id(), context.step())
-        .await?;
     let add = |settings: &mut SessionSettings| {
         Sandbox::change(settings, |sandbox| {
             sandbox.contexts.retain(|known| *known != context);
@@ -357,13 +356,9 @@ async fn reset(
             .change(&client.user, &found.id(), &remove)
             .await?;
     }
-    let step = Step {
-        reset: true,
-        ..context.step()
-    };
     client
         .sessions
-        .apply(&client.user, &found.id(), step)
+        .apply(&client.user, &found.id(), context.reset())
         .await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -375,13 +370,10 @@ pub async fn forget_variables(
     own: &[Context],
 ) -> Result<(), Failure> {
     for context in LANGUAGES.map(Context::of_language).iter().chain(own) {
-        let step = Step {
-            reset: true,
-            // The folder of the context may be gone.
-            cwd: None,
-            ..context.step()
-        };
-        client.sessions.apply(&client.user, id, step).await?;
+        client
+            .sessions
+            .apply(&client.user, id, context.reset())
+            .await?;
     }
     Ok(())
 }

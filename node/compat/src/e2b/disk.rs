@@ -7,11 +7,9 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use http::StatusCode;
-use quorun_engine::sessions::{
-    Error, FileAction, FileCall, FileInfo, FileStream, Place, Step, USER,
-};
-use quorun_engine::submission::Data;
+use quorun_engine::sessions::{Error, FileInfo, FileStream, Place, Step, USER};
 use quorun_http::v1::sessions::SessionClient;
+use quorun_ledger::action::{Action, Command, FileAction, FileCall};
 use quorun_ledger::session::Session;
 
 use super::Failure;
@@ -33,7 +31,7 @@ impl<'a> Disk<'a> {
         Self {
             client,
             session,
-            account: account.within(session),
+            account: account.name(),
         }
     }
 
@@ -99,30 +97,33 @@ impl<'a> Disk<'a> {
     }
 
     /// Makes calls that change files, in one run.
-    pub async fn change(&self, calls: Vec<(FileCall, Option<Data>)>) -> Result<(), Failure> {
+    pub async fn change(&self, calls: Vec<FileCall>) -> Result<(), Failure> {
         let SessionClient { sessions, user, .. } = self.client;
         let id = self.session.id.to_string();
-        let mut step = Step {
-            calls,
-            user: self.account.clone(),
-            ..Step::default()
-        };
+        let is_plain_write = |call: &FileCall| matches!(&call.action, FileAction::Write { attributes: Some(new), .. } if new.is_empty());
+        let only_writes = calls.iter().all(is_plain_write);
+        let mut step = Step::of_calls(calls, self.account.clone());
         match sessions.apply(user, &id, step.clone()).await {
             Err(error) if self.needs_root(&error) => {}
             // Without root, the owner can still write a read-only file, but not change its metadata.
-            Err(error) if kind(&error) == Some(ErrorKind::PermissionDenied) && step.calls.iter().all(|(call, _)| matches!(&call.action, FileAction::Write { attributes: Some(new), .. } if new.is_empty())) => {
-                for (call, _) in &mut step.calls {
+            Err(error) if kind(&error) == Some(ErrorKind::PermissionDenied) && only_writes => {
+                for call in &mut step.run.calls {
                     call.action = FileAction::Replace;
                 }
-                return sessions.apply(user, &id, step).await.map(drop).map_err(refused);
+                return sessions
+                    .apply(user, &id, step)
+                    .await
+                    .map(drop)
+                    .map_err(refused);
             }
             result => return result.map(drop).map_err(refused),
         }
         let mut created = Vec::new();
-        for (call, _) in &step.calls {
+        for call in &step.run.calls {
             created.extend(self.created_by(call).await?);
         }
         let owner = step
+            .run
             .user
             .replace(ROOT.to_owned())
             .or_else(|| self.session.settings.user.clone());
@@ -134,10 +135,9 @@ impl<'a> Disk<'a> {
             } else {
                 ":"
             };
-            step.argv = ["chown", "-h", "--", &format!("{owner}{colon}")]
-                .map(str::to_owned)
-                .into();
-            step.argv.extend(created);
+            let chown = ["chown", "-h", "--", &format!("{owner}{colon}")].map(str::to_owned);
+            let words = Vec::from_iter(chown.into_iter().chain(created));
+            step.run.action = Action::Command(Command::argv(&words));
         }
         sessions
             .apply(user, &id, step)

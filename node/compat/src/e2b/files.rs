@@ -5,18 +5,18 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
 use http::{HeaderMap, StatusCode};
-use quorun_engine::sessions::{FileAction, FileCall, is_chain};
 use quorun_http::app::Shutdown;
 use quorun_http::error::quoted;
 use quorun_http::render::json::Json;
 use quorun_http::request::body;
 use quorun_http::v1::sessions::SessionClient;
+use quorun_ledger::action::{FileAction, FileCall};
 use serde::Deserialize;
 use serde_json::json;
 
 use super::account::Account;
 use super::disk::Disk;
-use super::watch::Watcher;
+use super::state::Watcher;
 use super::{Answer, Failure, connect, entry, inside, watch};
 use crate::home::{HOME, absolute};
 
@@ -65,10 +65,8 @@ pub async fn call(
         Disk::new(&client, &found.session, account),
         absolute(&request.path),
     );
-    let change = |path, action| disk.change(vec![(FileCall { path, action }, None)]);
+    let change = |path: String, action| disk.change(vec![FileCall::new(path, action)]);
     let described = |file| json!({ "entry": entry::render(&file) });
-    // Older nodes do not say why a change fails.
-    let checks_first = is_chain(&found.session);
     let answer = match call.as_str() {
         "ListDir" => {
             let files = disk.list(&path, request.depth.max(1)).await?;
@@ -76,10 +74,6 @@ pub async fn call(
         }
         "Stat" => described(disk.describe(&path).await?),
         "MakeDir" => {
-            if checks_first && disk.describe(&path).await.is_ok() {
-                let text = format!("{} exists already", quoted(&path));
-                return Err(Failure::new(StatusCode::CONFLICT, text));
-            }
             change(path.clone(), FileAction::MakeFolder).await?;
             described(disk.describe(&path).await?)
         }
@@ -88,9 +82,6 @@ pub async fn call(
                 removable(&request.source)?,
                 removable(&request.destination)?,
             );
-            if checks_first {
-                disk.describe(&from).await?;
-            }
             change(from, FileAction::Move(to.clone())).await?;
             described(disk.describe(&to).await?)
         }

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::connect;
 use super::output::{Event, Followed, GONE, QUIET, note};
 use crate::ended::Ended;
-use crate::losses::{self, Kind};
+use crate::losses;
 
 pub const SIGKILL: i32 = 9;
 
@@ -71,7 +71,7 @@ fn data(stream: Std, bytes: &[u8], is_terminal: bool) -> Bytes {
 /// Returns what a command has lost.
 async fn notes(sessions: &Sessions, details: &Details) -> Vec<String> {
     match sessions.report(details).await {
-        Ok(report) => losses::of(Kind::Command, &report, details),
+        Ok(report) => losses::of(&report, details),
         Err(error) => vec![format!(
             "it is not known whether the files were saved: {error}"
         )],

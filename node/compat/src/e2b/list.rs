@@ -14,7 +14,7 @@ use url::form_urlencoded::parse;
 use uuid::Uuid;
 
 use super::Answer;
-use super::sandbox::Found;
+use super::state::Found;
 use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
 use quorun_http::v1::jobs::list::moment;

@@ -4,16 +4,16 @@ use std::time::{Duration, Instant};
 
 use axum::extract::{Path, Query};
 use axum::response::IntoResponse;
-use quorun_engine::jobs;
-use quorun_engine::sessions::{Error, Status, Step, is_chain};
+use quorun_engine::sessions::{Error, Status};
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
+use quorun_ledger::action::Action;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::Answer;
-use super::sandbox::{self, Found};
+use super::state::{self, Found};
 
 /// Time over which the use of the processor is measured.
 const MEASURED: Duration = Duration::from_millis(200);
@@ -30,21 +30,11 @@ pub struct Range {
 /// Returns the state of a sandbox's machine, which it restores if needed.
 async fn status(client: &SessionClient, found: &Found) -> Result<Status, Error> {
     let SessionClient { sessions, user, .. } = client;
-    if is_chain(&found.session) {
-        return Err(jobs::Error::OlderNodes.into());
-    }
     if let Some(status) = sessions.status(&found.session).await? {
         return Ok(status);
     }
     sessions
-        .apply(
-            user,
-            &found.id(),
-            Step {
-                wakes: true,
-                ..Step::default()
-            },
-        )
+        .apply(user, &found.id(), Action::Wake.into())
         .await?;
     sessions
         .status(&found.session)
@@ -57,7 +47,7 @@ pub async fn show(
     Path(id): Path<String>,
     Query(range): Query<Range>,
 ) -> Answer {
-    let found = sandbox::known(&client, &id).await?;
+    let found = state::known(&client, &id).await?;
     let now_s = client.sessions.time_ms() / 1000;
     let wanted = range.start.unwrap_or(0)..=range.end.unwrap_or(now_s).saturating_add(SLACK_S);
     if !wanted.contains(&now_s) || !found.is_running(&client) {

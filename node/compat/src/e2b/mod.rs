@@ -1,10 +1,10 @@
 //! The API of E2B, under `/e2b`: sandboxes that keep files and variables.
 //!
-//! A sandbox is a session whose settings hold a [`Sandbox`](sandbox::Sandbox). Cells, commands and
+//! A sandbox is a session whose settings hold a [`Sandbox`](state::Sandbox). Cells, commands and
 //! changes of files are runs of the session, and the other calls change its record. Any node therefore
 //! takes the next call.
 //!
-//! - `sandbox` creates, finds and ends sandboxes, and `list` lists them.
+//! - `sandbox` creates and ends sandboxes, `state` has their data and finds them, and `list` lists them.
 //! - `templates` names templates, `builds` builds them, and `snapshots` takes them of sandboxes.
 //! - `code` runs cells in their contexts.
 //! - `files` and `process` are the two services inside of a sandbox. They speak Connect, see `connect`.
@@ -30,6 +30,7 @@ pub mod ports;
 mod process;
 mod sandbox;
 mod snapshots;
+mod state;
 mod templates;
 mod transfer;
 mod watch;
@@ -47,7 +48,7 @@ use quorun_http::app::App;
 use quorun_http::error::{ApiError, Explanation};
 use quorun_http::render::json::Json;
 use quorun_http::v1::sessions::SessionClient;
-use sandbox::Found;
+use state::Found;
 
 pub use account::Account;
 
@@ -185,7 +186,7 @@ async fn inside(client: &SessionClient, headers: &HeaderMap) -> Result<Found, Fa
         let text = "the header E2b-Sandbox-Id is missing; set E2B_SANDBOX_URL";
         Failure::new(StatusCode::BAD_REQUEST, text)
     })?;
-    sandbox::running(client, id).await
+    state::running(client, id).await
 }
 
 async fn health(client: SessionClient, headers: HeaderMap) -> Answer {

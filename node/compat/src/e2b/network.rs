@@ -4,7 +4,7 @@ use quorun_http::error::ApiError;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::ports::Ingress;
+use super::state::Ingress;
 
 const EVERYTHING: [&str; 2] = ["0.0.0.0/0", "::/0"];
 

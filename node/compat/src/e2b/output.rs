@@ -12,12 +12,11 @@ use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
 use quorun_engine::sessions::{Run, Sessions};
 use quorun_engine::streams::cursor::StreamCursor;
-use quorun_engine::streams::input_connection::InputConnection;
 use quorun_executor::Stream as Std;
-use quorun_ledger::{JobId, JobState, NodeId, Verdict};
+use quorun_ledger::{JobState, Verdict};
 
-use super::sandbox;
-use crate::losses::{self, Kind};
+use super::state;
+use crate::losses;
 use quorun_http::app::{App, Shutdown};
 use quorun_http::v1::sessions::SessionClient;
 
@@ -48,6 +47,13 @@ impl FromRef<App> for Runs {
     }
 }
 
+/// Kind of a run. Code ends with its client, and a command goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Code,
+    Command,
+}
+
 /// Event of a run.
 pub enum Event {
     Output(Std, Bytes),
@@ -62,7 +68,7 @@ pub enum Event {
 
 /// A run that a client follows.
 ///
-/// If its node dies, another one repeats the run. Clients cannot take output back, so of the output of
+/// If its node dies, another one may repeat the run. Clients cannot take output back, so of the output of
 /// the new attempt they get what is behind the output that they have, after a note on stderr.
 pub struct Followed {
     runs: Runs,
@@ -71,15 +77,11 @@ pub struct Followed {
     events: Pin<Box<dyn Stream<Item = Result<StreamEvent, Error>> + Send>>,
     /// Number of bytes that the client has of each stream.
     sent: [u64; 2],
-    /// Code ends with its client, and a command goes on.
     kind: Kind,
     /// Last attempt that was seen to run.
     attempt: Option<u32>,
     /// The result, until the client has all of its output.
     ended: Option<Box<Details>>,
-    /// Keeps the input of the run open.
-    input: Option<InputConnection>,
-    is_interactive: bool,
     closing: BoxFuture<'static, ()>,
     over: bool,
     _waits: Permit,
@@ -100,18 +102,10 @@ impl Followed {
             kind,
             attempt: None,
             ended: None,
-            input: None,
-            is_interactive: false,
             closing: async move { closing.shutdown.grace_over().await }.boxed(),
             over: false,
             _waits: waits,
         }
-    }
-
-    /// Keeps the input open, which an older node closes unless a client is attached.
-    pub fn interactive(mut self) -> Self {
-        self.is_interactive = true;
-        self
     }
 
     /// Returns the next event, or [`Event::Quiet`] after `quiet`. Only that and output are followed by others.
@@ -126,7 +120,7 @@ impl Followed {
             event => matches!(event, Event::Lost(_)),
         };
         if was_stopped
-            && let Ok(found) = sandbox::find(&self.client, &self.run.id.session.to_string()).await
+            && let Ok(found) = state::find(&self.client, &self.run.id.session.to_string()).await
             && !found
                 .as_ref()
                 .is_some_and(|found| found.is_running(&self.client))
@@ -208,17 +202,7 @@ impl Followed {
                     let text = note(&format!("the run waits for {image}"));
                     return Event::Output(Std::Stderr, text.into());
                 }
-                JobEvent::State {
-                    state,
-                    attempt,
-                    node,
-                    ..
-                } if state != JobState::Queued => {
-                    if let (JobState::Running, Some(node), true) =
-                        (state, node, self.is_interactive && self.input.is_none())
-                    {
-                        self.input = open_input(&self.runs, self.run.job, node, attempt).await;
-                    }
+                JobEvent::State { state, attempt, .. } if state != JobState::Queued => {
                     if let Some(note) = self.repeated(attempt) {
                         return note;
                     }
@@ -239,17 +223,6 @@ impl Followed {
 /// Returns a line for stderr. E2B's protocol has no other place for what Quorun has to say about a run.
 pub fn note(text: &str) -> String {
     format!("quorun: {text}\n")
-}
-
-/// Opens the input of an attempt, unless it is over before.
-async fn open_input(
-    runs: &Runs,
-    job: JobId,
-    node: NodeId,
-    attempt: u32,
-) -> Option<InputConnection> {
-    let opened = runs.jobs.open_input(node, (job, attempt));
-    tokio::time::timeout(QUIET, opened).await.ok()?.ok()
 }
 
 /// Returns the part of some output that the client does not have.

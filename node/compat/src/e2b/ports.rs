@@ -13,9 +13,9 @@ use quorun_http::app::Shutdown;
 use quorun_http::error::ApiError;
 use quorun_http::v1::sessions::SessionClient;
 use quorun_http::v1::sessions::ports::{self, Destination, PageOrigin};
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::state::Ingress;
 use super::{Answer, Failure, inside};
 
 /// Route of all requests for servers.
@@ -28,16 +28,6 @@ const PORT: &str = "e2b-sandbox-port";
 const TRAFFIC_TOKEN: &str = "e2b-traffic-access-token";
 /// Headers with the cluster's token, or with the server's own credentials if there is a traffic token.
 const CREDENTIALS: [&str; 3] = ["authorization", "x-api-key", "x-access-token"];
-
-/// Settings of a sandbox for requests to its servers.
-#[derive(Clone, Default, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Ingress {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    allow_public_traffic: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mask_request_host: Option<String>,
-}
 
 impl Ingress {
     /// Returns whether requests need a traffic token even in a cluster without tokens.

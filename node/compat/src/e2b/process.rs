@@ -11,22 +11,21 @@ use axum::response::IntoResponse;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use http::{HeaderMap, StatusCode};
-use quorun_api::attach;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::limits::LEAST;
-use quorun_engine::sessions::{self, Place, RunningCommand, Sessions, Step, is_chain};
+use quorun_engine::sessions::{self, Place, RunningCommand, Sessions, Source, Step};
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_ledger::Terminal;
+use quorun_ledger::action::{self, Action, Command, Mode, Program, RunSpec};
 use quorun_ledger::session::Session;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::account::Account;
 use super::frames::{self, SIGKILL};
-use super::output::{Followed, QUIET, Runs};
+use super::output::{Followed, Kind, QUIET, Runs};
 use super::{Answer, Failure, connect, inside};
 use crate::home::absolute;
-use crate::losses::Kind;
 use quorun_http::error::{ApiError, quoted};
 use quorun_http::render::json::Json;
 use quorun_http::request::body;
@@ -116,7 +115,7 @@ pub async fn call(
     let (session, sessions) = (&inside(&client, &headers).await?.session, &runs.sessions);
     let event = match call.as_str() {
         "Start" => {
-            let step = step(session, request, account, connect::timeout_ms(&headers))?;
+            let step = step(request, account, connect::timeout_ms(&headers))?;
             return Box::pin(start(&runs, client, session, step)).await;
         }
         "Connect" => {
@@ -183,8 +182,14 @@ async fn running(
     wanted: &Process,
 ) -> Result<Option<RunningCommand>, Failure> {
     for command in sessions.commands(session).await? {
+        let has_tag = |source: Source| {
+            source
+                .spec
+                .command()
+                .is_some_and(|own| own.tag == wanted.tag)
+        };
         if wanted.pid == Some(command.pid)
-            || wanted.tag.is_some() && sessions.source(command.run).await?.tag == wanted.tag
+            || wanted.tag.is_some() && has_tag(sessions.source(command.run).await?)
         {
             return Ok(Some(command));
         }
@@ -207,28 +212,15 @@ async fn recent(
         if under_way.iter().any(|command| command.run.job == run.job) {
             continue;
         }
-        let own = match is_chain(session) {
-            true => Some(number.cast_signed()),
-            false => {
-                sessions
-                    .report(&sessions.wait(run, deadline).await?)
-                    .await?
-                    .pid
-            }
-        };
-        if own == Some(pid) {
+        let details = sessions.wait(run, deadline).await?;
+        if sessions.report(&details).await?.pid == Some(pid) {
             return Ok(RunningCommand { run, pid });
         }
     }
     Err(ended())
 }
 
-fn step(
-    session: &Session,
-    request: Request,
-    account: Account,
-    timeout_ms: Option<u64>,
-) -> Result<Step, ApiError> {
+fn step(request: Request, account: Account, timeout_ms: Option<u64>) -> Result<Step, ApiError> {
     let Process {
         cmd,
         args,
@@ -236,29 +228,30 @@ fn step(
         cwd,
         ..
     } = request.process;
-    let mut argv = [vec![cmd], args].concat();
+    let argv = [vec![cmd], args].concat();
     if argv[0].is_empty() || argv.iter().any(|word| word.contains('\0')) {
         return Err(ApiError::invalid(
             "process",
             "process.cmd is missing, or the command has a null byte",
         ));
     }
-    // On an older node, a login shell would lose the session's PATH.
-    let is_plain = is_chain(session) && argv.len() == 4 && argv[..3] == ["/bin/bash", "-l", "-c"];
-    let terminal = request.pty.map(Pty::size).transpose()?;
-    Ok(Step {
-        command: is_plain.then(|| std::mem::take(&mut argv).swap_remove(3)),
-        argv,
-        user: account.within(session),
-        background: true,
+    let command = Command {
+        input: match request.pty {
+            Some(pty) => action::Input::Terminal(pty.size()?),
+            None if request.stdin => action::Input::Pipe,
+            None => action::Input::Closed,
+        },
+        mode: Mode::Unknown,
         tag: request.tag,
-        terminal: terminal.map(|size| attach::Terminal {
-            rows: size.rows.into(),
-            columns: size.columns.into(),
-        }),
-        env: envs,
-        cwd: cwd.filter(|cwd| !cwd.is_empty()).map(|cwd| absolute(&cwd)),
-        interactive: request.stdin,
+        ..Command::argv(&argv)
+    };
+    Ok(Step {
+        run: RunSpec {
+            user: account.name(),
+            env: envs,
+            cwd: cwd.filter(|cwd| !cwd.is_empty()).map(|cwd| absolute(&cwd)),
+            ..Action::Command(command).into()
+        },
         limits: LimitsRequest {
             wall_ms: timeout_ms
                 .filter(|asked| *asked > 0)
@@ -270,12 +263,11 @@ fn step(
 }
 
 async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step) -> Answer {
-    let (sessions, waits) = (&runs.sessions, client.requester.waiting_slot()?);
-    let (cwd, account) = (step.cwd.clone(), step.user.clone());
-    let (is_terminal, must_attach) = (
-        step.terminal.is_some(),
-        step.interactive && is_chain(session),
-    );
+    let sessions = &runs.sessions;
+    let waits = client.requester.waiting_slot()?;
+    let cwd = step.run.cwd.clone();
+    let account = step.run.user.clone();
+    let is_terminal = matches!(step.run.input(), action::Input::Terminal(_));
     let run = sessions
         .run(
             &client.user,
@@ -298,11 +290,6 @@ async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step
         }
     }
     let followed = Followed::new(runs, client, run, Kind::Command, waits);
-    let followed = if must_attach {
-        followed.interactive()
-    } else {
-        followed
-    };
     // No process has this ID. A client that ran `kill 0` would hit its own processes.
     Ok(frames::stream(
         sessions.clone(),
@@ -315,15 +302,17 @@ async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step
 async fn list(sessions: &Sessions, session: &Session) -> Answer {
     let mut processes = Vec::new();
     for RunningCommand { run, pid } in sessions.commands(session).await? {
-        let source = sessions.source(run).await?;
-        let mut config = match (source.argv.split_first(), &source.command) {
-            (Some((cmd, args)), _) => json!({ "cmd": cmd, "args": args }),
-            (None, Some(command)) => json!({ "cmd": "/bin/bash", "args": ["-l", "-c", command] }),
-            (None, None) => continue,
+        let Source { spec, text, .. } = sessions.source(run).await?;
+        let Some(command) = spec.command() else {
+            continue;
         };
-        config["envs"] = source.own_env().into_iter().collect();
-        config["cwd"] = (source.cwd != ".").then_some(source.cwd).into();
-        processes.push(json!({ "pid": pid, "tag": source.tag, "config": config }));
+        let words: Vec<&str> = match command.program {
+            Program::Argv(_) => text.split('\0').collect(),
+            Program::Shell(_) => vec!["/bin/bash", "-l", "-c", &text],
+        };
+        let config =
+            json!({ "cmd": words[0], "args": words[1..], "envs": spec.env, "cwd": spec.cwd });
+        processes.push(json!({ "pid": pid, "tag": command.tag, "config": config }));
     }
     Ok(Json(json!({ "processes": processes })).into_response())
 }
@@ -354,7 +343,5 @@ async fn send(
             format!("the command was started without {missing}"),
         ));
     }
-    // On an older node, a command has its ID while it is still queued.
-    sessions.wait_for_start(run).await?;
     Ok(sessions.send(session, run, event).await?)
 }

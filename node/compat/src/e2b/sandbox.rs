@@ -1,4 +1,4 @@
-//! Sandboxes: how they begin, are found, and end.
+//! Sandboxes: how they begin, change and end.
 
 use std::collections::BTreeMap;
 
@@ -6,220 +6,26 @@ use axum::body::Body;
 use axum::extract::Path;
 use axum::response::IntoResponse;
 use futures::{StreamExt as _, stream};
-use http::{HeaderMap, StatusCode, header};
+use http::{HeaderMap, StatusCode};
 use quorun_engine::limits::LEAST;
-use quorun_engine::sessions::{self, Step};
+use quorun_engine::sessions::Step;
 use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::code::{self, Context};
 use super::network::Network;
-use super::ports::Ingress;
+use super::state::{Found, MEMORY_KB, Sandbox, keep, known, unknown};
 use super::templates::TEMPLATES;
-use super::watch::Watcher;
-use super::{Answer, Failure, LIFETIME_S};
+use super::{Answer, Failure, LIFETIME_S, code};
 use crate::Api;
-use quorun_http::access::Caller;
-use quorun_http::error::{ApiError, quoted};
+use quorun_http::error::ApiError;
 use quorun_http::render::json::Json;
-use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
 
-/// Version of E2B's own service, on which its clients depend.
-const VERSION: &str = "0.6.4";
-/// Version of envd for a sandbox that older nodes may serve: its files have no metadata.
-const OLDER_VERSION: &str = "0.5.7";
-/// Memory of a sandbox that asks for none, in KiB.
-const MEMORY_KB: u64 = 1 << 20;
 /// Maximum number of copies in a request.
 const MAX_COPIES: usize = 100;
 /// Number of copies that are made at the same time.
 const COPIES_AT_ONCE: usize = 10;
-
-/// Data of a sandbox that its session keeps.
-#[derive(Deserialize, Serialize)]
-pub struct Sandbox {
-    pub template: String,
-    pub metadata: BTreeMap<String, String>,
-    /// Time at which it ends, in Unix milliseconds.
-    end_ms: u64,
-    /// Whether it is kept after its end, and can be resumed.
-    pauses: bool,
-    /// Lifetime that a request to it begins while it is paused, in seconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    resumes_s: Option<u64>,
-    pub contexts: Vec<Context>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub watchers: Vec<Watcher>,
-    #[serde(flatten)]
-    pub ingress: Ingress,
-}
-
-impl Sandbox {
-    fn of(settings: &SessionSettings) -> Option<Self> {
-        serde_json::from_str(settings.data.as_ref()?).ok()
-    }
-
-    /// Changes what the settings of a session remember.
-    pub fn change(settings: &mut SessionSettings, change: impl FnOnce(&mut Self)) {
-        if let Some(mut sandbox) = Self::of(settings) {
-            change(&mut sandbox);
-            settings.data = Some(json!(sandbox).to_string());
-        }
-    }
-
-    /// Begins a new lifetime.
-    fn live(client: &SessionClient, settings: &mut SessionSettings, seconds: u64) {
-        let sessions = &client.sessions;
-        let end_ms = sessions.time_ms() + seconds * 1000;
-        Self::change(settings, |sandbox| sandbox.end_ms = end_ms);
-        settings.until_ms = Some(end_ms);
-        settings.paused = false;
-        let pauses = Self::of(settings).is_some_and(|sandbox| sandbox.pauses);
-        keep(
-            settings,
-            if pauses {
-                sessions.longest_retention_s()
-            } else {
-                seconds
-            },
-        );
-    }
-}
-
-/// Keeps a session for at least this time. It never becomes shorter: the last run is the one that counts,
-/// so it has to be the last one that is removed.
-fn keep(settings: &mut SessionSettings, seconds: u64) {
-    settings.retention_ms = settings.retention_ms.max(seconds * 1000);
-}
-
-/// A sandbox that is there.
-pub struct Found {
-    pub session: Session,
-    pub sandbox: Sandbox,
-}
-
-impl Found {
-    /// Returns the sandbox of a session, unless there is none or it has ended.
-    pub fn of(client: &SessionClient, session: Session) -> Option<Self> {
-        let sandbox = Sandbox::of(&session.settings)?;
-        let found = Self { session, sandbox };
-        let is_kept = found.sandbox.pauses || found.session.settings.paused;
-        (is_kept || found.is_running(client)).then_some(found)
-    }
-
-    /// Returns the id of the session.
-    pub fn id(&self) -> String {
-        self.session.id.to_string()
-    }
-
-    pub fn is_running(&self, client: &SessionClient) -> bool {
-        !self.session.settings.paused && client.sessions.time_ms() < self.sandbox.end_ms
-    }
-
-    pub fn memory_mb(&self) -> u64 {
-        self.session.settings.limits.memory_kb.unwrap_or(MEMORY_KB) / 1024
-    }
-
-    pub fn disk_mb(&self, client: &SessionClient) -> u64 {
-        self.session
-            .settings
-            .limits
-            .disk_mb
-            .unwrap_or(client.sessions.policy().disk_mb)
-    }
-
-    /// Returns the sandbox as clients see it.
-    pub fn render(&self, client: &SessionClient) -> Value {
-        // Its lifetime has begun among older nodes, on which files count as memory.
-        let (version, disk_mb) =
-            match sessions::is_chain(&self.session) || self.session.settings.until_ms.is_none() {
-                true => (OLDER_VERSION, self.memory_mb()),
-                false => (VERSION, self.disk_mb(client)),
-            };
-        json!({
-            "templateID": self.sandbox.template,
-            "sandboxID": self.id(),
-            "clientID": "quorun",
-            "envdVersion": version,
-            "startedAt": values::time(self.session.created_ms()),
-            "endAt": values::time(self.sandbox.end_ms),
-            "cpuCount": 1,
-            "memoryMB": self.memory_mb(),
-            "diskSizeMB": disk_mb,
-            "state": if self.is_running(client) { "running" } else { "paused" },
-            "metadata": self.sandbox.metadata,
-            "pausedRetentionSeconds": null,
-            "expiresAt": null,
-        })
-    }
-
-    /// Returns the sandbox with what its client needs to send requests to it.
-    fn opened(&self, client: &SessionClient, headers: &HeaderMap) -> Value {
-        let mut rendered = self.render(client);
-        let token = headers
-            .get(header::AUTHORIZATION)
-            .and_then(|token| token.to_str().ok());
-        if let (Caller::Bearer(_), Some((_, token))) = (
-            &client.requester.caller,
-            token.and_then(|t| t.split_once(' ')),
-        ) {
-            rendered["envdAccessToken"] = token.trim().into();
-            rendered["trafficAccessToken"] = token.trim().into();
-        } else {
-            // It is no secret. Clients sign URLs with it, which then name the sandbox.
-            rendered["envdAccessToken"] = self.id().into();
-            if self.sandbox.ingress.is_private() {
-                rendered["trafficAccessToken"] = self.id().into();
-            }
-        }
-        rendered
-    }
-}
-
-/// Returns a sandbox of the client, unless it has ended.
-pub async fn find(client: &SessionClient, id: &str) -> Result<Option<Found>, ApiError> {
-    match client.sessions.get(&client.user.principal, id).await {
-        Ok(session) => Ok(Found::of(client, session)),
-        Err(sessions::Error::Unknown(_)) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Returns the error for a sandbox that is not there. Clients look for the words "was not found".
-pub fn unknown(status: StatusCode, id: &str) -> Failure {
-    let text = format!(
-        "the sandbox {} was not found; it may have ended",
-        quoted(id)
-    );
-    Failure::new(status, text)
-}
-
-/// Returns a sandbox that takes requests, after resuming one that has asked for that. Clients take the
-/// status 502 as its end.
-pub async fn running(client: &SessionClient, id: &str) -> Result<Found, Failure> {
-    let mut found = find(client, id).await?;
-    let only_reads = matches!(&client.requester.caller, Caller::Bearer(token) if token.role == quorun_http::access::tokens::Role::Read);
-    let paused = found
-        .as_ref()
-        .filter(|found| !only_reads && !found.is_running(client));
-    if let Some(seconds) = paused.and_then(|paused| paused.sandbox.resumes_s) {
-        let live = |settings: &mut SessionSettings| Sandbox::live(client, settings, seconds);
-        found = Found::of(
-            client,
-            client.sessions.change(&client.user, id, &live).await?,
-        );
-    }
-    found
-        .filter(|found| found.is_running(client))
-        .ok_or_else(|| unknown(StatusCode::BAD_GATEWAY, id))
-}
-
-pub async fn known(client: &SessionClient, id: &str) -> Result<Found, Failure> {
-    let found = find(client, id).await?;
-    found.ok_or_else(|| unknown(StatusCode::NOT_FOUND, id))
-}
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

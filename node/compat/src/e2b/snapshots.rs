@@ -17,7 +17,7 @@ use url::form_urlencoded::parse;
 use uuid::Uuid;
 
 use super::list::{NEXT, Paging};
-use super::{Answer, code, sandbox, templates};
+use super::{Answer, code, state, templates};
 
 /// Time after which the fork for a snapshot expires if its request has not removed it, in milliseconds.
 const INCOMPLETE_MS: u64 = 600_000;
@@ -49,7 +49,7 @@ pub async fn create(
     let new: New = client.read(&headers, body).await?;
     let reference = new.name.unwrap_or_else(|| Uuid::now_v7().to_string());
     let target = templates::target(&reference, BTreeSet::new())?;
-    let found = sandbox::known(&client, &id).await?;
+    let found = state::known(&client, &id).await?;
     let (sessions, principal) = (&client.sessions, &client.user.principal);
     let mut fork = None;
     if new.memory == Some(false) {

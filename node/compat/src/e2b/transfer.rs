@@ -12,18 +12,17 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use futures::TryStreamExt as _;
 use http::{HeaderMap, StatusCode, header};
 use quorun_engine::files::Files;
-use quorun_engine::jobs;
-use quorun_engine::sessions::{FileAction, FileCall, is_chain};
-use quorun_engine::submission::Data;
 use quorun_http::render::json::Json;
 use quorun_http::v1::files::{Uploads, receive};
 use quorun_http::v1::sessions::SessionClient;
+use quorun_ledger::action::{FileAction, FileCall};
+use quorun_ledger::{Content, StoredContent};
 use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 
 use super::account::Account;
 use super::disk::Disk;
-use super::sandbox::{self, Found};
+use super::state::{self, Found};
 use super::{Answer, Failure, entry, gzip, inside, list};
 use crate::home::absolute;
 
@@ -78,7 +77,7 @@ impl Named {
         while let Some(session) = sessions.try_next().await? {
             let digest = Sha256::digest(format!("{path}:{operation}:{user}:{}{end}", session.id));
             if *signature == format!("v1_{}", STANDARD_NO_PAD.encode(digest)) {
-                return sandbox::running(client, &session.id.to_string()).await;
+                return state::running(client, &session.id.to_string()).await;
             }
         }
         refused(
@@ -129,9 +128,6 @@ pub async fn write(
 ) -> Answer {
     let found = named.sandbox(&client, &headers, "write").await?;
     let attributes = attributes(&headers)?;
-    if !attributes.is_empty() && is_chain(&found.session) {
-        return Err(jobs::Error::OlderNodes.into());
-    }
     let mut files = Vec::new();
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
@@ -192,14 +188,10 @@ pub async fn write(
         mode: None,
         attributes: Some(attributes),
     };
-    let calls = Vec::from_iter(files.into_iter().map(|(path, content)| {
-        (
-            FileCall {
-                path,
-                action: action.clone(),
-            },
-            Some(content),
-        )
+    let calls = Vec::from_iter(files.into_iter().map(|(path, content)| FileCall {
+        path,
+        action: action.clone(),
+        content,
     }));
     Disk::new(&client, &found.session, Account(named.username))
         .change(calls)
@@ -235,10 +227,10 @@ async fn store(
     client: &SessionClient,
     headers: &HeaderMap,
     mut body: Body,
-) -> Result<Data, Failure> {
+) -> Result<Content, Failure> {
     let owner = client.user.principal.owner_name();
     let (hash, size) =
         receive(uploads, client.user.client, owner, None, headers, &mut body).await?;
     stored.add(owner, hash, size).await?;
-    Ok(Data::Stored(hash))
+    Ok(Content::Stored(StoredContent { hash, size }))
 }

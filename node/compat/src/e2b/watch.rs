@@ -11,14 +11,14 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
-use quorun_engine::sessions::{self, Change, Difference, FileInfo, Origin};
+use quorun_engine::sessions::{self, Change, Difference, FileInfo};
+use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::output::QUIET;
-use super::sandbox::{Found, Sandbox};
+use super::state::{Found, Sandbox, Watcher};
 use super::{Answer, Failure, connect, entry};
 use crate::home::{HOME, absolute};
 use quorun_http::app::Shutdown;
@@ -32,17 +32,6 @@ const MAX_CHANGES: usize = 20_000;
 /// Intervals at which a stream looks for a new checkpoint, and at which it asks for one.
 const READ_EVERY: Duration = Duration::from_millis(100);
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-
-/// A folder that is watched.
-#[derive(Clone, Deserialize, Serialize)]
-pub struct Watcher {
-    id: String,
-    folder: String,
-    recursive: bool,
-    include_entry: bool,
-    /// Last run whose events the client has.
-    seen: u32,
-}
 
 impl Watcher {
     pub fn new(folder: FileInfo, recursive: bool, include_entry: bool) -> Result<Self, Failure> {
@@ -69,8 +58,8 @@ impl Watcher {
     async fn events(
         &self,
         client: &SessionClient,
-        old: Origin,
-        new: Origin,
+        old: Checkpoint,
+        new: Checkpoint,
     ) -> Result<Vec<Value>, Failure> {
         let (changes, folder) = (
             Box::pin(client.sessions.compare(old, new)).await?,
@@ -147,11 +136,6 @@ pub async fn create(
     found: &Found,
     mut new: Watcher,
 ) -> Result<Value, Failure> {
-    // Each change of such a session is a run, and older nodes would drop its watchers.
-    if sessions::is_chain(&found.session) {
-        let text = "a sandbox has watchers only after all nodes are upgraded";
-        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
-    }
     if found.sandbox.watchers.len() >= MAX_WATCHERS {
         let text = format!("the sandbox has {MAX_WATCHERS} watchers; stop one");
         return Err(Failure::new(StatusCode::TOO_MANY_REQUESTS, text));
@@ -173,7 +157,11 @@ pub async fn events(client: &SessionClient, found: &Found, id: &str) -> Result<V
     // Without events nothing is written, until the run needs a successor.
     if let Some((old, false)) = &old {
         let events = watcher
-            .events(client, old.clone(), sessions.last_state(session).await?)
+            .events(
+                client,
+                old.clone(),
+                sessions.committed_state(session).await?,
+            )
             .await;
         if events.is_ok_and(|events| events.is_empty()) {
             return Ok(json!({ "events": [] }));
@@ -224,7 +212,7 @@ pub async fn stream(
     let begun = Instant::now();
     let timeout = timeout_ms.map_or(Duration::MAX, Duration::from_millis);
     client.sessions.save_background(&found.session).await?;
-    let seen = client.sessions.last_state(&found.session).await?;
+    let seen = client.sessions.committed_state(&found.session).await?;
     let watch = Watch {
         client,
         id: found.id(),
@@ -262,7 +250,7 @@ struct Watch {
     /// ID of the sandbox.
     id: String,
     watcher: Watcher,
-    seen: Origin,
+    seen: Checkpoint,
     saved: Instant,
 }
 
@@ -283,7 +271,7 @@ impl Watch {
                 self.saved = Instant::now();
             }
             let new = sessions
-                .last_state(&session)
+                .committed_state(&session)
                 .await
                 .map_err(|error| ended(&error.to_string()))?;
             let events = self

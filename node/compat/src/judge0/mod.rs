@@ -254,7 +254,9 @@ async fn find(jobs: &Jobs, caller: &Caller, token: &str) -> Result<Details, ApiE
 
 fn is_submission(job: &Job) -> bool {
     // Any client can set the label, and this API shows the output of hidden cases.
-    job.sharer().is_none() && job.labels.iter().any(|label| label == Api::Judge0.name())
+    job.sharer().is_none()
+        && job.run.is_none()
+        && job.labels.iter().any(|label| label == Api::Judge0.name())
 }
 
 async fn show(

@@ -10,7 +10,7 @@ use quorun_ledger::Verdict;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::losses::{self, Kind};
+use crate::losses;
 
 /// Number of characters that are kept of a long text, at its beginning and at its end each.
 const KEPT: usize = 4_000;
@@ -137,7 +137,7 @@ pub fn of_job(details: &Details) -> Value {
 pub fn of_process(run: &RunReport, details: &Details) -> Value {
     let mut report = Report::new(details);
     let is_running = report.verdict.is_none();
-    report.notes.extend(losses::of(Kind::Command, run, details));
+    report.notes.extend(losses::of(run, details));
     if details.job.attempt > 1 {
         report.notes.push("the command was started again, because its machine was lost; this is the output since then".to_owned());
     }
@@ -157,7 +157,7 @@ pub fn of_process(run: &RunReport, details: &Details) -> Value {
 }
 
 /// Returns the result of a run in a session.
-pub fn of_run(kind: Kind, run: &RunReport, details: &Details) -> Value {
+pub fn of_run(run: &RunReport, details: &Details) -> Value {
     let mut report = Report::new(details);
     let mut images = Vec::new();
     for shown in &run.results {
@@ -175,14 +175,17 @@ pub fn of_run(kind: Kind, run: &RunReport, details: &Details) -> Value {
             }
         }
     }
-    report.traceback = run.error.as_ref().map(|error| shortened(&error.traceback));
+    report.traceback = run
+        .errors
+        .last()
+        .map(|error| shortened(&error.traceback.concat()));
     if !images.is_empty() {
         let count = images.len();
         report.notes.push(format!(
             "images attached: {count}; some clients do not pass them on"
         ));
     }
-    let losses = losses::of(kind, run, details);
+    let losses = losses::of(run, details);
     report
         .notes
         .extend(losses.iter().map(|note| shortened(note)));

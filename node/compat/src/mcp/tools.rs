@@ -9,8 +9,9 @@ use axum::extract::FromRef;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::registry::LanguageRegistry;
-use quorun_engine::sessions::{LANGUAGES, Sessions, Step, is_chain};
+use quorun_engine::sessions::{LANGUAGES, Sessions, Step};
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
+use quorun_ledger::action::{Action, Code, Command, Context, Mode};
 use quorun_ledger::{IdempotencyKey, JobId};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -20,7 +21,6 @@ use super::files;
 use super::processes::Processes;
 use super::results::{of_job, of_run, shortened, text};
 use crate::home;
-use crate::losses::Kind;
 use quorun_http::app::{App, Shutdown};
 use quorun_http::error::ApiError;
 use quorun_http::v1::sessions::SessionClient;
@@ -393,9 +393,6 @@ impl Call {
     async fn in_background(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
         let (SessionClient { sessions, user, .. }, id) = (&self.client, &arguments.session_id);
         let session = sessions.get(&user.principal, id).await?;
-        if is_chain(&session) {
-            return Err(quorun_engine::jobs::Error::OlderNodes.into());
-        }
         let processes = Processes {
             requester: &self.client.requester,
             jobs: &self.services.jobs,
@@ -404,11 +401,13 @@ impl Call {
         };
         match tool {
             Tool::StartProcess => {
+                let command = Command {
+                    mode: Mode::Background,
+                    ..Command::shell(arguments.command)
+                };
                 let step = Step {
-                    command: Some(arguments.command),
-                    background: true,
                     key: self.key.clone(),
-                    ..Step::default()
+                    ..Action::Command(command).into()
                 };
                 let run = sessions
                     .run(user, id, step, Instant::now() + TIMEOUT)
@@ -452,23 +451,27 @@ impl Call {
                 Ok(result)
             }
             Tool::RunInSession | Tool::RunCommand => {
-                let (kind, code, command) = match tool {
-                    Tool::RunCommand => (Kind::Command, None, Some(arguments.command)),
-                    _ => (Kind::Code, Some(arguments.code), None),
+                let action = match tool {
+                    Tool::RunCommand => Action::Command(Command::shell(arguments.command)),
+                    _ => Action::Code(Code {
+                        context: Context {
+                            language: arguments.language,
+                            name: String::new(),
+                        },
+                        source: arguments.code.into(),
+                        ..Code::default()
+                    }),
                 };
                 let step = Step {
-                    code,
-                    command,
-                    language: arguments.language,
                     limits: self.limits(arguments.timeout_ms),
                     key: self.key.clone(),
-                    ..Step::default()
+                    ..action.into()
                 };
                 let deadline = Instant::now() + TIMEOUT;
                 let run = sessions.run(user, id, step, deadline).await?;
                 self.start(run.job);
                 let details = sessions.wait(run, deadline).await?;
-                Ok(of_run(kind, &sessions.report(&details).await?, &details))
+                Ok(of_run(&sessions.report(&details).await?, &details))
             }
             Tool::ReadFile => {
                 let content = files::read(

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::{EXECUTOR_FINDS_LEADER, Handle, Records};
+use quorun_ledger::job::MACHINE;
 use quorun_ledger::{Command, Node, NodeId, Reply, Store, StoreError, View, next_rules};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -103,10 +104,12 @@ impl Scheduler {
             .iter()
             .filter(|n| judgement.eligible.contains(&n.id) && n.has_room());
         let can_run = |node: &Node| needed.iter().any(|(needs, _)| node.can_run(needs));
-        let has_runs = needed
-            .iter()
-            .any(|(needs, _)| needs == quorun_ledger::job::MACHINE);
-        if has_runs && changed || free.into_iter().any(can_run) {
+        let has_runs = needed.iter().any(|(needs, _)| needs.starts_with(MACHINE));
+        // A run may have waited long enough for a draining node to park its session.
+        let is_left = |node: &Node| node.draining && node.hosting.reserved_mb > 0;
+        let has_held_runs =
+            nodes.iter().any(is_left) && needed.iter().any(|(needs, _)| needs == MACHINE);
+        if has_runs && changed || has_held_runs || free.into_iter().any(can_run) {
             // A job waits although a node could run it. The node became free without a command,
             // because it reports again.
             self.consensus.schedule();

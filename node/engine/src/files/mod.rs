@@ -44,6 +44,7 @@ mod outage;
 mod outputs;
 mod owners;
 mod removal;
+mod segments;
 mod service;
 mod sweep;
 mod voting;
@@ -74,6 +75,7 @@ pub use error::Error;
 pub use objects::Objects;
 pub use outage::StorageWatch;
 pub use outputs::Outputs;
+pub(crate) use segments::Segments;
 pub use service::FilesService;
 
 /// Bounds on the files of clients.

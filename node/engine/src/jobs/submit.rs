@@ -330,7 +330,7 @@ impl Inner {
         if self.has_key(spec.owner_name(), key).await? {
             return Ok(());
         }
-        let language = spec.language.clone();
+        let language = spec.provider().to_owned();
         Err(match refused {
             Refused::Disabled => Error::LanguageDisabled(language),
             Refused::NotReady => Error::LanguageNotReady(language),

@@ -211,7 +211,10 @@ impl Snapshot {
     /// Returns the reason why a job's language prevents its acceptance, if there is one.
     #[must_use]
     pub fn refuses(&self, spec: &JobSpec) -> Option<Refused> {
-        let found = self.known.iter().find(|k| k.language.name == spec.language);
+        let found = self
+            .known
+            .iter()
+            .find(|k| k.language.name == spec.provider());
         if found.is_some_and(|known| known.disabled) {
             return Some(Refused::Disabled);
         }
@@ -219,7 +222,7 @@ impl Snapshot {
             .definition
             .as_ref()
             .map(|definition| definition.version);
-        let needs = needed(&spec.language, version);
+        let needs = needed(spec.provider(), version);
         (!self.can_run(&needs, version.is_none())).then_some(Refused::NotReady)
     }
 }
@@ -302,7 +305,7 @@ impl LanguageRegistry {
     pub fn of_job(&self, spec: &JobSpec) -> Option<Language> {
         let defined = || {
             let mut all = [&self.file, &self.extra].into_iter();
-            all.find_map(|languages| crate::languages::find(languages, &spec.language))
+            all.find_map(|languages| crate::languages::find(languages, spec.provider()))
         };
         let mut language = match &spec.definition {
             Some(pinned) => pinned.language.clone(),

@@ -5,10 +5,11 @@ use std::path::Path;
 use futures::future::BoxFuture;
 use quorun_executor::machines::checkpoint::{FOLDER, Inode, REGULAR, State, TYPE};
 use quorun_executor::machines::protocol::STATE;
+use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
 
 use super::host::asks::Ask;
-use super::{Entry, Error, FileInfo, HOME, Origin, Sessions, Step, USER, User, deadline};
+use super::{Entry, Error, FileInfo, HOME, Sessions, Step, USER, User, deadline};
 
 /// How a path differs between two checkpoints.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,9 +102,9 @@ impl Sessions {
             let from = from.or(follows).or(to.checked_sub(1));
             let old = match from {
                 Some(from) => self.state_after(&session, "from", from).await?,
-                None => Origin::default(),
+                None => Checkpoint::default(),
             };
-            let changes = self.compare(old, self.origin(&new).await?).await?;
+            let changes = self.compare(old, self.state_of(&new).await?).await?;
             Ok(Diff { from, to, changes })
         })
     }
@@ -112,21 +113,12 @@ impl Sessions {
     ///
     /// # Errors
     /// Returns an error if one of them cannot be read.
-    pub async fn compare(&self, old: Origin, new: Origin) -> Result<Vec<Change>, Error> {
-        let is_same = match (&old, &new) {
-            (Origin::Machine(old), Origin::Machine(new)) => old.segments == new.segments,
-            (Origin::Released { files: old, .. }, Origin::Released { files: new, .. }) => {
-                old == new
-            }
-            _ => false,
-        };
-        if is_same {
+    pub async fn compare(&self, old: Checkpoint, new: Checkpoint) -> Result<Vec<Change>, Error> {
+        if old.segments == new.segments {
             return Ok(Vec::new());
         }
-        let (old, new) = (
-            self.archive(old).await?.states().await?,
-            self.archive(new).await?.states().await?,
-        );
+        let old = self.archive(old).states().await?;
+        let new = self.archive(new).states().await?;
         let (mut changes, own) = (Vec::new(), format!("{STATE}/"));
         for path in new
             .keys()
@@ -198,14 +190,6 @@ impl Sessions {
         Ok(changes)
     }
 
-    /// Returns the last state of a session that this node's ledger has.
-    ///
-    /// # Errors
-    /// Returns an error if it cannot be read.
-    pub fn last_state<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<Origin, Error>> {
-        Box::pin(self.committed_state(session))
-    }
-
     /// Commits what processes in the background have written, unless a run that a client waits for is
     /// about to do that.
     ///
@@ -250,14 +234,14 @@ impl Sessions {
         &'a self,
         session: &'a Session,
         run: u32,
-    ) -> BoxFuture<'a, Result<Option<(Origin, bool)>, Error>> {
+    ) -> BoxFuture<'a, Result<Option<(Checkpoint, bool)>, Error>> {
         Box::pin(async move {
             let details = match self.run_of(session, "run", run).await {
                 Err(Error::Invalid(_)) => return Ok(None),
                 run => self.finished(run?.job, deadline()).await?,
             };
             let is_old = self.time_ms() > details.job.submitted_ms + details.job.retention_ms / 2;
-            Ok(Some((self.origin(&details).await?, is_old)))
+            Ok(Some((self.state_of(&details).await?, is_old)))
         })
     }
 }

@@ -1,157 +1,69 @@
 //! The checkpoint and the report of a run.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use futures::future::BoxFuture;
-use quorun_api::session::{CodeError, Restored};
 use quorun_executor::Stream;
-use quorun_executor::kernel::{PARTS, RESULT, STATE, is_state};
-use quorun_executor::machines::WHOLE_OUTPUT;
+use quorun_executor::kernel::RESULT;
 use quorun_executor::machines::checkpoint::INLINE;
+use quorun_executor::machines::{RunReport, WHOLE_OUTPUT};
 use quorun_ledger::checkpoint::Checkpoint;
-use quorun_ledger::session::{Interpreter, Session};
-use quorun_ledger::{Content, JobId, JobSpec, OutputFile, SourceFile, StoredContent};
-use serde::Deserialize;
+use quorun_ledger::session::Session;
+use quorun_ledger::{Content, JobId, JobSpec, StoredContent};
+use serde::de::DeserializeOwned;
 
 use super::host::asks::Ask;
-use super::{Archive, Error, Sessions, deadline, released};
+use super::released::state;
+use super::{Archive, Error, Sessions, deadline};
 use crate::jobs::{self, Details};
 
 /// Maximum size of a report, in bytes.
 const MAX_REPORT: u64 = 10 << 20;
 
-/// Saved state that a run can begin with.
-#[derive(Clone, Debug)]
-pub enum Origin {
-    /// A checkpoint of a machine.
-    Machine(Checkpoint),
-    /// A state in the form of released versions.
-    Released {
-        /// Its files. A new session has none.
-        files: Vec<SourceFile>,
-        /// Interpreter that may still have it in memory.
-        interpreter: Option<Interpreter>,
-    },
-}
-
-impl Default for Origin {
-    fn default() -> Self {
-        Self::Released {
-            files: Vec::new(),
-            interpreter: None,
-        }
-    }
-}
-
-/// Result of a run, beyond that of its job.
-#[derive(Debug, Default)]
-pub struct RunReport {
-    /// Values, plots and tables, each by media type.
-    pub results: Vec<BTreeMap<String, String>>,
-    /// Index of the value of the last expression in `results`.
-    pub value: Option<usize>,
-    /// Uncaught error of the code.
-    pub error: Option<CodeError>,
-    /// Set if the run began with a restore.
-    pub restored: Option<Restored>,
-    /// Reason why a run that has ended has not saved its checkpoint.
-    pub not_saved: Option<String>,
-    /// Process of its command.
-    pub pid: Option<i32>,
-    /// Error of a call about a file that has failed.
-    pub errno: Option<i32>,
-}
-
-/// Report as the executing node writes it.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Report {
-    display: Vec<BTreeMap<String, String>>,
-    error: Vec<ReportedError>,
-    restored: Option<Restored>,
-    pid: Option<i32>,
-    errno: Option<i32>,
-    /// Time for which the interpreter waits, in a session without a record, in seconds.
-    waits_s: u32,
-    unsaved: bool,
-    value: Option<usize>,
-    /// Names and sizes of the large files that belong to the checkpoint.
-    parts: BTreeMap<String, u64>,
-    /// Reason why the kernel has left no checkpoint.
-    not_saved: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct ReportedError {
-    ename: String,
-    evalue: String,
-    traceback: Vec<String>,
-}
-
 impl Sessions {
-    /// Returns what the kernel has reported of a run.
+    /// Returns the report of a run. Its `not_saved` includes what the ledger has refused.
     ///
     /// # Errors
     /// Returns an error if the run has expired, or a stored file cannot be read.
     pub fn report<'a>(&'a self, details: &'a Details) -> BoxFuture<'a, Result<RunReport, Error>> {
         Box::pin(async move {
-            let report = self.read_report(details).await?;
-            let failure = match (&details.output.saved, &report) {
-                (Some(saved), _) => saved.failure.clone(),
-                (None, Some(report))
-                    if left(details, &self.spec(details.job.id).await?, report).is_some() =>
-                {
+            let mut report: RunReport = self.read_report(details).await?;
+            let mut files = details.output.files.iter();
+            let not_stored = files.find_map(|file| file.not_stored.clone());
+            let saved = details.output.saved.as_deref();
+            let failure = match saved {
+                Some(saved) => saved.failure.clone(),
+                None if details.job.outcome.is_none() || self.has_left_state(details).await? => {
                     None
                 }
-                (None, _) => details
-                    .job
-                    .outcome
-                    .is_some()
-                    .then(|| "the run was ended before it could save them".to_owned()),
+                None => (report.not_saved.take())
+                    .or_else(|| Some("the run was ended before it could save them".to_owned())),
             };
-            let not_stored = details
-                .output
-                .files
-                .iter()
-                .find_map(|file| file.not_stored.clone());
-            let of_kernel = report.as_ref().and_then(|report| report.not_saved.clone());
-            let not_saved = match failure {
-                Some(failure) => not_stored
-                    .or(of_kernel.filter(|_| details.output.saved.is_none()))
-                    .or(Some(failure)),
-                None => of_kernel.or(not_stored
+            report.not_saved = match failure {
+                Some(failure) if saved.is_some_and(|saved| saved.partly) => Some(format!(
+                    "{}; what it had written until then may be saved",
+                    not_stored.unwrap_or(failure)
+                )),
+                Some(failure) => not_stored.or(Some(failure)),
+                None => report.not_saved.or(not_stored
                     .map(|why| format!("its state is saved, but not all of its results: {why}"))),
             };
-            let mut report = report.unwrap_or_default();
-            let error = report.error.pop().map(|error| CodeError {
-                name: error.ename,
-                traceback: error.traceback.concat(),
-                value: error.evalue,
-            });
-            Ok(RunReport {
-                results: report.display,
-                value: report.value,
-                error,
-                restored: report.restored,
-                not_saved,
-                pid: report.pid,
-                errno: report.errno,
-            })
+            Ok(report)
         })
     }
 
-    async fn read_report(&self, details: &Details) -> Result<Option<Report>, Error> {
+    /// Reads the report that the executing node has written, or returns an empty one.
+    pub(super) async fn read_report<T: Default + DeserializeOwned>(
+        &self,
+        details: &Details,
+    ) -> Result<T, Error> {
         // The kernel stays below this size, but a program can write anything.
-        let fits = |content: &Content| {
-            content
-                .stored()
-                .is_none_or(|stored| stored.size <= MAX_REPORT)
+        let content = details.output.whole_file(RESULT);
+        let Some(content) = content.filter(|content| content.size() <= MAX_REPORT) else {
+            return Ok(T::default());
         };
-        let Some(content) = find(&details.output.files, RESULT).filter(fits) else {
-            return Ok(None);
-        };
-        Ok(serde_json::from_slice(&self.node.files.read(&content).await?).ok())
+        let bytes = self.node.files.read(&content).await?;
+        Ok(serde_json::from_slice(&bytes).unwrap_or_default())
     }
 
     /// Returns the submission of a run.
@@ -181,7 +93,7 @@ impl Sessions {
     /// # Errors
     /// Returns an error if a stored file cannot be read.
     pub async fn output(&self, details: &Details, stream: Stream) -> Result<bytes::Bytes, Error> {
-        match find(&details.output.files, WHOLE_OUTPUT[stream.index()]) {
+        match details.output.whole_file(WHOLE_OUTPUT[stream.index()]) {
             Some(whole) => Ok(self.node.files.read(&whole).await?),
             None => Ok(jobs::stream_of(&details.output, stream).clone()),
         }
@@ -196,8 +108,8 @@ impl Sessions {
         session: &Session,
         field: &str,
         run: u32,
-    ) -> Result<Origin, Error> {
-        self.origin(&self.ended_run(session, field, run).await?)
+    ) -> Result<Checkpoint, Error> {
+        self.state_of(&self.ended_run(session, field, run).await?)
             .await
     }
 
@@ -228,11 +140,11 @@ impl Sessions {
     ///
     /// # Errors
     /// Returns an error if a run does not end, or the state cannot be saved.
-    pub async fn present_state(&self, session: &Session) -> Result<Origin, Error> {
+    pub async fn present_state(&self, session: &Session) -> Result<Checkpoint, Error> {
         self.settle(session).await?;
         let committed = self.committed_state(session).await?;
-        let is_changing = matches!(&committed, Origin::Machine(checkpoint) if !checkpoint.processes.is_empty())
-            || session.active.values().any(Option::is_none);
+        let is_changing =
+            !committed.processes.is_empty() || session.active.values().any(Option::is_none);
         if !is_changing || self.ask_for::<()>(session, &Ask::Save).await?.is_none() {
             return Ok(committed);
         }
@@ -241,69 +153,41 @@ impl Sessions {
     }
 
     /// Returns the last state of a session that this node's ledger has.
-    pub(super) async fn committed_state(&self, session: &Session) -> Result<Origin, Error> {
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be read.
+    pub async fn committed_state(&self, session: &Session) -> Result<Checkpoint, Error> {
         let id = session.id;
         match self.read(move |view| view.checkpoint(id)).await? {
-            Some(checkpoint) => Ok(Origin::Machine(checkpoint)),
+            Some(checkpoint) => Ok(checkpoint),
             None => {
-                self.origin(&self.finished(session.last_job, deadline()).await?)
+                self.state_of(&self.finished(session.last_job, deadline()).await?)
                     .await
             }
         }
     }
 
     /// Returns the state after a run: its own, or an earlier one if it has left none.
-    pub(super) async fn origin(&self, details: &Details) -> Result<Origin, Error> {
-        if let Some(saved) = &details.output.saved {
-            return Ok(Origin::Machine(saved.checkpoint.clone()));
-        }
-        let (job, spec) = (&details.job, self.spec(details.job.id).await?);
-        if let Some(report) = self.read_report(details).await?
-            && let Some(files) = left(details, &spec, &report)
-        {
-            let waits = job
-                .finished_ms
-                .is_some_and(|end| self.time_ms() < end + u64::from(report.waits_s) * 1000);
-            let interpreter = job.node.filter(|_| waits).map(|node| Interpreter {
-                node,
-                unsaved: report.unsaved,
-            });
-            return Ok(Origin::Released { files, interpreter });
-        }
-        Ok(Origin::Released {
-            files: spec
-                .files
-                .into_iter()
-                .filter(|file| is_state(&file.name))
-                .collect(),
-            interpreter: None,
-        })
-    }
-
-    async fn checkpoint(&self, origin: Origin) -> Result<Checkpoint, Error> {
-        match origin {
-            Origin::Machine(checkpoint) => Ok(checkpoint),
-            Origin::Released { files, .. } => released::import(&self.node.files, &files).await,
+    pub(super) async fn state_of(&self, details: &Details) -> Result<Checkpoint, Error> {
+        match &details.output.saved {
+            Some(saved) => Ok(saved.checkpoint.clone()),
+            None => state::import(&self.node.files, &self.released_state(details).await?).await,
         }
     }
 
-    pub(super) async fn archive(&self, origin: Origin) -> Result<Archive, Error> {
-        Ok(Archive::new(
-            self.node.files.clone(),
-            self.checkpoint(origin).await?.segments,
-        ))
+    pub(super) fn archive(&self, checkpoint: Checkpoint) -> Archive {
+        Archive::new(self.node.files.clone(), checkpoint.segments)
     }
 
-    /// Returns a state as a checkpoint that can enter the log. What a conversion adds becomes a file of `owner`.
+    /// Returns a checkpoint as it can enter the log. What a conversion adds becomes a file of `owner`.
     ///
     /// # Errors
     /// Returns an error if the state cannot be read or stored.
     pub async fn stored_checkpoint(
         &self,
         owner: &str,
-        origin: Origin,
+        mut checkpoint: Checkpoint,
     ) -> Result<Checkpoint, Error> {
-        let mut checkpoint = self.checkpoint(origin).await?;
         for segment in &mut checkpoint.segments {
             if let Content::Inline(bytes) = &segment.content
                 && bytes.len() as u64 > 8 * INLINE
@@ -317,34 +201,4 @@ impl Sessions {
         }
         Ok(checkpoint)
     }
-}
-
-/// Returns an output file as a later run can bring it, if all of it has been kept.
-pub(super) fn find(files: &[OutputFile], name: &str) -> Option<Content> {
-    let file = files.iter().find(|file| file.name == name)?;
-    match file.stored {
-        Some(hash) => Some(Content::Stored(StoredContent {
-            hash,
-            size: file.size,
-        })),
-        None => (file.missing.is_none() && !file.truncated).then(|| file.content.clone().into()),
-    }
-}
-
-/// Returns the checkpoint that a run has left, if it has left all of it. It has not left again what it began
-/// with.
-fn left(details: &Details, spec: &JobSpec, report: &Report) -> Option<Vec<SourceFile>> {
-    let parts = report.parts.keys().map(|part| format!("{PARTS}{part}"));
-    let names = std::iter::once(STATE.to_owned()).chain(parts);
-    let file = |name: String| {
-        let before = || {
-            spec.files
-                .iter()
-                .find(|file| file.name == name && name != STATE)
-        };
-        let content = find(&details.output.files, &name);
-        let content = content.or_else(|| before().map(|file| file.content.clone()))?;
-        Some(SourceFile { name, content })
-    };
-    names.map(file).collect()
 }

@@ -27,7 +27,7 @@ pub enum Error {
     /// A run has not ended in time.
     #[error("the session is busy with job {0}; wait for it, or cancel it")]
     Busy(JobId),
-    /// A run has not begun in time, because it waits for the image that the text describes.
+    /// A run has not begun in time, because it waits for the image or the room that the text describes.
     #[error("the session's job {0} waits for {1}; wait for it, or cancel it")]
     AwaitsImage(JobId, String),
     /// The session has no file with this path.
@@ -85,6 +85,10 @@ impl From<std::io::Error> for Error {
 }
 
 impl Error {
+    pub(super) fn damaged_request() -> Self {
+        Self::Damaged("the request of a run is damaged".to_owned())
+    }
+
     pub(super) fn of_path(path: &str, errno: i32, reason: String) -> Self {
         Self::Path {
             path: path.to_owned(),

@@ -4,11 +4,12 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::Session;
+use quorun_ledger::{Content, StoredContent};
 
-use super::{Archive, Entry, Error, FileAction, FileCall, Sessions, Step, User, deadline};
+use super::{Archive, Entry, Error, Sessions, Step, User, deadline};
 use crate::caller::Principal;
-use crate::submission::Data;
 
 impl Sessions {
     /// Returns what a session has written into its home folder up to its last checkpoint, with the
@@ -28,7 +29,7 @@ impl Sessions {
         &self,
         session: &Session,
     ) -> Result<(Archive, Vec<Entry>), Error> {
-        let archive = self.archive(self.committed_state(session).await?).await?;
+        let archive = self.archive(self.committed_state(session).await?);
         let entries = archive
             .entries()
             .await?
@@ -120,20 +121,16 @@ impl Sessions {
 
     /// Stores a file, and returns the step that puts it into a session.
     async fn writing(&self, user: &User, path: &str, content: Bytes) -> Result<Step, Error> {
-        let stored = self
+        let size = content.len() as u64;
+        let hash = self
             .node
             .submissions
             .store(&user.principal, content)
             .await?;
-        Ok(Step {
-            calls: vec![(
-                FileCall {
-                    path: path.to_owned(),
-                    action: FileAction::Replace,
-                },
-                Some(Data::Stored(stored)),
-            )],
-            ..Step::default()
-        })
+        let call = FileCall {
+            content: Content::Stored(StoredContent { hash, size }),
+            ..FileCall::new(path, FileAction::Replace)
+        };
+        Ok(Step::of_calls(vec![call], None))
     }
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorun_executor::machines::channels::{Channel, PIECE};
 use quorun_executor::machines::protocol::{Call, Status};
+use quorun_ledger::action::Action;
 use quorun_ledger::session::Session;
 use quorun_ledger::{JobId, JobState, NodeId};
 use serde::de::DeserializeOwned;
@@ -12,7 +13,7 @@ use tokio::io::DuplexStream;
 use tokio::time::{sleep, timeout};
 
 use super::host::asks::Ask;
-use super::{BUSY_TIMEOUT, Error, Run, Sessions, Step, User, deadline, is_chain};
+use super::{BUSY_TIMEOUT, Error, Run, Sessions, User, deadline};
 use crate::streams::input_channel::InputEvent;
 use crate::submission::Invalid;
 
@@ -27,7 +28,7 @@ const LISTEN_WITHIN: Duration = Duration::from_secs(10);
 pub struct RunningCommand {
     /// Its run.
     pub run: Run,
-    /// ID of its process. A session without a record has the number of the run instead.
+    /// ID of its process.
     pub pid: i32,
 }
 
@@ -86,18 +87,8 @@ impl Sessions {
         session: &Session,
         ask: &Ask,
     ) -> Result<Channel, Error> {
-        if is_chain(session) {
-            return Err(crate::jobs::Error::OlderNodes.into());
-        }
-        self.apply(
-            user,
-            &session.id.to_string(),
-            Step {
-                wakes: true,
-                ..Step::default()
-            },
-        )
-        .await?;
+        self.apply(user, &session.id.to_string(), Action::Wake.into())
+            .await?;
         self.ask(session, ask)
             .await?
             .ok_or_else(|| Error::Machine("it was parked again at once".to_owned()))
@@ -116,13 +107,8 @@ impl Sessions {
     /// # Errors
     /// Like [`status`](Self::status).
     pub async fn commands(&self, session: &Session) -> Result<Vec<RunningCommand>, Error> {
-        let pids: BTreeMap<JobId, i32> = match is_chain(session) {
-            true => [(session.last_job, session.last_run.cast_signed())].into(),
-            false => self
-                .ask_for(session, &Ask::Pids(None))
-                .await?
-                .unwrap_or_default(),
-        };
+        let pids = self.ask_for(session, &Ask::Pids(None)).await?;
+        let pids: BTreeMap<JobId, i32> = pids.unwrap_or_default();
         let mut commands = Vec::new();
         for (job, pid) in pids {
             let record = self
@@ -147,9 +133,6 @@ impl Sessions {
     /// # Errors
     /// Returns an error if it does not start in time.
     pub async fn pid(&self, session: &Session, run: Run) -> Result<Option<i32>, Error> {
-        if is_chain(session) {
-            return Ok(Some(run.id.number.cast_signed()));
-        }
         let started = async {
             loop {
                 let pids = self
@@ -171,6 +154,13 @@ impl Sessions {
         }
     }
 
+    /// Returns if a run waits for its image or for room, and otherwise never.
+    pub async fn held_up(&self, run: Run) {
+        while self.node.jobs.awaited_image(run.job).await.is_none() {
+            sleep(RETRY_AFTER).await;
+        }
+    }
+
     /// Sends a signal to a process, and perhaps to all that it has started. Returns whether it exists.
     ///
     /// # Errors
@@ -182,10 +172,6 @@ impl Sessions {
         signal: i32,
         with_children: bool,
     ) -> Result<bool, Error> {
-        if is_chain(session) {
-            return Ok(pid == session.last_run.cast_signed()
-                && self.node.jobs.cancel(session.last_job).await.is_ok());
-        }
         let Some(mut channel) = self
             .ask(
                 session,
@@ -215,21 +201,8 @@ impl Sessions {
         event: InputEvent,
     ) -> Result<bool, Error> {
         let job = self.details(run).await?.job;
-        let (JobState::Running, Some(node)) = (job.state, job.node) else {
+        if job.state != JobState::Running {
             return Ok(false);
-        };
-        if job.in_machine().is_none() {
-            let sent = async {
-                self.node
-                    .jobs
-                    .open_input(node, (job.id, job.attempt))
-                    .await
-                    .ok()?
-                    .send(event)
-                    .await
-                    .ok()
-            };
-            return Ok(matches!(timeout(LOST_WITHIN, sent).await, Ok(Some(()))));
         }
         let events = match event {
             InputEvent::Stdin(bytes) => bytes

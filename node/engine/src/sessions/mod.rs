@@ -6,9 +6,9 @@
 //! changing, pausing and removing it are commands, and the ledger's rules enforce the owner's quotas.
 //! This module proposes them.
 //!
-//! **Run.** Each run is a job (`step`, `run`), so its output can be followed and read again. The ledger
-//! numbers the runs and gives all of them to the session's node, where they take no slots. Commands
-//! execute side by side. Code follows the code before it.
+//! **Run.** Each run is a job with a typed action (`step`, `run`), so its output can be followed and read
+//! again. The ledger numbers the runs and gives all of them to the session's node, where they take no
+//! slots. Commands execute side by side. Code follows the code before it.
 //!
 //! **Checkpoint.** A run ends with a checkpoint of the machine's whole disk, which includes the saved
 //! variables. One entry of the log commits both (`checkpoint`). Forking and rewinding only copy a
@@ -20,14 +20,11 @@
 //!
 //! **End.** A session expires with its last run. Removing it takes that run and the record at once.
 //!
-//! While a cluster has nodes that know no records, its sessions keep the form that those nodes read.
-//! `chains` and `released` have all code for that form, and convert such sessions afterwards.
+//! `released` has all code for the forms of released versions.
 
 mod archive;
-mod chains;
 mod changes;
 mod checkpoint;
-mod commands;
 pub mod environments;
 mod error;
 mod files;
@@ -47,7 +44,7 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, Records};
 use quorun_ledger::session::{Session, SessionSettings};
 use quorun_ledger::{
-    Command, IdempotencyKey, JobState, Limits, Rejection, Reply, StoreError, View,
+    Command, IdempotencyKey, Job, JobId, JobState, Limits, Rejection, Reply, StoreError, View,
 };
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -63,20 +60,20 @@ use crate::ledger;
 use crate::submission::Submissions;
 
 pub use archive::{Archive, Entry, PIECE};
-pub use chains::is_chain;
 pub use changes::{Change, Diff, Difference};
-pub use checkpoint::{Origin, RunReport};
 pub use error::Error;
 pub use host::{Host, HostParts};
 pub use live::RunningCommand;
 pub use policy::Policy;
-pub use quorun_executor::machines::protocol::{
-    FileAction, FileCall, FileInfo, HOME, Process, Status, USER,
-};
+pub use quorun_executor::machines::protocol::{FileInfo, HOME, Process, Status, USER};
+pub use quorun_executor::machines::{Completeness, Restored, RunReport};
 pub use reading::{FileStream, Place};
-pub use run::Run;
-pub use step::{LANGUAGES, Step, session_limits};
+pub(crate) use released::request::decode as decode_released_run;
+pub use run::{Run, Source};
+pub use step::{LANGUAGES, Step, check_language, session_limits};
 
+/// Label of all jobs of sessions.
+const LABEL: &str = "session";
 /// Time for which a request waits for a session whose run is under way.
 pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time for which a machine without processes stays by default, in seconds.
@@ -334,11 +331,15 @@ impl Sessions {
         id: Uuid,
     ) -> BoxFuture<'a, Result<Option<Session>, Error>> {
         Box::pin(async move {
-            let Some(session) = self.read(move |view| view.session(id)).await? else {
-                return self.find_chain(principal, id).await;
-            };
-            let reaches = principal.reaches(session.owner.as_deref().unwrap_or_default());
-            Ok(reaches.then_some(session))
+            let read = || self.read(move |view| view.session(id));
+            let mut session = read().await?;
+            if session.is_none() {
+                self.adopt_chain(principal, id, false).await?;
+                session = read().await?;
+            }
+            let reaches =
+                |session: &Session| principal.reaches(session.owner.as_deref().unwrap_or_default());
+            Ok(session.filter(reaches))
         })
     }
 
@@ -399,30 +400,16 @@ impl Sessions {
                 let before = session.settings.clone();
                 edit(&mut session.settings);
                 self.check_settings(&session.settings, data_size(&before))?;
-                let (pauses, has_new_hosts) = (
-                    session.settings.paused && !before.paused,
-                    session.settings.network != before.network,
-                );
+                let pauses = session.settings.paused && !before.paused;
+                let has_new_hosts = session.settings.network != before.network;
                 if has_new_hosts {
-                    session.settings.network = self
-                        .job_of(
-                            user,
-                            session.run(0),
-                            &session.settings,
-                            &Step::default(),
-                            false,
-                        )
-                        .await?
-                        .network;
+                    let job = self.job_of(user, session.id, &session.settings, &Step::default())?;
+                    session.settings.network = job.network;
                 }
                 if pauses {
                     self.ask_for::<()>(&session, &Ask::Save).await?;
                 }
-                let is_changed = match chains::is_chain(&session) {
-                    true => self.change_chain(user, &session, deadline).await?,
-                    false => self.change_record(&session).await?,
-                };
-                if is_changed {
+                if self.change_record(&session).await? {
                     if pauses || has_new_hosts {
                         self.refresh(&session).await;
                     }
@@ -478,10 +465,15 @@ impl Sessions {
             let jobs = &self.node.jobs;
             let session = match self.get(principal, id).await {
                 // The settings of a chain are in a file, which may be lost.
-                Err(Error::Files(_) | Error::Damaged(_)) => self.bare_chain(principal, id).await?,
+                Err(Error::Files(_) | Error::Damaged(_)) => {
+                    let chain = id.parse().unwrap_or_default();
+                    self.adopt_chain(principal, chain, true).await?;
+                    self.get(principal, id).await?
+                }
                 found => found?,
             };
-            let (id, last) = (session.id, session.last_job);
+            let id = session.id;
+            let last = session.last_job;
             let job = self.read(move |view| view.job(last)).await?;
             let mut under_way = session.active.clone();
             under_way.extend(
@@ -490,13 +482,6 @@ impl Sessions {
             );
             // Clients that wait for a run get its verdict. It may just have finished.
             futures::future::join_all(under_way.into_keys().map(|job| jobs.cancel(job))).await;
-            if chains::is_chain(&session) {
-                self.remove_chain(&session).await?;
-                // Otherwise it may have got its record meanwhile.
-                if !self.keeps_records().await? {
-                    return Ok(());
-                }
-            }
             let command = Command::RemoveSession {
                 id,
                 limit: RUNS_AT_ONCE,
@@ -504,6 +489,31 @@ impl Sessions {
             while jobs.propose(command.clone(), last).await? == (Reply::Session { more: true }) {}
             self.refresh(&session).await;
             Ok(jobs.linearize().await?)
+        })
+    }
+
+    /// Removes a finished job. A session expires with its last run, so a run that does nothing takes the
+    /// place of that one first.
+    ///
+    /// # Errors
+    /// Like [`Jobs::purge`] and [`apply`](Self::apply).
+    pub fn purge<'a>(&'a self, user: &'a User, job: JobId) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            self.node.jobs.linearize().await?;
+            let record = self.read(move |view| view.job(job)).await?;
+            let last = record.filter(Job::is_last_run);
+            // It could finish before the command is applied.
+            if last
+                .as_ref()
+                .is_some_and(|last| last.state != JobState::Finished)
+            {
+                return Err(jobs::Error::Unfinished(job).into());
+            }
+            if let Some(run) = last.and_then(|last| last.run_id()) {
+                self.apply(user, &run.session.to_string(), Step::default())
+                    .await?;
+            }
+            Ok(self.node.jobs.purge(job).await?)
         })
     }
 

@@ -19,7 +19,7 @@ use rustix::io::Errno;
 
 use super::archive::damaged;
 use super::host::asks::Ask;
-use super::{BUSY_TIMEOUT, Entry, Error, Sessions, User, is_chain};
+use super::{BUSY_TIMEOUT, Entry, Error, Sessions, User};
 use crate::submission::Invalid;
 
 /// Maximum size of a listing, in bytes.
@@ -131,10 +131,7 @@ impl Sessions {
         place: Place<'_>,
         action: &FileAction,
     ) -> Result<Option<(Vec<FileInfo>, FileStream)>, Error> {
-        let (path, is_chain) = (
-            PathBuf::from_iter(Path::new(HOME).join(place.path).components()),
-            is_chain(place.session),
-        );
+        let path = PathBuf::from_iter(Path::new(HOME).join(place.path).components());
         let is_plain = |name: &&Path| {
             name.components()
                 .all(|part| matches!(part, Component::Normal(_)))
@@ -146,7 +143,7 @@ impl Sessions {
             .filter(is_plain);
         let is_usual = place.session.settings.image.is_none()
             && place.account.is_none_or(|account| account == USER);
-        let Some(name) = name.filter(|_| is_chain || is_usual) else {
+        let Some(name) = name.filter(|_| is_usual) else {
             return Ok(None);
         };
         let (archive, mut entries) = self.home_files(place.session).await?;
@@ -172,7 +169,7 @@ impl Sessions {
                     && matches!(entry.inode.owner, (1000, 1000) | (u32::MAX, _))
                     && entry.inode.attributes.is_empty()
         };
-        if !is_chain && !entries.iter().all(is_open) {
+        if !entries.iter().all(is_open) {
             return Ok(None);
         }
         entries.retain(|entry| depth(entry).is_some());

@@ -3,20 +3,19 @@
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, try_join_all};
-use quorun_executor::kernel::REQUEST;
-use quorun_executor::machines::Request;
+use quorun_ledger::action::{Input, Mode, Repeat, RunSpec};
+use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::{
     InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
 use quorun_ledger::{
-    IdempotencyKey, JobId, JobSpec, JobState, RULES_KEEPING, Verdict, requirement,
+    IdempotencyKey, JobId, JobSpec, JobState, RULES_RECORDS, Verdict, View, requirement,
 };
-use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use super::checkpoint::Origin;
 use super::host::asks::Ask;
-use super::{Error, Sessions, Step, User, chains, deadline};
+use super::released::request;
+use super::{Error, Sessions, Step, User, deadline};
 use crate::admission::Resource;
 use crate::caller::Principal;
 use crate::jobs::{self, Details, NewSession};
@@ -55,9 +54,18 @@ struct Place<'a> {
     session: Option<&'a Session>,
     settings: &'a SessionSettings,
     /// State to begin with, unless the ledger has it.
-    from: Option<Origin>,
-    /// True if the session has no record.
-    is_chain: bool,
+    from: Option<Checkpoint>,
+}
+
+/// What a run was asked to do.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// Language of its code, its command, or else its session.
+    pub language: String,
+    /// Its work.
+    pub spec: RunSpec,
+    /// Content of its [`source`](RunSpec::source), which can be a stored file.
+    pub text: String,
 }
 
 impl Sessions {
@@ -239,25 +247,34 @@ impl Sessions {
         })
     }
 
-    /// Returns the request of a run, with its code or its command.
+    /// Returns what a run was asked to do.
     ///
     /// # Errors
     /// Returns an error if the run is gone, or its request cannot be read.
-    pub fn source(&self, run: Run) -> BoxFuture<'_, Result<Request, Error>> {
-        Box::pin(async move { self.request(&self.spec(run.job).await?).await })
+    pub fn source(&self, run: Run) -> BoxFuture<'_, Result<Source, Error>> {
+        Box::pin(async move {
+            let files = &self.node.files;
+            let mut job = self.spec(run.job).await?;
+            request::decode(files, &mut job).await?;
+            let spec = *job.run.ok_or_else(Error::damaged_request)?;
+            let text = files
+                .read(&spec.source().cloned().unwrap_or_default())
+                .await?;
+            let text = String::from_utf8_lossy(&text).into_owned();
+            Ok(Source {
+                language: job.language,
+                spec,
+                text,
+            })
+        })
     }
 
-    /// Reads the request that the kernel of a run has got.
-    pub(super) async fn request<T: DeserializeOwned>(&self, spec: &JobSpec) -> Result<T, Error> {
-        let damaged = || Error::Damaged("the request of a run is damaged".to_owned());
-        let request = spec.files.iter().find(|file| file.name == REQUEST);
-        // Long code makes it a stored file.
-        let request = self
-            .node
-            .files
-            .read(&request.ok_or_else(damaged)?.content)
-            .await?;
-        serde_json::from_slice(&request).map_err(|_| damaged())
+    /// Returns whether a run has a terminal.
+    ///
+    /// # Errors
+    /// Returns an error if the run is gone.
+    pub async fn has_terminal(&self, run: Run) -> Result<bool, Error> {
+        Ok(self.spec(run.job).await?.terminal.is_some())
     }
 
     /// Returns the run 0 that a client has submitted with this key.
@@ -316,34 +333,16 @@ impl Sessions {
         settings: &SessionSettings,
         step: &Step,
     ) -> Result<Run, Error> {
-        /// A conflict has one of two causes, and each occurs once: the first request has been accepted
-        /// meanwhile, or the cluster has begun to keep records.
-        const TRIES: usize = 3;
-        let (principal, key) = (&user.principal, step.key.as_ref());
+        /// After a conflict, the second try finds the request that was accepted meanwhile.
+        const TRIES: usize = 2;
+        let key = step.key.as_ref();
         if key.is_some() {
             // This node may still have a session that was removed.
             self.node.jobs.linearize().await?;
         }
         for _ in 0..TRIES {
-            let owner = principal.owner_name().to_owned();
-            // Counted before the key is looked up, so that a request is not refused for its own session.
-            let read =
-                self.read(move |view| Ok((view.counters()?.rules, view.sessions(Some(&owner))?)));
-            let (rules, sessions) = read.await?;
-            if let Some(first) = self.repeated_creation(principal, key).await? {
+            if let Some(first) = self.repeated_creation(&user.principal, key).await? {
                 return Ok(first);
-            }
-            let (is_chain, limit) = (rules < RULES_KEEPING, self.node.policy.per_owner);
-            if is_chain
-                && (settings.user.is_some()
-                    || settings.cwd.is_some()
-                    || !settings.start.is_empty()
-                    || settings.limits.disk_mb.is_some())
-            {
-                return Err(jobs::Error::OlderNodes.into());
-            }
-            if is_chain && sessions >= limit {
-                return Err(jobs::Error::TooManySessions { limit }.into());
             }
             let place = Place {
                 id: RunId {
@@ -353,7 +352,6 @@ impl Sessions {
                 session: None,
                 settings,
                 from: Some(step.from.clone().unwrap_or_default()),
-                is_chain,
             };
             if let Some(run) = self.submit(user, place, step).await? {
                 return Ok(run);
@@ -372,7 +370,7 @@ impl Sessions {
         step: &Step,
         deadline: Instant,
     ) -> Result<Option<Run>, Error> {
-        let (id, is_chain) = (session.id, chains::is_chain(session));
+        let id = session.id;
         if let Some((oldest, _)) = session
             .active
             .first_key_value()
@@ -386,14 +384,16 @@ impl Sessions {
             session.epoch > 0 || self.read(move |view| view.checkpoint(id)).await?.is_some();
         if !has_checkpoint {
             let before = self.finished(session.last_job, deadline).await?;
-            from = Some(from.unwrap_or(self.origin(&before).await?));
+            if from.is_none() {
+                from = Some(self.state_of(&before).await?);
+            }
         } else if let Some(before) = session
             .last_ordered
             .filter(|job| step.is_ordered() && session.active.contains_key(job))
         {
             self.finished(before, deadline).await?;
         }
-        if step.once || step.interactive || step.terminal.is_some() {
+        if step.run.repeat == Repeat::Never || step.run.input() != Input::Closed {
             // Its only attempt must not go to a node that has just died.
             self.ask(session, &Ask::Pids(None)).await?;
         }
@@ -402,7 +402,6 @@ impl Sessions {
             session: Some(session),
             settings: &session.settings,
             from,
-            is_chain,
         };
         self.submit(user, place, step).await
     }
@@ -415,11 +414,8 @@ impl Sessions {
         step: &Step,
     ) -> Result<Option<Run>, Error> {
         let node = &self.node;
-        let (id, after, settings) = (
-            place.id,
-            place.session.map(|session| session.last_job),
-            place.settings,
-        );
+        let Place { id, settings, .. } = place;
+        let after = place.session.map(|session| session.last_job);
         // A session keeps its owner, whoever continues it.
         let owner = match (user.principal.owner(), place.session) {
             (own, Some(session)) if session.owner.as_ref() != own.as_ref().map(|own| &own.name) => {
@@ -429,92 +425,51 @@ impl Sessions {
         };
         let name = owner.as_ref().map_or("", |owner| &owner.name);
         let max_bytes = self.check_quota(name, after).await?;
-        let mut spec = self
-            .job_of(user, id, settings, step, place.is_chain)
-            .await?;
+        let mut spec = self.job_of(user, id.session, settings, step)?;
         // A session keeps the requirements of its creator, whoever wakes it.
         let mut requires = settings.requires.clone();
         requirement::add(&mut requires, user.principal.requires());
-        if after.is_some() && !place.is_chain && requires != settings.requires {
+        if after.is_some() && requires != settings.requires {
             let text = format!(
                 "this token requires {}, and the session was created without that; fork it, and use the copy",
                 user.principal.requires().join(", ")
             );
-            return Err(crate::submission::Invalid::new("id", text).into());
+            return Err(Invalid::new("id", text).into());
         }
         requirement::add(&mut spec.requires, &requires);
-        let mut key = step
-            .key
-            .as_ref()
-            .map(|key| scoped(after.map_or(Uuid::nil(), |_| id.session), key));
-        let mut session = InSession {
-            id: id.session,
-            after,
-            interpreter: None,
-            key: None,
-            recorded: None,
-            machine: None,
-        };
-        if place.is_chain {
-            let Some(Origin::Released { files, interpreter }) = place.from else {
-                return Ok(None);
-            };
-            spec.files.extend(files);
-            (session.key, session.interpreter) = (
-                key.replace(chains::key(id)),
-                interpreter.filter(|_| step.from.is_none()),
-            );
-        } else {
-            // The first machine of a session shows that its image and its user exist.
-            let is_untried = step.from.is_none()
-                && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
-            session.after = place
-                .session
-                .and_then(|session| session.last_ordered)
-                .filter(|_| step.is_ordered());
-            session.recorded = Some(Recorded { id, max_bytes });
-            session.machine = Some(InMachine {
-                ordered: step.is_ordered(),
-                awaited_ms: (!step.background)
-                    .then_some(spec.limits.wall_ms.min(self.longest_retention_s() * 1000)),
-                from: match place.from {
-                    Some(from) => {
-                        let mut from = self.stored_checkpoint(name, from).await?;
-                        from.run = step.from.as_ref().map_or(from.run, |_| id.number);
-                        Some(from)
-                    }
-                    None => None,
-                },
-                rewinds: step.from.is_some(),
-                instant: step.is_empty()
-                    && !is_untried
-                    && (settings.start.is_empty() || settings.paused),
-            });
+        if self.read(View::counters).await?.rules < RULES_RECORDS {
+            request::encode(&mut spec, settings);
         }
+        node.submissions
+            .complete_run(&user.principal, &mut spec)
+            .await?;
+        let ordered_after = place.session.and_then(|session| session.last_ordered);
+        let machine = self.in_machine(name, place, step, &spec).await?;
         // The client's files, or the checkpoint of the original, may be those of another owner.
         if step.from.is_some() || name != user.principal.owner_name() {
-            let from = session
-                .machine
-                .iter()
-                .flat_map(|run| &run.from)
-                .flat_map(|from| from.stored_files());
-            let files = spec
-                .stored_files()
-                .chain(from)
-                .map(|stored| stored.hash)
-                .collect();
-            node.files.share_with(name, files).await?;
+            let from = machine.from.iter().flat_map(Checkpoint::stored_files);
+            let files = spec.stored_files().chain(from).map(|stored| stored.hash);
+            node.files.share_with(name, files.collect()).await?;
         }
-        spec.session = Some(Box::new(session));
-        let creates = (after.is_none() && !place.is_chain).then(|| NewSession {
+        spec.session = Some(Box::new(InSession {
+            id: id.session,
+            after: ordered_after.filter(|_| machine.ordered),
+            interpreter: None,
+            key: None,
+            recorded: Some(Recorded { id, max_bytes }),
+            machine: Some(machine),
+        }));
+        let creates = after.is_none().then(|| NewSession {
             settings: SessionSettings {
                 retention_ms: spec.retention_ms,
                 network: spec.network.clone(),
                 requires,
-                ..place.settings.clone()
+                ..settings.clone()
             },
             max_sessions: node.policy.per_owner,
         });
+        let scope = after.map_or(Uuid::nil(), |_| id.session);
+        let key = step.key.as_ref().map(|key| scoped(scope, key));
         let body = node.admission.acquire(user.client, Resource::BodyBytes, 0);
         let body = body.map_err(Error::Overloaded)?;
         let mut permit = node
@@ -530,13 +485,46 @@ impl Sessions {
         }
     }
 
+    /// Returns what the ledger needs to know of a run of `owner`.
+    async fn in_machine(
+        &self,
+        owner: &str,
+        place: Place<'_>,
+        step: &Step,
+        spec: &JobSpec,
+    ) -> Result<InMachine, Error> {
+        let settings = place.settings;
+        let mut from = match place.from {
+            Some(from) => Some(self.stored_checkpoint(owner, from).await?),
+            None => None,
+        };
+        if let (Some(from), Some(_)) = (&mut from, &step.from) {
+            from.run = place.id.number;
+        }
+        // The first machine of a session shows that its image and its user exist.
+        let is_untried = place.session.is_none()
+            && step.from.is_none()
+            && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
+        let longest_ms = spec.limits.wall_ms.min(self.longest_retention_s() * 1000);
+        // The `start` commands begin with a session, and again after a rewind.
+        let starts = step.from.is_some() || place.session.is_none();
+        Ok(InMachine {
+            ordered: step.is_ordered(),
+            awaited_ms: (step.run.mode() == Mode::Foreground).then_some(longest_ms),
+            from,
+            rewinds: step.from.is_some(),
+            instant: step.is_empty()
+                && !is_untried
+                && (!starts || settings.start.is_empty() || settings.paused),
+        })
+    }
+
     /// Returns a run that was just accepted, with the number that the ledger has given it.
     async fn numbered(&self, job: JobId) -> Result<Run, Error> {
         /// Time in which this node usually applies an entry that is committed.
         const APPLIED_WITHIN: Duration = Duration::from_millis(20);
-        let (mut watch, read) = (self.node.jobs.watch(job), || {
-            self.read(move |view| view.job(job))
-        });
+        let mut watch = self.node.jobs.watch(job);
+        let read = || self.read(move |view| view.job(job));
         let mut record = read().await?;
         if record.is_none()
             && tokio::time::timeout(APPLIED_WITHIN, watch.changed())
@@ -562,7 +550,7 @@ impl Sessions {
     }
 
     /// Checks that an owner may begin a run, which takes the place of the run `after`, and returns the
-    /// quota in bytes. The ledger decides again, but only in a session with a record.
+    /// quota in bytes. The ledger decides again.
     async fn check_quota(&self, owner: &str, after: Option<JobId>) -> Result<u64, Error> {
         let limit = self.node.files.limits().owner_bytes;
         let read = || {

@@ -14,7 +14,7 @@ use crate::languages::registry;
 use crate::limits::MIN_RETENTION;
 
 /// Number of attempts before a job ends with `internal_error`.
-const MAX_ATTEMPTS: u32 = 3;
+pub(super) const MAX_ATTEMPTS: u32 = 3;
 /// Maximum length of a label, in bytes.
 pub const MAX_LABEL: usize = 128;
 /// Maximum length of an isolation key, in bytes.
@@ -135,6 +135,7 @@ impl Rules<'_> {
             commands,
             rejudge: None,
             session: None,
+            run: None,
             output_order: draft.output_order,
             buffered: draft.buffered,
             trace: None,
@@ -148,7 +149,11 @@ impl Rules<'_> {
     }
 
     /// Returns the time for which the finished job is kept, in milliseconds.
-    fn retention_ms(&self, asked_s: Option<u64>, has_callback: bool) -> Result<u64, Invalid> {
+    pub(super) fn retention_ms(
+        &self,
+        asked_s: Option<u64>,
+        has_callback: bool,
+    ) -> Result<u64, Invalid> {
         let retention_s = asked_s.unwrap_or(self.retention.as_secs());
         let longest = self.longest_retention_s();
         if retention_s > longest {
@@ -238,7 +243,7 @@ fn compile_args(
     words("compile_args", args)
 }
 
-fn labels(labels: &[String]) -> Result<(), Invalid> {
+pub(super) fn labels(labels: &[String]) -> Result<(), Invalid> {
     for (n, label) in labels.iter().enumerate() {
         if label.is_empty() || label.len() > MAX_LABEL || label.contains(char::is_control) {
             let field = format!("labels[{n}]");

@@ -49,9 +49,12 @@
 //! A problem takes steps 2 and 3 as a [`ProblemDraft`], and becomes a manifest in the file store.
 //! Jobs refer to that manifest by its hash, so a later version does not change them.
 //!
+//! A run of a session needs no draft of this kind: its handler builds the typed action, and `run`
+//! validates that.
+//!
 //! # Invariants
 //!
-//! - Every job of a client has passed [`Rules::check`], whichever API it came through.
+//! - Every job of a client has passed [`Rules::check`] or, as a run, `run`, whichever API it came through.
 //! - The ledger does not check the limits of a run. Their ceilings are settings of a node, and the
 //!   ledger must come to the same result on every node.
 //! - A job refers only to files and problems of its owner. What a caller
@@ -71,6 +74,7 @@ mod network;
 mod problem;
 mod requirements;
 mod rules;
+mod run;
 pub mod sample;
 mod service;
 mod source_files;
@@ -87,6 +91,8 @@ pub use job::{MAX_ISOLATION_KEY, MAX_LABEL, variables};
 pub use judging::MAX_WEIGHT;
 pub(crate) use limits::limit;
 pub use rules::{MAX_NAME, MAX_WORD, NamedProblems, Rules, SOURCE_SETTING};
+pub(crate) use run::RunDraft;
+pub use run::adding;
 pub use service::{Parts, Submissions};
 pub use source_files::empty_source;
 pub(crate) use source_files::file_name;

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_ledger::{
-    FileHash, IdempotencyKey, JobSpec, Problem, RULES_FILES, RULES_KEEPING, StoredContent, View,
+    Content, FileHash, IdempotencyKey, JobSpec, Problem, RULES_FILES, RULES_KEEPING, StoredContent,
+    View,
 };
 
 use super::draft::{Data, Draft, ProblemDraft};
 use super::error::{Error, Invalid, InvalidKind};
-use super::rules::{NamedProblems, Rules};
+use super::rules::{NamedProblems, Rules, SOURCE_SETTING};
 use super::spill;
 use crate::caller::Principal;
 use crate::cluster::settings::ClusterSettings;
@@ -26,6 +27,8 @@ use crate::{ledger, network};
 
 /// Maximum size of an expected output, in bytes. It is compared in memory.
 const MAX_EXPECTED: u64 = 64 << 20;
+/// Size that a run can have in the log even if programs must be smaller, in bytes.
+const MAX_RUN_DESCRIPTION: u64 = 2 << 20;
 
 /// Configuration and services that submissions need.
 pub struct Parts {
@@ -217,6 +220,39 @@ impl Submissions {
             *data = Data::Stored(hash);
         }
         Ok(())
+    }
+
+    /// Stores the contents of a run's job that are too large for the Raft log, and
+    /// [resolves](Self::resolve) it.
+    pub(crate) async fn complete_run(
+        &self,
+        caller: &Principal,
+        spec: &mut JobSpec,
+    ) -> Result<(), Error> {
+        let limit = self.ceilings().source_bytes as u64;
+        // The other half is for paths and variables.
+        let mut room = limit / 2;
+        let files = spec.files.iter_mut().map(|file| &mut file.content);
+        let of_run = spec.run.iter_mut().flat_map(|run| run.contents_mut());
+        for content in Vec::from_iter(files.chain(of_run)) {
+            let size = content.size();
+            let Content::Inline(bytes) = content else {
+                continue;
+            };
+            match room.checked_sub(size) {
+                Some(left) => room = left,
+                None => {
+                    let hash = self.store(caller, bytes.clone()).await?;
+                    *content = Content::Stored(StoredContent { hash, size });
+                }
+            }
+        }
+        let limit = limit.max(MAX_RUN_DESCRIPTION);
+        if spec.payload_size() > limit {
+            let error = Invalid::too_large("env", limit).with_value(spec.payload_size());
+            return Err(error.set_by(SOURCE_SETTING).into());
+        }
+        self.resolve(caller, spec, None).await
     }
 
     /// Completes a job that has passed [`Rules::check`] with what only the ledger knows: the sizes

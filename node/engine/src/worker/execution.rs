@@ -113,26 +113,30 @@ impl Inner {
         Controls { cancel, output }: Controls,
         trace: Option<Context>,
     ) -> Report {
-        if !spec.outputs.is_empty() && self.waiting_results.is_full() {
+        let in_session = spec.session.is_some();
+        if (in_session || !spec.outputs.is_empty()) && self.waiting_results.is_full() {
             return Report::Defer("it has not confirmed the output files of earlier jobs".into());
         }
         // The executor reports a cancellation.
         let completed = cancel.run_until_cancelled(self.executor.complete(&mut spec));
+        let what = if in_session { "request" } else { "problem" };
         match completed.await.unwrap_or(Ok(())) {
             Ok(()) => {}
             Err(error @ files::Error::NotFound(_)) => {
-                let reason = format!("the problem cannot be read: {error}");
+                let reason = format!("the {what} cannot be read: {error}");
                 return Report::Result(Box::new(JobResult::internal_error(reason)));
             }
-            Err(error) => return NotRun::reading("the problem cannot be read", &error).into(),
+            Err(error) => {
+                return NotRun::reading(&format!("the {what} cannot be read"), &error).into();
+            }
         }
         let Some(mut language) = self.registry.of_job(&spec) else {
             return Report::Result(Box::new(JobResult::internal_error(format!(
                 "node {} does not know the language {}",
-                self.node, spec.language
+                self.node,
+                spec.provider()
             ))));
         };
-        let in_session = spec.session.is_some();
         // A run of a session can be interrupted. Its input stays open without a client.
         let is_interactive = spec.interactive && !in_session;
         let (input, interaction) = (is_interactive || in_session)
@@ -157,7 +161,7 @@ impl Inner {
             .definition
             .as_ref()
             .map(|definition| definition.version);
-        let needs = needed(&spec.language, version).into_owned();
+        let needs = needed(spec.provider(), version).into_owned();
         // The language may have been changed or removed since, and its image with it.
         if version.is_some()
             && !self.images.has(&needs)
@@ -165,7 +169,8 @@ impl Inner {
         {
             return Report::Release(format!(
                 "what the language {} was when the job was accepted cannot run on node {}: {reason}",
-                spec.language, self.node
+                spec.provider(),
+                self.node
             ));
         }
         let _turn = search.finish(!in_session && !is_interactive).await;
@@ -187,7 +192,8 @@ impl Inner {
         } else {
             self.metrics.start.since(assigned);
         }
-        let (printed, memory_kb) = (output.clone(), task.spec.limits.memory_kb);
+        let printed = output.clone();
+        let memory_kb = task.spec.limits.memory_kb;
         let streams = JobStreams {
             output,
             interaction,

@@ -139,9 +139,10 @@ impl<'a> ImageSearch<'a> {
         let session = session.await.map_err(failed)?;
         let settings = session.map(|session| session.settings).unwrap_or_default();
         // A run in the image of a language has that language, whose image can have another name here.
+        let is_of_provider = spec.run.as_ref().is_some_and(|run| run.provider.is_named);
         let own_image = settings
             .image
-            .filter(|image| spec.commands.is_none() || own_images::successor(image).is_some());
+            .filter(|image| !is_of_provider || own_images::successor(image).is_some());
         let may_pull = own_image.is_some();
         if let Some(image) = own_image {
             language.image = image;
@@ -155,8 +156,7 @@ impl<'a> ImageSearch<'a> {
         let saved = saved.await.map_err(failed)?.unwrap_or_default();
         let is_plain = settings.start.is_empty()
             && settings.environment.is_none()
-            && !settings.labels.iter().any(|label| label == "build")
-            && spec.session.iter().all(|run| run.machine.is_some());
+            && !settings.labels.iter().any(|label| label == "build");
         // The files and variables of another image may need what the base image lacks.
         let fits = |absence: &Absence, language: &Language| {
             absence.base.as_ref().is_some_and(|(_, base)| {

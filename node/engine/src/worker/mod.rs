@@ -88,7 +88,7 @@ pub trait JobExecutor: Send + Sync {
         None
     }
 
-    /// Adds to a job what its problem has.
+    /// Adds to a job what its problem has, and converts a run of a released version.
     fn complete<'a>(&'a self, _spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), files::Error>> {
         Box::pin(async { Ok(()) })
     }

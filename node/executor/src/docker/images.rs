@@ -26,6 +26,13 @@ impl Docker {
             .map_or(0, i64::unsigned_abs)
     }
 
+    /// Returns the names of the image with an ID, or `None` if the engine does not show it.
+    pub(crate) async fn names_of_image(&self, id: &str) -> Option<Vec<String>> {
+        let asked = async { self.client().await?.inspect_image(id).await };
+        let found = tokio::time::timeout(PING_TIMEOUT, asked).await.ok()?.ok()?;
+        Some(found.repo_tags.unwrap_or_default())
+    }
+
     /// Removes an image, and returns whether it is gone. The engine keeps one that a container uses.
     pub(crate) async fn remove_image(&self, name: &str) -> bool {
         let removed = async {

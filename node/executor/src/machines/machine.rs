@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use quorun_ledger::checkpoint::{Checkpoint, Segment};
-use quorun_ledger::{Content, JobId, StoredContent};
+use quorun_ledger::{Content, FileHash, JobId, StoredContent};
 use quorun_warden::checkpoint::{INLINE, SegmentInfo};
 use quorun_warden::protocol::channels::{Channel, Connection, PIECE};
 use quorun_warden::protocol::machine::{Call, Process, Saving, Setup, Status, Upcall};
@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::cells::WaitingKernel;
+use super::notice::Notice;
 use crate::backend::Backend;
 use crate::backend_types::MachineSize;
 use crate::deadline::Step;
@@ -75,8 +76,11 @@ pub struct Machine {
 #[derive(Default)]
 pub(super) struct State {
     last: Checkpoint,
-    /// Checkpoint that the machine began with, until a client has learned of the restore.
-    pub(super) restored: Option<Checkpoint>,
+    /// Set if the machine began with a checkpoint.
+    pub(super) notice: Option<Notice>,
+    /// True once its processes are told to end, and these processes.
+    pub(super) is_stopping: bool,
+    pub(super) stopped_processes: Vec<Process>,
     pub(super) inexact: bool,
     /// Highest number of a run that has begun here.
     pub(super) last_run: Option<u32>,
@@ -129,7 +133,7 @@ impl Machine {
                 ..base.clone()
             },
             inexact: base.inexact,
-            restored: (base != Checkpoint::default()).then_some(base),
+            notice: Notice::of(&base),
             ..State::default()
         };
         let machine = Arc::new(Self {
@@ -254,6 +258,25 @@ impl Machine {
             self.call(&Call::Status).await?.receiver.reply().await
         })
         .await
+    }
+
+    /// Returns the checkpoint that it has made last, on which the next one builds.
+    #[must_use]
+    pub fn last_checkpoint(&self) -> Checkpoint {
+        self.state().last.clone()
+    }
+
+    /// Returns the stored files of that checkpoint.
+    #[must_use]
+    pub fn last_files(&self) -> Vec<FileHash> {
+        let state = self.state();
+        state.last.stored_files().map(|file| file.hash).collect()
+    }
+
+    /// Returns the ID of its image.
+    #[must_use]
+    pub fn image(&self) -> &str {
+        &self.container.image
     }
 
     /// Returns the processes of the commands that are under way, and all further changes.
@@ -405,13 +428,15 @@ impl Machine {
 
     fn describe(&self, segments: Vec<Segment>, running: &[Process]) -> Checkpoint {
         let mut state = self.state();
-        let unreported = state.restored.as_ref();
+        let unreported = state.notice.as_ref().filter(|notice| !notice.is_shown);
+        let unreported = unreported.map(|notice| &notice.base);
         let mut processes = unreported
             .map(|base| base.processes.clone())
             .unwrap_or_default();
         processes.extend(
             running
                 .iter()
+                .chain(&state.stopped_processes)
                 .map(|process| process.command.chars().take(200).collect()),
         );
         processes.sort();
@@ -423,7 +448,7 @@ impl Machine {
         let mut new = Checkpoint {
             version: state.last.version,
             base: state.last.base,
-            run: state.last_run.unwrap_or(state.last.run),
+            run: state.last.run.max(state.last_run.unwrap_or(0)),
             image: unreported
                 .map_or(&self.container.image, |base| &base.image)
                 .clone(),

@@ -2,16 +2,19 @@
 //!
 //! `supply` makes them ahead. A [`Machine`] begins with a checkpoint and makes further ones (`machine`).
 //! It carries out any number of runs at once (`run`), whose processes it holds to their limits
-//! (`process`). Code runs in the kernel, a process that stays (`cells`). The caller decides which
-//! session has a machine, and commits the checkpoints.
+//! (`process`). Code runs in the kernel, a process that stays (`cells`). Each run has a `report`, which can
+//! include the `notice` of the restore. The caller decides which session has a machine, when it has to
+//! `stop`, and commits the checkpoints.
 
 mod cells;
 mod image_cache;
 mod machine;
+mod notice;
 mod printed;
 mod process;
-mod request;
+mod report;
 mod run;
+mod stop;
 mod supply;
 
 pub use quorun_warden::checkpoint;
@@ -20,6 +23,6 @@ pub use quorun_warden::protocol::{Decoder, VERSION, channels};
 
 pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
-pub use self::request::{Request, content_name};
-pub use self::run::Ran;
+pub use self::report::{CodeError, Completeness, Restored, RunReport};
+pub use self::run::{Ran, Work};
 pub use self::supply::{MachineSupply, Order};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorun_ledger::action::{self, Action, Code, Command, Context, Mode, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::job::{JobResult, Limits, Outcome, Party, Reason, Terminal, Verdict};
 use quorun_ledger::session::SessionSettings;
@@ -21,10 +22,10 @@ use super::cells::WaitingKernel;
 use super::machine::{DISK_TIMEOUT, Machine, cause};
 use super::printed::Printed;
 use super::process::{Process, Supervision, exited};
-use super::request::{Request, content_name};
+use super::report::RunReport;
 use crate::backend_types::MachineSize;
+use crate::deadline::Step;
 use crate::input::{Interaction, window_size};
-use crate::kernel::STDIN;
 use crate::output_log::{OutputLog, Stream};
 use crate::task::Task;
 
@@ -38,26 +39,39 @@ const VARIABLES: [(&str, &str); 6] = [
     ("NO_PROXY", "localhost,127.0.0.1,::1,0.0.0.0,sandbox"),
 ];
 
+/// A run with its place in the session.
+#[derive(Clone, Copy, Debug)]
+pub struct Work<'a> {
+    /// Its job. Processes get the variables of the task's language as they are.
+    pub task: &'a Task,
+    /// What it does.
+    pub spec: &'a RunSpec,
+    /// Settings of the session.
+    pub settings: &'a SessionSettings,
+    /// Its number.
+    pub number: u32,
+    /// True if the session's checkpoint can have writes of an earlier attempt.
+    pub is_partly_saved: bool,
+}
+
 /// End of a run.
 #[derive(Debug)]
 pub struct Ran {
     /// Result of its job.
     pub result: JobResult,
-    /// What else clients learn of it, which becomes the file [`RESULT`](crate::kernel::RESULT).
-    pub report: Map<String, Value>,
+    /// What else clients learn of it.
+    pub report: RunReport,
     /// State after it, or the reason why that is lost.
     pub checkpoint: Result<Checkpoint, String>,
 }
 
 struct Run<'a> {
     machine: &'a Machine,
-    task: &'a Task,
-    request: &'a Request,
-    settings: &'a SessionSettings,
+    work: Work<'a>,
     supervision: Supervision<'a>,
     /// Further input and new sizes of the terminal, if the run is interactive.
     typing: Option<(mpsc::Receiver<Bytes>, watch::Receiver<Terminal>)>,
-    report: Map<String, Value>,
+    report: RunReport,
 }
 
 /// Entry of a run among the machine's processes.
@@ -72,61 +86,62 @@ impl Drop for Listed<'_> {
 }
 
 impl Machine {
-    /// Carries out a run. Its processes get the variables of the task's language as they are.
+    /// Carries out a run.
     ///
     /// # Errors
-    /// Returns an error if the machine has broken. The run can be repeated in another one.
+    /// Returns an error if the machine has broken, or was stopped under a run that a client waits for.
+    /// The ledger then decides whether another machine repeats the run.
     pub fn run<'a>(
         self: &'a Arc<Self>,
-        task: &'a Task,
-        request: &'a Request,
-        settings: &'a SessionSettings,
+        work: Work<'a>,
         (log, interaction): (OutputLog, Option<Interaction>),
         cancel: &'a CancellationToken,
     ) -> BoxFuture<'a, io::Result<Ran>> {
         Box::pin(async move {
-            let limits = task.spec.limits;
+            if self.has_stopped().await {
+                return Err(io::Error::other("the session's machine was being stopped"));
+            }
+            let limits = work.task.spec.limits;
             let (signals, typing) = interaction
                 .map(|all| (all.signals, (all.stdin, all.sizes)))
                 .unzip();
-            let printed = Printed::new(
-                log,
-                limits.output_kb,
-                request.background.then_some(&self.output_room),
-            );
-            let supervision = Supervision {
-                limits,
-                printed,
-                signals,
-                cancel,
-            };
-            let report =
-                Map::from_iter(["display", "error"].map(|name| (name.to_owned(), json!([]))));
+            let is_awaited = work.spec.mode() == Mode::Foreground;
+            let room = (!is_awaited).then_some(&*self.output_room);
             let mut run = Run {
                 machine: self,
-                task,
-                request,
-                settings,
-                supervision,
-                typing: typing.filter(|_| request.interactive),
-                report,
+                work,
+                supervision: Supervision {
+                    limits,
+                    printed: Printed::new(log, limits.output_kb, room),
+                    signals,
+                    cancel,
+                },
+                typing: typing.filter(|_| work.spec.input() != action::Input::Closed),
+                report: RunReport::default(),
             };
-            let saved = match run.execute().await {
+            let executed = run.execute().await;
+            let has_stopped = self.has_stopped().await;
+            let saved = match executed {
+                Ok(_) if has_stopped => Err(io::Error::other("the session's machine was stopped")),
                 Ok(outcome) => match self.save().await {
                     Err(error) if self.container.connection.has_ended() => Err(error),
                     checkpoint => Ok((outcome, checkpoint.map_err(|error| error.to_string()))),
                 },
                 Err(error) => Err(error),
             };
-            let (outcome, checkpoint) = saved.or_else(|error| {
-                let reason = self.state().ended.clone();
-                let reason = reason.ok_or_else(|| cause(error, &self.container.closing))?;
-                io::Result::Ok((
+            let ended = self.state().ended.clone();
+            let (outcome, checkpoint) = match (saved, ended) {
+                (Ok(saved), _) => saved,
+                (Err(_), Some(reason)) if is_awaited && reason == Self::NODE_LEAVES => {
+                    return Err(io::Error::other(reason));
+                }
+                (Err(_), Some(reason)) => (
                     Outcome::without_run(Verdict::Cancelled, &reason),
                     Err(reason),
-                ))
-            })?;
-            let output = run.supervision.printed.finish(&self.files).await;
+                ),
+                (Err(error), None) => return Err(cause(error, &self.container.closing)),
+            };
+            let output = run.supervision.printed.finish(&work.task.files).await;
             Ok(Ran {
                 result: JobResult { outcome, output },
                 report: run.report,
@@ -134,40 +149,41 @@ impl Machine {
             })
         })
     }
+
+    /// Reason for the [end](Self::end) of a machine after which runs that clients wait for are given back.
+    pub const NODE_LEAVES: &str = "the session's node is drained";
+
+    /// Returns whether its processes were told to end. If so, waits until it has ended.
+    pub async fn has_stopped(&self) -> bool {
+        if !self.state().is_stopping {
+            return false;
+        }
+        let _step = Step::begin(3 * DISK_TIMEOUT);
+        self.ended().cancelled().await;
+        true
+    }
 }
 
 impl Run<'_> {
     async fn execute(&mut self) -> io::Result<Outcome> {
-        let (machine, request) = (self.machine, self.request);
-        {
+        let machine = self.machine;
+        let Work {
+            spec,
+            settings,
+            number,
+            ..
+        } = self.work;
+        let notice = {
             let mut state = machine.state();
-            state.last_run = state.last_run.max(Some(request.run));
-        }
-        let written = request.new.iter().map(|name| {
-            (
-                FileCall {
-                    path: name.clone(),
-                    action: FileAction::Replace,
-                },
-                name.clone(),
-            )
-        });
-        let removed = request.removed.iter().map(|path| {
-            (
-                FileCall {
-                    path: path.clone(),
-                    action: FileAction::Remove,
-                },
-                String::new(),
-            )
-        });
-        let others = request
-            .calls
-            .iter()
-            .enumerate()
-            .map(|(n, call)| (call.clone(), content_name(n)));
-        for (call, content) in Vec::from_iter(written.chain(removed).chain(others)) {
-            let outcome = self.call(call, self.file(&content)).await?;
+            state.last_run = state.last_run.max(Some(number));
+            let was_under_way = self.work.task.attempt > 1;
+            let notice = state.notice.as_ref();
+            notice
+                .filter(|notice| !notice.is_shown || was_under_way)
+                .cloned()
+        };
+        for call in &spec.calls {
+            let outcome = self.call(call).await?;
             if outcome.verdict != Verdict::Accepted {
                 return Ok(outcome);
             }
@@ -180,72 +196,86 @@ impl Run<'_> {
         for refusal in refusals {
             let outcome = self.refused(&refusal);
             // A later run must be able to mend the cause.
-            if request.run == 0 {
+            if number == 0 {
                 return Ok(outcome);
             }
         }
-        let program = match &request.command {
-            _ if !request.argv.is_empty() => Program::Argv(request.argv.clone()),
-            Some(command) => Program::Shell(command.clone()),
-            None if request.code.is_some() || request.reset => Program::Kernel,
+        if matches!(spec.action, Action::Files | Action::Wake) {
             // The creation of a session shows that it has its user and a shell.
-            None if request.run == 0
-                && (self.settings.image.is_some()
-                    || self.settings.user.is_some()
-                    || self.settings.cwd.is_some()) =>
+            let has_own =
+                settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some();
+            return match number == 0 && has_own {
+                true => self.command(&Command::shell(":")).await,
+                false => Ok(exited(0)),
+            };
+        }
+        let outcome = self.act().await?;
+        if let Some(notice) = notice {
+            let own_run = self.work.is_partly_saved.then_some(number);
+            let of_kernel = self.report.restored.take();
+            self.report.restored = Some(notice.render(of_kernel, machine.image(), own_run));
+            // Nobody may read the results of the other runs.
+            let is_answer = number > 0
+                && spec.mode() != Mode::Background
+                && !matches!(spec.action, Action::Reset(_))
+                && !self.supervision.cancel.is_cancelled();
+            let mut state = machine.state();
+            if is_answer
+                && !state.is_stopping
+                && let Some(notice) = &mut state.notice
             {
-                return self.command(Program::Shell(":".to_owned())).await;
+                notice.is_shown = true;
             }
-            None => return Ok(exited(0)),
-        };
-        if let Err(error) = machine
-            .resize(MachineSize::of(&self.task.spec.limits))
-            .await
-        {
+        }
+        Ok(outcome)
+    }
+
+    /// Runs the command or the code.
+    async fn act(&mut self) -> io::Result<Outcome> {
+        let machine = self.machine;
+        let size = MachineSize::of(&self.work.task.spec.limits);
+        if let Err(error) = machine.resize(size).await {
             return Ok(self.refused(&error.to_string()));
         }
         let refused = machine.state().refused_connections;
-        let mut outcome = match program {
-            Program::Kernel => self.code().await?,
-            program => self.command(program).await?,
+        let mut outcome = match &self.work.spec.action {
+            Action::Command(command) => self.command(command).await?,
+            Action::Code(code) => self.in_kernel(&code.context, Some(code)).await?,
+            Action::Reset(context) => self.in_kernel(context, None).await?,
+            Action::Files | Action::Wake => exited(0),
         };
         if outcome.verdict != Verdict::Accepted && machine.state().refused_connections > refused {
             let hint =
                 "a program has tried to reach another host, but the session has no `network`";
             outcome.message.get_or_insert_with(|| hint.to_owned());
         }
-        self.report_restore();
         Ok(outcome)
     }
 
-    fn file(&self, name: &str) -> Content {
-        self.task
-            .spec
-            .files
-            .iter()
-            .find(|file| file.name == name)
-            .map(|file| file.content.clone())
-            .unwrap_or_default()
+    async fn text(&self, content: &Content) -> io::Result<String> {
+        let bytes = self.work.task.files.read(content).await;
+        String::from_utf8(bytes.map_err(io::Error::other)?.into()).map_err(io::Error::other)
     }
 
     /// Describes a process with the settings of the session.
     fn launch(&self, program: Program) -> Launch {
-        let limits = &self.task.spec.limits;
+        let Work { task, settings, .. } = self.work;
+        let limits = &task.spec.limits;
         let usual = VARIABLES
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value.to_owned()));
         Launch {
-            cwd: self.settings.cwd.clone().unwrap_or_default(),
+            cwd: settings.cwd.clone().unwrap_or_default(),
             env: usual
-                .chain(self.task.language.env.clone())
-                .chain(self.request.session_env())
+                .chain(task.language.env.clone())
+                .chain(settings.env.clone())
                 .collect(),
             limits: ProcessLimits {
                 open_files: Some(limits.open_files.into()),
                 file_bytes: limits.file_kb.map(|size| size << 10),
                 stack_bytes: Some(limits.stack_kb << 10),
             },
-            ..Launch::new(program, self.settings.user.as_deref().unwrap_or(USER))
+            ..Launch::new(program, settings.user.as_deref().unwrap_or(USER))
         }
     }
 
@@ -265,7 +295,7 @@ impl Run<'_> {
 
     /// Starts the session's own commands. Each writes its output to a file.
     async fn start_session(&self, refusals: &mut Vec<String>) -> io::Result<()> {
-        for (n, command) in self.settings.start.iter().enumerate() {
+        for (n, command) in self.work.settings.start.iter().enumerate() {
             let command =
                 format!("exec < /dev/null > \"${{TMPDIR:-/tmp}}/start-{n}.log\" 2>&1; {command}");
             let started = self.start(self.launch(Program::Shell(command))).await?;
@@ -282,69 +312,84 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn call(&mut self, call: FileCall, content: Content) -> io::Result<Outcome> {
-        let user = self
-            .request
-            .user
-            .as_deref()
-            .or(self.settings.user.as_deref())
-            .unwrap_or(USER);
-        let mut process = match self.start(Launch::new(Program::File(call), user)).await? {
+    async fn call(&mut self, call: &action::FileCall) -> io::Result<Outcome> {
+        let Work { spec, settings, .. } = self.work;
+        let user = spec.user.as_ref().or(settings.user.as_ref());
+        let program = Program::File(for_warden(call));
+        let launch = Launch::new(program, user.map_or(USER, String::as_str));
+        let mut process = match self.start(launch).await? {
             Ok(process) => process,
             Err(reason) => return Ok(self.refused(&reason)),
         };
-        let (limits, most) = (self.task.spec.limits, DISK_TIMEOUT.as_millis() as u64);
+        let limits = self.supervision.limits;
+        let most = DISK_TIMEOUT.as_millis() as u64;
         self.supervision.limits = Limits {
             cpu_ms: most,
             wall_ms: most,
             ..limits
         };
+        let content = vec![call.content.clone()];
         let (outcome, _) = self
-            .follow(&mut process, vec![content], Input::Data, None)
+            .follow(&mut process, content, Input::Data, None)
             .await?;
         self.supervision.limits = limits;
-        self.report.extend(
-            outcome
-                .exit_code
-                .filter(|code| *code != 0)
-                .map(|errno| ("errno".to_owned(), errno.into())),
-        );
+        self.report.errno = outcome.exit_code.filter(|code| *code != 0);
         Ok(outcome)
     }
 
-    async fn command(&mut self, program: Program) -> io::Result<Outcome> {
-        let (request, mut launch) = (self.request, self.launch(program));
-        launch.follows_cells = request
-            .user
-            .as_ref()
-            .is_none_or(|user| *user == launch.user);
-        launch.user = request.user.clone().unwrap_or(launch.user);
-        if request.cwd != "." {
-            launch.cwd = std::path::Path::new(&launch.cwd)
-                .join(&request.cwd)
-                .display()
-                .to_string();
+    async fn command(&mut self, command: &Command) -> io::Result<Outcome> {
+        let Work { task, spec, .. } = self.work;
+        let mut launch = self.launch(match &command.program {
+            action::Program::Shell(text) => Program::Shell(self.text(text).await?),
+            action::Program::Argv(words) => {
+                let words = self.text(words).await?;
+                Program::Argv(words.split('\0').map(str::to_owned).collect())
+            }
+        });
+        launch.follows_cells = spec.user.as_ref().is_none_or(|user| *user == launch.user);
+        launch.user = spec.user.clone().unwrap_or(launch.user);
+        if let Some(cwd) = spec.cwd.as_ref().filter(|cwd| *cwd != ".") {
+            let cwd = std::path::Path::new(&launch.cwd).join(cwd);
+            launch.cwd = cwd.display().to_string();
         }
-        (launch.own_env, launch.terminal) =
-            (request.own_env(), self.task.spec.terminal.map(window_size));
+        launch.own_env = spec.env.clone().into_iter().collect();
+        if let action::Input::Terminal(size) = command.input {
+            launch.terminal = Some(window_size(size));
+        }
         let mut process = match self.start(launch).await? {
             Ok(process) => process,
             Err(reason) => return Ok(self.refused(&reason)),
         };
-        self.report.insert("pid".to_owned(), process.pid.into());
-        self.machine
-            .pids
-            .send_modify(|pids| pids.extend([(self.task.job, process.pid)]));
-        let (_listed, typing) = (Listed(self.machine, self.task.job), self.typing.take());
-        Ok(self
-            .follow(&mut process, vec![self.file(STDIN)], Input::Data, typing)
-            .await?
-            .0)
+        self.report.pid = Some(process.pid);
+        let pids = &self.machine.pids;
+        pids.send_modify(|pids| pids.extend([(task.job, process.pid)]));
+        let _listed = Listed(self.machine, task.job);
+        let typing = self.typing.take();
+        let stdin = vec![command.stdin.clone()];
+        let (outcome, _) = self
+            .follow(&mut process, stdin, Input::Data, typing)
+            .await?;
+        Ok(outcome)
     }
 
-    async fn code(&mut self) -> io::Result<Outcome> {
-        let (machine, request, launch) = (self.machine, self.request, self.launch(Program::Kernel));
-        let (mut place, limits) = (machine.kernel.lock().await, launch.limits);
+    /// Has the kernel run code. Without code, it removes the variables of the context.
+    async fn in_kernel(&mut self, context: &Context, code: Option<&Code>) -> io::Result<Outcome> {
+        let machine = self.machine;
+        let Work { spec, number, .. } = self.work;
+        let source = match code {
+            Some(code) => Some(self.text(&code.source).await?),
+            None => None,
+        };
+        let stdin = code.map(|code| code.stdin.clone()).unwrap_or_default();
+        let request = json!({
+            "language": context.language, "context": context.key(), "reset": code.is_none(),
+            "code": source, "run": number, "cwd": spec.cwd.as_deref().unwrap_or("."),
+            "initial_cwd": code.is_some_and(|code| code.is_initial_cwd), "env": spec.env,
+            "stdin": stdin.size(),
+        });
+        let launch = self.launch(Program::Kernel);
+        let limits = launch.limits;
+        let mut place = machine.kernel.lock().await;
         let waiting = match place.take().filter(|kernel| kernel.limits == limits) {
             Some(kernel) => kernel.wake().await,
             None => None,
@@ -359,28 +404,32 @@ impl Run<'_> {
         for (stream, bytes) in printed {
             self.supervision.printed.push(stream.into(), &bytes);
         }
-        let stdin = self.file(STDIN);
-        let line = json!({
-            "language": request.language, "context": request.context, "reset": request.reset, "code": request.code, "run": request.run,
-            "cwd": request.cwd, "initial_cwd": request.initial_cwd, "env": request.own_env(), "stdin": stdin.size(),
-        });
+        let input = vec![format!("{request}\n").into(), stdin];
         let (outcome, report) = self
-            .follow(
-                &mut kernel,
-                vec![Content::Inline(format!("{line}\n").into()), stdin],
-                Input::Control,
-                None,
-            )
+            .follow(&mut kernel, input, Input::Control, None)
             .await?;
         let Some(report) = report else {
-            self.report.insert(
-                "not_saved".to_owned(),
-                "the run was ended before it could save its variables; its files are saved".into(),
-            );
+            let reason =
+                "the run was ended before it could save its variables; its files are saved";
+            self.report.not_saved = Some(reason.to_owned());
             return Ok(outcome);
         };
         machine.state().inexact = report.get("unsaved") == Some(&Value::Bool(true));
-        self.report.extend(report);
+        // Code can write anything to the kernel's socket.
+        self.report = match serde_json::from_value(report.into()) {
+            Ok(report) => RunReport {
+                pid: None,
+                errno: None,
+                ..report
+            },
+            Err(error) => RunReport {
+                not_saved: Some(format!(
+                    "its results cannot be read: {:.200}",
+                    error.to_string()
+                )),
+                ..RunReport::default()
+            },
+        };
         *place = Some(WaitingKernel::new(kernel, limits));
         Ok(outcome)
     }
@@ -393,7 +442,8 @@ impl Run<'_> {
         message: fn(Vec<u8>) -> Input,
         typing: Option<(mpsc::Receiver<Bytes>, watch::Receiver<Terminal>)>,
     ) -> io::Result<(Outcome, Option<Map<String, Value>>)> {
-        let (input, files) = (Arc::clone(&process.input), &self.task.files);
+        let input = Arc::clone(&process.input);
+        let files = &self.work.task.files;
         // A process need not take all of it.
         let feeding = async {
             for content in contents {
@@ -413,50 +463,19 @@ impl Run<'_> {
             failed = feeding => failed,
         }
     }
+}
 
-    /// Adds what the machine's restore has lost to what the kernel has said of the variables.
-    fn report_restore(&mut self) {
-        // The result of a cancelled run reaches nobody.
-        let Some(base) = self
-            .machine
-            .state()
-            .restored
-            .take_if(|_| !self.supervision.cancel.is_cancelled())
-        else {
-            return;
-        };
-        let restored = self.report.entry("restored").or_insert(Value::Null);
-        let mut changed = restored["changed"].as_array().cloned().unwrap_or_default();
-        if !restored.is_object() {
-            *restored = json!({ "files": true, "state": "full", "lost": [] });
-            changed.extend(
-                base.inexact
-                    .then(|| "variables, which the next code of their context names".into()),
-            );
-        }
-        changed.extend(
-            (!base.image.is_empty() && base.image != self.machine.container.image)
-                .then(|| "the image, which is another build".into()),
-        );
-        changed.extend(
-            base.stopped.map(|reason| {
-                format!("files that were written in the background: {reason}").into()
-            }),
-        );
-        changed.extend(
-            (self.task.attempt > 1 && base.run >= self.request.run).then(|| {
-                "what an earlier attempt of this run has done, which was saved beside it".into()
-            }),
-        );
-        if !changed.is_empty() || !base.processes.is_empty() {
-            restored["state"] = "partial".into();
-        }
-        (
-            restored["from_run"],
-            restored["changed"],
-            restored["processes"],
-        ) = (base.run.into(), changed.into(), base.processes.into());
-    }
+fn for_warden(call: &action::FileCall) -> FileCall {
+    let action = match call.action.clone() {
+        action::FileAction::Write { mode, attributes } => FileAction::Write { mode, attributes },
+        action::FileAction::Replace => FileAction::Replace,
+        action::FileAction::MakeFolder => FileAction::MakeFolder,
+        action::FileAction::Link(target) => FileAction::Link(target),
+        action::FileAction::Move(to) => FileAction::Move(to),
+        action::FileAction::Remove => FileAction::Remove,
+    };
+    let path = call.path.clone();
+    FileCall { path, action }
 }
 
 /// Passes on what clients type, and the sizes of their terminal.

@@ -23,6 +23,7 @@ use crate::backend_types::MachineSize;
 use crate::files::JobFiles;
 use crate::health::Unavailable;
 use crate::options::Options;
+use crate::own_images;
 use crate::pool::Pool;
 
 /// Maximum number of machines that wait, and the time for which each does.
@@ -38,7 +39,7 @@ const OUTPUT_BYTES: usize = 512 << 20;
 /// Description of the machine that a session needs.
 #[derive(Debug)]
 pub struct Order {
-    /// Name of its image.
+    /// Name of its image. The build that the checkpoint names takes its place if the node has that.
     pub image: String,
     /// True if the node may pull that image.
     pub may_pull: bool,
@@ -108,6 +109,18 @@ impl MachineSupply {
         }
     }
 
+    /// Returns whether a session stays with the build `id` of its image, because the engine has it.
+    /// Of Quorun's own images, that applies only to earlier versions: a session leaves the base image,
+    /// and a build that has lost its name may have been one.
+    async fn keeps_build(&self, image: &str, id: &str) -> bool {
+        let (Backend::Docker(docker), false) = (self.0.pool.backend(), id.is_empty()) else {
+            return false;
+        };
+        docker.names_of_image(id).await.is_some_and(|names| {
+            !own_images::is_own(image) || names.iter().any(|name| !own_images::is_base(name))
+        })
+    }
+
     /// Removes the unused machines of the image with this ID.
     pub(crate) fn retire(&self, image: &str) {
         self.spares().retain(|spare| spare.kind.0 != image);
@@ -119,7 +132,11 @@ impl MachineSupply {
     /// Returns an error if there is no such image, no container can be made, or the restore fails.
     pub fn start(&self, order: Order) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
         let starting = async move {
-            let image = self.provide(&order.image, order.may_pull).await;
+            let mut image = self.provide(&order.image, order.may_pull).await;
+            let build = &order.checkpoint.image;
+            if image.as_ref() != Ok(build) && self.keeps_build(&order.image, build).await {
+                image = Ok(build.clone());
+            }
             let image = image.map_err(io::Error::other)?;
             let kind = (image, MachineSize::of(&order.limits));
             let spare = {

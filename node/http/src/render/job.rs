@@ -1,8 +1,10 @@
 //! Representation of a job.
 
 use quorun_api::job::{Compilation, Job, Timings, Truncated};
+use quorun_api::session::{Restored, RestoredState};
 use quorun_api::words;
 use quorun_engine::jobs::Details;
+use quorun_engine::sessions;
 use quorun_ledger::{self as ledger, Compile, Output};
 use uuid::{Uuid, uuid};
 
@@ -176,6 +178,21 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
     };
     results::add_program(&mut shown, show);
     shown
+}
+
+/// Returns what a run has learned of its session's restore.
+pub fn restored(restored: sessions::Restored) -> Restored {
+    Restored {
+        from_run: restored.from_run,
+        files: restored.files,
+        state: match restored.state {
+            sessions::Completeness::Full => RestoredState::Full,
+            sessions::Completeness::Partial => RestoredState::Partial,
+        },
+        lost: restored.lost,
+        changed: restored.changed,
+        processes: restored.processes,
+    }
 }
 
 /// Returns the time spent in each phase of a job; null if unknown.

@@ -9,6 +9,7 @@ use super::judging::{Judged, OutputFile, TestResult};
 use super::network::Connections;
 use crate::checkpoint::Saved;
 use crate::codec::is_false;
+use crate::content::{Content, StoredContent};
 
 /// Classification of how an attempt ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -69,7 +70,9 @@ impl Verdict {
                 | Reason::Signal(_)
                 | Reason::ExitCode
                 | Reason::NotStarted => Self::RuntimeError,
-                Reason::InvalidResult | Reason::Internal => Self::InternalError,
+                Reason::InvalidResult | Reason::Interrupted | Reason::Internal => {
+                    Self::InternalError
+                }
             },
         }
     }
@@ -243,6 +246,19 @@ pub struct Output {
 }
 
 impl Output {
+    /// Returns the content of an output file, if all of it has been kept.
+    #[must_use]
+    pub fn whole_file(&self, name: &str) -> Option<Content> {
+        let file = self.files.iter().find(|file| file.name == name)?;
+        let size = file.size;
+        match file.stored {
+            Some(hash) => Some(Content::Stored(StoredContent { hash, size })),
+            None => {
+                (file.missing.is_none() && !file.truncated).then(|| file.content.clone().into())
+            }
+        }
+    }
+
     /// Returns the size of the output's payload in bytes, without its encoding.
     #[must_use]
     pub fn payload_size(&self) -> u64 {

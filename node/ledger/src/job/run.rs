@@ -91,6 +91,12 @@ pub struct MachineRun {
     /// See [`InMachine::instant`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub instant: bool,
+    /// True if it is [always](crate::action::Repeat::Always) repeated.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub repeats: bool,
+    /// True if it is queued, and no node could host its session.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub waits: bool,
 }
 
 /// Part of a run that only sessions with a record have.
@@ -127,4 +133,7 @@ pub struct Run {
     /// See [`InSession::machine`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<MachineRun>,
+    /// Language of the [`Provider`](crate::action::Provider), if the submission has a typed run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<String>,
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::action::RunSpec;
 use super::groups::TestGroup;
 use super::judging::{Checker, TestCase, is_lines};
 use super::run::InSession;
@@ -38,7 +39,7 @@ pub struct JobSpec {
     /// the executing node uses its own language file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definition: Option<Box<Pinned>>,
-    /// Source files, at least one.
+    /// Source files: at least one, unless the job has a [`run`](Self::run).
     pub files: Vec<SourceFile>,
     /// The file that is passed to the language's commands.
     pub entrypoint: String,
@@ -126,6 +127,10 @@ pub struct JobSpec {
     /// Session that the job is a run of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<Box<InSession>>,
+    /// What that run does. Before the rules [`RULES_RECORDS`](crate::RULES_RECORDS), this is in one of
+    /// the files instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<Box<RunSpec>>,
     /// True if the result needs the [order](crate::Output::order) of the output.
     #[serde(default, skip_serializing_if = "is_false")]
     pub output_order: bool,
@@ -146,7 +151,14 @@ impl JobSpec {
     #[must_use]
     pub fn needs(&self) -> Cow<'_, str> {
         let definition = self.definition.as_ref().map(|d| d.version);
-        with_requirements(needed(&self.language, definition), &self.requires)
+        with_requirements(needed(self.provider(), definition), &self.requires)
+    }
+
+    /// Returns the language that has the job's image, and that [`definition`](Self::definition) defines.
+    #[must_use]
+    pub fn provider(&self) -> &str {
+        let run = self.run.as_ref();
+        run.map_or(&self.language, |run| &run.provider.language)
     }
 
     /// Returns the key that separates the job's sandboxes from those of other jobs, or `None` if it
@@ -178,6 +190,7 @@ impl JobSpec {
         let files = files.chain(self.grader.iter().flat_map(|grader| &grader.files));
         let files = files.map(|file| &file.content);
         let contents = std::iter::once(&self.stdin).chain(texts).chain(files);
+        let contents = contents.chain(self.run.iter().flat_map(|run| run.contents()));
         let manifest = self.problem.iter().map(|problem| &problem.manifest);
         contents.filter_map(Content::stored).chain(manifest)
     }
@@ -204,6 +217,10 @@ impl JobSpec {
         }
         for (n, file) in self.files.iter_mut().enumerate() {
             contents.push((format!("files[{n}].sha256"), &mut file.content));
+        }
+        let of_run = self.run.iter_mut().flat_map(|run| run.contents_mut());
+        for (n, content) in of_run.enumerate() {
+            contents.push((format!("files[{n}].sha256"), content));
         }
         let field = self
             .checker
@@ -259,7 +276,8 @@ impl JobSpec {
         let hosts: usize = self.network.iter().map(String::len).sum();
         let own =
             files + args + env + self.stdin.inline().len() + tests + checker + outputs + hosts;
-        own as u64 + callback + definition
+        let run = self.run.iter().map(|run| crate::codec::encode(run).len());
+        (own + run.sum::<usize>()) as u64 + callback + definition
     }
 }
 

@@ -23,7 +23,7 @@ use super::released;
 const AT_ONCE: u32 = 500;
 
 /// Rules of the previous release, the oldest version that can form a cluster with this one.
-const KNOWN_TO_ALL: u32 = RULES_FILES;
+const KNOWN_TO_ALL: u32 = RULES_KEEPING;
 
 /// Returns the rules in their order, each with the command that begins them.
 const fn steps() -> [(u32, Command); 7] {

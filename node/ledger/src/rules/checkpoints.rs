@@ -3,17 +3,21 @@
 //! Runs end in any order, and each brings the whole state of the machine. The session keeps the newest.
 //! A run whose checkpoint is overtaken gets the newer one, so the runs in the order of their ends are a history.
 //! If a checkpoint cannot be kept, the session is parked, so that its next run sees what is committed.
+//!
+//! A checkpoint also has what the other runs under way have written so far. The session notes these runs,
+//! and none of them is repeated on top of its own writes unless it has asked for that.
 
 use uuid::Uuid;
 
 use crate::checkpoint::{Checkpoint, Saved};
 use crate::command::{Rejection, Reply};
 use crate::file::FileHash;
-use crate::job::{Job, JobId, Output};
+use crate::job::{Job, JobId, JobState, Output};
 use crate::keys;
 use crate::session::{InMachine, Session};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_RECORDS;
 
 use super::{files, identity};
 
@@ -89,6 +93,12 @@ pub(super) fn replace<S: Store>(
     };
     old.difference(&kept)
         .try_for_each(|hash| tx.remove(key(hash)))?;
+    if tx.counters.rules >= RULES_RECORDS {
+        let owner = session.owner.as_deref().unwrap_or_default();
+        for hash in old.difference(&kept) {
+            files::expire_soon(tx, owner, *hash, SEGMENT_RETENTION_MS)?;
+        }
+    }
     kept.difference(&old)
         .try_for_each(|hash| tx.put(key(hash), &()))?;
     match new {
@@ -154,12 +164,67 @@ fn take_over<S: Store>(
     }
     if saved.failure.is_none() && (!is_same_machine || current.1 < new.version.1) {
         session.failed_on.clear();
+        if tx.counters.rules >= RULES_RECORDS && new.segments != kept.segments {
+            note_runs_under_way(tx, session, new)?;
+        }
         replace(tx, session, Some(new))?;
     }
-    if saved.failure.is_some() || saved.parks && session.active.is_empty() {
+    if saved.failure.is_some() || saved.parks && !is_in_use(tx, session) {
         park(tx, session);
     }
     Ok(())
+}
+
+/// Returns whether a run needs the machine of a session. Those that are queued wait for its parking.
+fn is_in_use<S>(tx: &Transaction<S>, session: &Session) -> bool {
+    let node = session.live.and_then(|live| tx.nodes.get(&live.node));
+    match node.filter(|node| node.draining && tx.counters.rules >= RULES_RECORDS) {
+        Some(node) => session
+            .active
+            .keys()
+            .any(|job| node.hosting.runs.contains(job)),
+        None => !session.active.is_empty(),
+    }
+}
+
+/// Notes the runs that had begun in the session's machine when it made a checkpoint.
+fn note_runs_under_way<S: Store>(
+    tx: &Transaction<S>,
+    session: &mut Session,
+    checkpoint: &Checkpoint,
+) -> Result<(), StoreError> {
+    let has_begun = |job: Job| {
+        job.state == JobState::Running
+            && job.run_id().is_some_and(|run| run.number <= checkpoint.run)
+    };
+    for id in session.active.keys() {
+        if !session.partly_saved.contains(id) && tx.view().job(*id)?.is_some_and(has_begun) {
+            session.partly_saved.insert(*id);
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether another attempt of a run would begin with writes of the last one, without having
+/// asked for that.
+pub(super) fn would_act_twice<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+) -> Result<bool, StoreError> {
+    let (Some(run), Some(mut session)) = (job.run.as_deref(), session_of(tx, job)?) else {
+        return Ok(false);
+    };
+    // A run of the last release can be in a checkpoint from before the ledger took notes.
+    if run.provider.is_none()
+        && let Some((checkpoint, id)) = tx.view().checkpoint(session.id)?.zip(job.run_id())
+        && id.number <= checkpoint.run
+        && checkpoint.version != (0, 0)
+    {
+        session.partly_saved.insert(job.id);
+        tx.put(keys::session(session.id), &session)?;
+    }
+    let repeats = run.machine.is_some_and(|run| run.repeats);
+    Ok(!repeats && session.partly_saved.contains(&job.id))
 }
 
 /// Ends a run in its session, and gives its output the checkpoint after it.
@@ -176,6 +241,7 @@ pub(super) fn finish<S: Store>(
         return Ok(());
     };
     session.active.remove(&job.id);
+    let was_saved = session.partly_saved.remove(&job.id);
     let mut saved = match reported {
         Some(mut saved) => {
             take_over(tx, &mut session, run.epoch, &mut saved)?;
@@ -186,6 +252,11 @@ pub(super) fn finish<S: Store>(
             ..Saved::default()
         }),
     };
+    // The machine of a cancelled run saves its writes with the next checkpoint.
+    let will_be_saved = tx.counters.rules >= RULES_RECORDS
+        && job.state == JobState::Running
+        && has_machine(tx, &session, run.epoch);
+    saved.partly = saved.failure.is_some() && (was_saved || will_be_saved);
     if saved.failure.is_some() || run.instant {
         saved.checkpoint = tx.view().checkpoint(session.id)?.unwrap_or_default();
     }

@@ -298,6 +298,48 @@ pub(super) fn remove<S: Store>(
     })
 }
 
+/// Returns a file that a run has left, unless a client has asked to keep the same content for longer.
+fn of_run<S: Store>(
+    tx: &Transaction<S>,
+    owner: &str,
+    hash: FileHash,
+) -> Result<Option<StoredFile>, StoreError> {
+    let latest_ms = tx.counters.time_ms.saturating_add(POSTPONED_MS);
+    let file = tx.view().file(owner, hash)?;
+    Ok(file.filter(|file| file.expires_ms <= latest_ms))
+}
+
+/// Lets a file that a run has left expire within `retention_ms`, unless it is needed then.
+pub(super) fn expire_soon<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    hash: FileHash,
+    retention_ms: u64,
+) -> Result<(), StoreError> {
+    let until = tx.counters.time_ms.saturating_add(retention_ms);
+    match of_run(tx, owner, hash)?.filter(|file| file.expires_ms > until) {
+        Some(file) => set_expiry(tx, owner, hash, file, until).map(drop),
+        None => Ok(()),
+    }
+}
+
+/// Removes the files that a run has left, unless something needs them.
+pub(super) fn discard<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    hashes: BTreeSet<FileHash>,
+) -> Result<(), StoreError> {
+    let mut selecting = Selecting::default();
+    for hash in hashes {
+        if let Some(file) = of_run(tx, owner, hash)?
+            && (tx.view().file_users(owner, hash, &mut selecting)?.found).is_empty()
+        {
+            remove_one(tx, owner, hash, file)?;
+        }
+    }
+    Ok(())
+}
+
 /// Removes the records whose retention is over, unless they are still needed.
 pub(super) fn expire<S: Store>(tx: &mut Transaction<S>, limit: u32) -> Result<Reply, StoreError> {
     let (from, to) = keys::file_expiries();
@@ -367,16 +409,24 @@ fn extend_until<S: Store>(
     hash: FileHash,
     until: u64,
 ) -> Result<Option<StoredFile>, StoreError> {
-    let Some(mut file) = tx.view().file(owner, hash)? else {
-        return Ok(None);
-    };
-    if until > file.expires_ms {
-        tx.remove(keys::file_expiry(file.expires_ms, hash, owner))?;
-        file.expires_ms = until;
-        tx.put(keys::file_expiry(until, hash, owner), &())?;
-        tx.put(keys::file(hash, owner), &file)?;
+    match tx.view().file(owner, hash)? {
+        Some(file) if until > file.expires_ms => set_expiry(tx, owner, hash, file, until).map(Some),
+        file => Ok(file),
     }
-    Ok(Some(file))
+}
+
+fn set_expiry<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    hash: FileHash,
+    mut file: StoredFile,
+    until: u64,
+) -> Result<StoredFile, StoreError> {
+    tx.remove(keys::file_expiry(file.expires_ms, hash, owner))?;
+    file.expires_ms = until;
+    tx.put(keys::file_expiry(until, hash, owner), &())?;
+    tx.put(keys::file(hash, owner), &file)?;
+    Ok(file)
 }
 
 fn remove_one<S: Store>(

@@ -2,12 +2,13 @@
 //! consistent.
 
 use crate::event::Event;
-use crate::job::{Job, JobResult, JobState};
+use crate::job::{Job, JobResult, JobState, Outcome, Output, Party, Reason};
 use crate::keys;
 use crate::node::NodeId;
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
+use crate::versions::RULES_RECORDS;
 
 use super::{callback, checkpoints, expire, files, owners, rejudge, released};
 
@@ -56,6 +57,9 @@ pub(super) fn dequeue<S: Store>(tx: &mut Transaction<S>, job: &mut Job) -> Resul
         .remove_queued(&job.language, job.priority, job.weight);
     owners::dequeued(tx, job, queue_key)?;
     tx.remove(tx.counters.queued(job, queue_key))?;
+    if let Some(run) = job.run.as_mut().and_then(|run| run.machine.as_mut()) {
+        run.waits = false;
+    }
     if job.storage_wait.take().is_some() {
         tx.counters.deferred -= 1;
     }
@@ -188,6 +192,9 @@ pub(super) fn retry<S: Store>(
     why: &str,
 ) -> Result<(), StoreError> {
     checkpoints::attempt_failed(tx, &job)?;
+    if tx.counters.rules >= RULES_RECORDS && checkpoints::would_act_twice(tx, &job)? {
+        return interrupt(tx, job, why);
+    }
     if job.used_attempts() >= job.max_attempts {
         let message = format!(
             "gave up after {} of {} attempts; the last one: {why}",
@@ -197,6 +204,21 @@ pub(super) fn retry<S: Store>(
         return finish(tx, job, JobResult::internal_error(message));
     }
     requeue(tx, job, None)
+}
+
+/// Ends a run that [would act twice](checkpoints::would_act_twice).
+pub(super) fn interrupt<S: Store>(
+    tx: &mut Transaction<S>,
+    job: Job,
+    why: &str,
+) -> Result<(), StoreError> {
+    let message =
+        format!("the run is not repeated, because a part of its work may be saved already; {why}");
+    let result = JobResult {
+        outcome: Outcome::failed(Party::Cluster.failed(Reason::Interrupted), message),
+        output: Output::default(),
+    };
+    finish(tx, job, result)
 }
 
 /// Returns a running job to the front of the queue. `storage_wait` is set if it is deferred.

@@ -2,6 +2,9 @@
 //!
 //! A session is *live* on a node, or *parked*. Its *epoch* grows whenever it becomes live, and a run
 //! has the epoch of its assignment. So a machine that was given up cannot change the session any more.
+//!
+//! Runs that no node can host *wait* in a queue for their needs. A batch reads only the first key of each
+//! such queue, so they cost other jobs nothing.
 
 use std::collections::BTreeSet;
 
@@ -14,12 +17,15 @@ use crate::node::{Hosting, Node, NodeId};
 use crate::session::{Live, Session};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_RECORDS;
 use crate::view;
 
 use super::{checkpoints, expire, jobs};
 
 /// Maximum number of queued runs that one batch looks at.
 const PLACED_AT_ONCE: usize = 2000;
+/// Time for which a run waits until a draining node has parked its session, in milliseconds.
+const SAVED_WITHIN_MS: u64 = 30_000;
 /// Part of its memory by which a node counts as less used for an image or an environment that it has,
 /// in thousandths.
 const CACHED_BONUS: u64 = 500;
@@ -29,50 +35,84 @@ pub(super) fn place<S: Store>(
     tx: &mut Transaction<S>,
     eligible: &BTreeSet<NodeId>,
 ) -> Result<(), StoreError> {
-    let (mut from, to) = (keys::queued(MACHINE, 0), keys::after_language(MACHINE));
-    for _ in 0..PLACED_AT_ONCE {
-        let Some((key, value)) = tx.first(&from, &to)? else {
+    let mut from = keys::queued(MACHINE, 0);
+    let (_, end) = keys::queue();
+    let mut left = PLACED_AT_ONCE;
+    while left > 0
+        && let Some((key, value)) = tx.first(&from, &end)?
+    {
+        let (needs, _) = keys::parts_of_queued(&key).ok_or_else(|| view::malformed(&key))?;
+        let Some(awaited) = needs.strip_prefix(MACHINE) else {
             break;
         };
+        if !awaited.is_empty() && able(tx, eligible, awaited).next().is_none() {
+            from = keys::after_language(needs);
+            continue;
+        }
         from = [&key[..], &[0]].concat();
+        left -= 1;
         let id: JobId = view::decode(&key, &value)?;
-        let mut job = tx.view().job(id)?.ok_or_else(|| expire::missing(id))?;
-        let Some(mut session) = checkpoints::session_of(tx, &job)? else {
-            jobs::finish(
-                tx,
-                job,
-                JobResult::internal_error("its session has expired"),
-            )?;
-            continue;
-        };
-        if job.in_machine().is_some_and(|run| run.instant) {
-            let outcome = Outcome {
-                exit_code: Some(0),
-                message: None,
-                ..Outcome::without_run(Verdict::Accepted, "")
-            };
-            job.started_ms = Some(tx.counters.time_ms);
-            jobs::finish(
-                tx,
-                job,
-                JobResult {
-                    outcome,
-                    output: Output::default(),
-                },
-            )?;
-            continue;
-        }
-        let node = match home(tx, &session)? {
-            Some(home) => Some(home),
-            None => wake(tx, &mut session, &job, eligible)?,
-        };
-        let Some(node) = node else { continue };
-        if let Some(run) = job.run.as_mut().and_then(|run| run.machine.as_mut()) {
-            run.epoch = session.epoch;
-        }
-        jobs::start(tx, job, node)?;
+        let job = tx.view().job(id)?.ok_or_else(|| expire::missing(id))?;
+        place_one(tx, job, eligible)?;
     }
     Ok(())
+}
+
+fn place_one<S: Store>(
+    tx: &mut Transaction<S>,
+    mut job: Job,
+    eligible: &BTreeSet<NodeId>,
+) -> Result<(), StoreError> {
+    let Some(mut session) = checkpoints::session_of(tx, &job)? else {
+        let result = JobResult::internal_error("its session has expired");
+        return jobs::finish(tx, job, result);
+    };
+    if job.in_machine().is_some_and(|run| run.instant) {
+        let outcome = Outcome {
+            exit_code: Some(0),
+            message: None,
+            ..Outcome::without_run(Verdict::Accepted, "")
+        };
+        let output = Output::default();
+        job.started_ms = Some(tx.counters.time_ms);
+        return jobs::finish(tx, job, JobResult { outcome, output });
+    }
+    let node = match home(tx, &session)? {
+        Some(home) => Some(home),
+        None if is_being_saved(tx, &session, &job) => return Ok(()),
+        None => wake(tx, &mut session, &job, eligible)?,
+    };
+    let Some(node) = node else {
+        return wait(tx, job);
+    };
+    if let Some(run) = job.run.as_mut().and_then(|run| run.machine.as_mut()) {
+        run.epoch = session.epoch;
+    }
+    jobs::start(tx, job, node).map(drop)
+}
+
+/// Moves a run to the queue for its needs. It keeps its place among all jobs.
+fn wait<S: Store>(tx: &mut Transaction<S>, mut job: Job) -> Result<(), StoreError> {
+    let Some(order) = job.order.filter(|_| tx.counters.rules >= RULES_RECORDS) else {
+        return Ok(());
+    };
+    tx.remove(tx.counters.queued(&job, order))?;
+    if let Some(run) = job.run.as_mut().and_then(|run| run.machine.as_mut()) {
+        run.waits = true;
+    }
+    tx.put(tx.counters.queued(&job, order), &job.id)?;
+    tx.put(keys::job(job.id), &job)
+}
+
+/// Returns the nodes that can take a session with these needs.
+fn able<'a, S>(
+    tx: &'a Transaction<S>,
+    eligible: &'a BTreeSet<NodeId>,
+    needs: &'a str,
+) -> impl Iterator<Item = &'a Node> {
+    tx.nodes.values().filter(move |node| {
+        eligible.contains(&node.id) && !node.lost && !node.draining && node.can_run(needs)
+    })
 }
 
 /// Returns the node on which a session stays. It leaves a draining node when nothing runs there.
@@ -92,6 +132,15 @@ fn home<S: Store>(tx: &Transaction<S>, session: &Session) -> Result<Option<NodeI
     Ok(stays.then_some(node.id))
 }
 
+/// Returns whether a run waits for the last checkpoint of its session on a draining node. That node may
+/// have no machine, so the wait has an end.
+fn is_being_saved<S>(tx: &Transaction<S>, session: &Session, job: &Job) -> bool {
+    let node = session.live.and_then(|live| tx.nodes.get(&live.node));
+    tx.counters.rules >= RULES_RECORDS
+        && node.is_some_and(|node| session.is_live_on(node))
+        && tx.counters.time_ms < job.submitted_ms.saturating_add(SAVED_WITHIN_MS)
+}
+
 /// Makes a session live on the node with the least part of its memory given to sessions.
 fn wake<S: Store>(
     tx: &mut Transaction<S>,
@@ -100,11 +149,18 @@ fn wake<S: Store>(
     eligible: &BTreeSet<NodeId>,
 ) -> Result<Option<NodeId>, StoreError> {
     let needs = job.needs_of_language();
-    let wanted = [&session.settings.image, &session.settings.environment]
-        .map(|name| name.as_deref().map(Hosting::key));
-    let able = tx.nodes.values().filter(|node| {
-        eligible.contains(&node.id) && !node.lost && !node.draining && node.can_run(&needs)
-    });
+    // Nodes can have different builds of an image that the client has chosen.
+    let build = match &session.settings.image {
+        Some(_) if tx.counters.rules >= RULES_RECORDS => tx.view().checkpoint(session.id)?,
+        _ => None,
+    };
+    let build = build.map(|saved| saved.image).filter(|id| !id.is_empty());
+    let wanted = [
+        &session.settings.image,
+        &session.settings.environment,
+        &build,
+    ]
+    .map(|name| name.as_deref().map(Hosting::key));
     // A node makes its offer only after its first session. Until then it counts like the largest.
     let offers = tx.nodes.values().map(|node| node.hosting.memory_mb);
     let largest = offers.fold(1, u64::max);
@@ -129,7 +185,8 @@ fn wake<S: Store>(
             node.id,
         )
     };
-    let Some(node) = able.min_by_key(order).map(|node| node.id) else {
+    let best = able(tx, eligible, &needs).min_by_key(order);
+    let Some(node) = best.map(|node| node.id) else {
         return Ok(None);
     };
     checkpoints::park(tx, session);

@@ -7,7 +7,7 @@ use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::expire;
+use super::{expire, files, runs};
 
 /// Time for which the marker of a purged job is kept, in milliseconds. The job's submission can be
 /// proposed again by a node that does not know that it was accepted. Without the marker, this would
@@ -33,7 +33,9 @@ pub(super) fn purge<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Repl
     if delivery.is_some_and(|delivery| delivery.state == DeliveryState::Pending) {
         return Ok(Reply::Rejected(Rejection::Undelivered));
     }
+    let left = runs::files_left_by(tx, &job)?;
     expire::remove(tx, &job)?;
+    files::discard(tx, job.owner.as_deref().unwrap_or_default(), left)?;
     tx.counters.purged += 1;
     tx.put(keys::purged(id), &())?;
     let until = tx.counters.time_ms.saturating_add(PURGED_MS);

@@ -8,12 +8,13 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{expire, files, jobs, machines, purge};
+use super::{checkpoints, expire, files, jobs, machines, purge};
 
 impl<S: Store> Transaction<S> {
     /// Removes all nodes, including the markers of removed ones, and returns the jobs that they
     /// were running to the front of their levels, oldest first. The interrupted attempts do not
-    /// count, because the jobs did not cause the interruption and nobody can report a result.
+    /// count, because the jobs did not cause the interruption and nobody can report a result. A run
+    /// of a session ends instead if it would after the loss of its node.
     ///
     /// This is not a command: the nodes of the new cluster have their own history, in which these
     /// IDs are free.
@@ -34,8 +35,18 @@ impl<S: Store> Transaction<S> {
                 continue; // cancelled and expired since
             };
             if job.state == JobState::Running && job.node == Some(node) && job.attempt == attempt {
-                job.attempt = attempt.saturating_sub(1);
-                jobs::retry(self, job, "its cluster was restored")?;
+                let why = "its cluster was restored";
+                if checkpoints::would_act_twice(self, &job)? {
+                    jobs::interrupt(self, job, why)?;
+                    continue;
+                }
+                if job.in_machine().is_none() {
+                    job.attempt = attempt.saturating_sub(1);
+                } else if job.max_attempts > 1 {
+                    // The number of the next attempt tells its node that there was one before.
+                    job.deferrals += 1;
+                }
+                jobs::retry(self, job, why)?;
             }
         }
         for node in nodes {

@@ -1,15 +1,20 @@
 //! Runs of sessions: which job may follow in a session, what it counts towards, and where it goes. The
 //! rules of jobs call these functions for every job.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use crate::command::Rejection;
+use crate::file::FileHash;
+use crate::job::action::{Repeat, RunSpec};
 use crate::job::{Job, JobId, JobSpec, JobState, Output};
 use crate::keys;
 use crate::node::{Node, NodeId};
 use crate::session::{InSession, MAX_ACTIVE, MachineRun, RUNS_PER_SLOT, Run};
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_RECORDS;
 
 use super::{chains, checkpoints, expire, files, sessions};
 
@@ -72,6 +77,7 @@ pub(super) fn accepted<S: Store>(
     tx: &mut Transaction<S>,
     job: &mut Job,
     session: &InSession,
+    spec: Option<&RunSpec>,
 ) -> Result<(), StoreError> {
     let (mut after, mut recorded) = (session.after, session.recorded);
     if let (Some(_), Some(recorded)) = (&session.machine, &mut recorded)
@@ -87,7 +93,10 @@ pub(super) fn accepted<S: Store>(
         machine: session.machine.as_ref().map(|run| MachineRun {
             epoch: 0,
             instant: run.instant,
+            repeats: spec.is_some_and(|spec| spec.repeat == Repeat::Always),
+            waits: false,
         }),
+        provider: spec.map(|spec| spec.provider.language.clone()),
     }));
     match recorded {
         Some(recorded) => sessions::append(tx, job, recorded.id, session.machine.as_ref())?,
@@ -126,6 +135,27 @@ pub(super) fn removed<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<()
         count(tx, owner, -1)?;
     }
     files::release_for_job(tx, job)
+}
+
+/// Returns the stored files that go with a purged run: its outputs and its checkpoint, and with the
+/// last run also the checkpoint of its session.
+pub(super) fn files_left_by<S: Store>(
+    tx: &Transaction<S>,
+    job: &Job,
+) -> Result<BTreeSet<FileHash>, StoreError> {
+    let Some(run) = job.run_id().filter(|_| tx.counters.rules >= RULES_RECORDS) else {
+        return Ok(BTreeSet::new());
+    };
+    let output = tx.view().output(job.id)?.unwrap_or_default();
+    let own = output.saved.map(|saved| saved.checkpoint);
+    let of_session = match job.is_last_run() {
+        true => tx.view().checkpoint(run.session)?,
+        false => None,
+    };
+    let checkpoints = own.iter().chain(&of_session);
+    let segments = checkpoints.flat_map(|checkpoint| checkpoint.stored_files());
+    let outputs = output.files.iter().filter_map(|file| file.stored);
+    Ok(segments.map(|stored| stored.hash).chain(outputs).collect())
 }
 
 /// Adds a last run that has finished to the bytes of its owner.

@@ -253,7 +253,7 @@ fn accept<S: Store>(
         storage_wait: None,
     };
     if let Some(session) = spec.session.as_ref() {
-        runs::accepted(tx, &mut job, session)?;
+        runs::accepted(tx, &mut job, session, spec.run.as_deref())?;
     }
     if let Some(sharer) = job.sharer() {
         tx.put(keys::owned(sharer, id), &())?;

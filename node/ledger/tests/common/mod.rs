@@ -39,6 +39,13 @@ impl Ledger {
         }
     }
 
+    /// Creates a ledger with the rules of the second release, in which sessions have no records.
+    pub fn before_keeping() -> Self {
+        let mut ledger = Self::released();
+        ledger.batch(begin_rules()[..RULES_FILES as usize].concat());
+        ledger
+    }
+
     pub fn batch(&mut self, commands: Vec<Command>) -> Applied {
         let mut tx = Transaction::begin(&self.store).unwrap();
         let applied = tx

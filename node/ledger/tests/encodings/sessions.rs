@@ -1,5 +1,8 @@
 //! Samples of sessions.
 
+use quorun_ledger::action::{
+    self, Action, Code, Context, FileAction, FileCall, Input, Mode, Provider, Repeat, RunSpec,
+};
 use quorun_ledger::checkpoint::{Checkpoint, Saved, Segment};
 use quorun_ledger::codec::encode;
 use quorun_ledger::node::Hosting;
@@ -147,7 +150,45 @@ fn saved() -> Saved {
         failure: Some("late".to_owned()),
         parks: true,
         follows: Some(4),
+        partly: false,
     }
+}
+
+fn typed_runs() -> [RunSpec; 5] {
+    let context = Context {
+        language: Some("bash".to_owned()),
+        name: "other".to_owned(),
+    };
+    let code = Code {
+        context: context.clone(),
+        source: "1".into(),
+        stdin: "in".into(),
+        is_initial_cwd: true,
+    };
+    let command = RunSpec {
+        calls: vec![FileCall::new("a", FileAction::Move("b".to_owned()))],
+        action: Action::Command(action::Command {
+            input: Input::Pipe,
+            mode: Mode::Unknown,
+            tag: Some("tag".to_owned()),
+            ..action::Command::argv(&["ls".to_owned(), "-l".to_owned()])
+        }),
+        user: Some("root".to_owned()),
+        cwd: Some("/".to_owned()),
+        env: [("A".to_owned(), "b".to_owned())].into(),
+        repeat: Repeat::Always,
+        provider: Provider {
+            language: "python".to_owned(),
+            is_named: true,
+        },
+    };
+    [
+        Action::Files.into(),
+        Action::Wake.into(),
+        Action::Reset(context).into(),
+        Action::Code(code).into(),
+        command,
+    ]
 }
 
 pub fn sample(name: &str) -> Option<Vec<u8>> {
@@ -174,8 +215,12 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             machine: Some(MachineRun {
                 epoch: 2,
                 instant: true,
+                repeats: false,
+                waits: false,
             }),
+            provider: None,
         }),
+        "typed-runs" => encode(&typed_runs()),
         "save-session" => encode(&Command::SaveSession {
             id: SESSION,
             epoch: 2,

@@ -26,7 +26,7 @@ fn report(recorded_cause: Option<Cause>) -> Command {
 }
 
 fn running() -> Ledger {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_keeping();
     ledger.batch(vec![node_up(1, 1, 1), submit(1)]);
     ledger
 }

@@ -3,7 +3,7 @@
 use quorun_ledger::{Command, OutputFile, Transaction};
 use uuid::Uuid;
 
-use crate::common::{Ledger, begin_rules, file, id, node_up, result, submit};
+use crate::common::{Ledger, file, id, node_up, result, submit};
 
 fn store(owner: &str) -> Command {
     Command::StoreFile {
@@ -84,10 +84,7 @@ fn output_file_without_a_record_is_gone() {
 
 #[test]
 fn older_rules_leave_no_marker() {
-    let mut ledger = Ledger::default();
-    for commands in begin_rules().into_iter().take(5) {
-        ledger.batch(commands);
-    }
+    let mut ledger = Ledger::before_keeping();
     ledger.batch(vec![store("a"), remove("a")]);
     assert!(!is_gone(&ledger));
 }

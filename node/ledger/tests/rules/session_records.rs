@@ -247,7 +247,7 @@ fn removal_ends_a_session_in_one_command() {
 
 #[test]
 fn chain_gets_its_record_with_runs_and_keys() {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_keeping();
     ledger.run(node_up(1, 1, 9));
     for n in 1..=3 {
         ledger.run(link(n, u32::from(n) - 1));

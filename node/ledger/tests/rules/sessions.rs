@@ -30,7 +30,7 @@ fn run(n: u8, after: Option<u8>, interpreter: Option<Interpreter>) -> Command {
 
 #[test]
 fn last_run_expires_only_by_age() {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_keeping();
     ledger.run(node_up(1, 1, 1));
     for (n, after) in [(1, None), (2, Some(1))] {
         ledger.run(run(n, after, None));
@@ -56,7 +56,7 @@ fn last_run_expires_only_by_age() {
 
 #[test]
 fn client_key_creates_one_session() {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_keeping();
     ledger.run(run(1, None, None));
     let Command::Submit { spec, key, .. } = run(1, None, None) else {
         unreachable!()
@@ -75,7 +75,7 @@ fn client_key_creates_one_session() {
 
 #[test]
 fn run_leaves_only_a_node_that_is_held_up() {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_keeping();
     ledger.batch(vec![node_up(1, 1, 1), node_up(2, 1, 4)]);
     let placed = |ledger: &mut Ledger, n, unsaved| {
         ledger.run(run(n, None, Some(Interpreter { node: 1, unsaved })));
@@ -105,7 +105,7 @@ fn run_leaves_only_a_node_that_is_held_up() {
 
 #[test]
 fn run_is_submitted_and_completed_in_one_batch_on_a_busy_node() {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_keeping();
     ledger.batch(vec![node_up(1, 1, 1), run(1, None, None)]);
     let saved = Interpreter {
         node: 1,
@@ -128,7 +128,7 @@ fn run_is_submitted_and_completed_in_one_batch_on_a_busy_node() {
 
 #[test]
 fn state_is_stored_as_long_as_its_run() {
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger::before_keeping();
     ledger.batch(vec![node_up(1, 1, 1), run(1, None, None)]);
     let mut result = Box::new(result(""));
     result.output.files.push(OutputFile {

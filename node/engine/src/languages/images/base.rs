@@ -5,8 +5,7 @@
 //! modules and commands that both images have, and no way to reach others. A doubt only makes the
 //! program wait.
 
-use quorun_executor::kernel::REQUEST;
-use quorun_executor::machines::Request;
+use quorun_ledger::action::{Action, Input, Mode, Program, RunSpec};
 use quorun_ledger::{Checker, Content, JobSpec, Language};
 
 /// Modules of Python's standard library that use no other programs, packages or data of the image.
@@ -56,8 +55,7 @@ pub(crate) fn fits(spec: &JobSpec, language: &Language) -> bool {
         return false;
     }
     if spec.session.is_some() {
-        let request = text(REQUEST).and_then(|text| serde_json::from_str(text).ok());
-        return request.is_some_and(|request| run_fits(&request));
+        return spec.run.as_deref().is_some_and(run_fits);
     }
     let has_helpers = spec.grader.is_some()
         || spec.checker.program().is_some()
@@ -84,17 +82,24 @@ pub(crate) fn fits(spec: &JobSpec, language: &Language) -> bool {
     }
 }
 
-fn run_fits(request: &Request) -> bool {
-    let code_fits = |code: &str| match &*request.language {
-        "python" => python_fits(code, &[]),
-        "bash" => bash_fits(code),
-        _ => false,
+fn run_fits(run: &RunSpec) -> bool {
+    let fits = |content: &Content, check: fn(&str) -> bool| {
+        content.stored().is_none() && std::str::from_utf8(content.inline()).is_ok_and(check)
     };
-    // A run that may never end would keep its session from moving to the standard image.
-    !(request.background || request.interactive)
-        && request.argv.is_empty()
-        && request.command.as_deref().is_none_or(bash_fits)
-        && request.code.as_deref().is_none_or(code_fits)
+    match &run.action {
+        Action::Files | Action::Wake | Action::Reset(_) => true,
+        Action::Code(code) => match code.context.language.as_deref() {
+            Some("python") => fits(&code.source, |code| python_fits(code, &[])),
+            Some("bash") => fits(&code.source, bash_fits),
+            _ => false,
+        },
+        // A run that may never end would keep its session from moving to the standard image.
+        Action::Command(command) => {
+            command.mode == Mode::Foreground
+                && command.input == Input::Closed
+                && matches!(&command.program, Program::Shell(line) if fits(line, bash_fits))
+        }
+    }
 }
 
 /// Returns the lines of a program that are not comments.

@@ -363,10 +363,11 @@ impl Inner {
             let mut waiting = Vec::new();
             for (needs, first) in view.needed()? {
                 if needs != MACHINE {
-                    waiting.push(parts_of_needs(&needs).0.to_owned());
+                    let needs = needs.strip_prefix(MACHINE).unwrap_or(&needs);
+                    waiting.push(parts_of_needs(needs).0.to_owned());
                     continue;
                 }
-                // The runs of all languages share one queue.
+                // Under older rules, the runs of all languages wait in one queue.
                 let queued = JobFilter {
                     states: [JobState::Queued].into(),
                     ..JobFilter::default()

@@ -1,12 +1,13 @@
-//! What clients are told about images that are on their way, or that replace others.
+//! Texts for clients about images that are on their way or replace others, and about runs without room.
 //!
 //! The ledger has no fields for this. It is stored in a job's reason for waiting and in the message
 //! of its outcome, and recognized there by its beginning.
 
 use quorun_executor::own_images;
-use quorun_ledger::{Job, Outcome, Verdict};
+use quorun_ledger::{Job, NodeId, Outcome, Verdict};
 
 const AWAITED: &str = "the image ";
+const ROOM: &str = "room for its session ";
 const REPLACED: &str = "ran in the image ";
 
 /// Describes an image for which a job waits.
@@ -15,10 +16,15 @@ pub(crate) fn on_its_way(image: &str) -> String {
     format!("{AWAITED}{image}, which is on its way")
 }
 
-/// Returns the description of the image for which a job waits on its node.
+/// Describes the memory for which a run waits.
+pub(crate) fn room(node: NodeId) -> String {
+    format!("{ROOM}on node {node}, whose memory for sessions is used up (--session-memory-mb)")
+}
+
+/// Returns the description of the image, or of the room, for which a job waits on its node.
 pub(crate) fn awaited_by(job: &Job) -> Option<&str> {
     let reason = job.storage_wait.as_deref();
-    reason.filter(|reason| reason.starts_with(AWAITED))
+    reason.filter(|reason| reason.starts_with(AWAITED) || reason.starts_with(ROOM))
 }
 
 /// Adds to the message of an outcome that the image `used` has replaced the image `wanted`.

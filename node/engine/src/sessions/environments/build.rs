@@ -13,11 +13,12 @@ use std::time::{Duration, Instant};
 use futures::future::BoxFuture;
 use quorun_api::environment::LogKind;
 use quorun_executor::Stream;
-use quorun_executor::machines::protocol::{FileAction, FileCall, HOME, STATE, USER};
+use quorun_executor::machines::protocol::{HOME, STATE, USER};
+use quorun_ledger::action::{Action, Command, FileAction, FileCall, Mode, Repeat, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{FileHash, JobId, NodeId, StoredContent, Verdict, codec};
+use quorun_ledger::{Content, FileHash, JobId, NodeId, StoredContent, Verdict, codec};
 use sha2::{Digest as _, Sha256};
 use tracing::debug;
 use uuid::Uuid;
@@ -27,8 +28,8 @@ use super::recipe::{Base, CopyFiles, Instruction, Recipe, STEP_MS};
 use super::records::{BuildId, Target};
 use super::{Environments, StartingPoint, variables};
 use crate::jobs;
-use crate::sessions::{BUSY_TIMEOUT, Error, Origin, Step, User, deadline};
-use crate::submission::{self, Data, Invalid};
+use crate::sessions::{BUSY_TIMEOUT, Error, Step, User, deadline};
+use crate::submission::{self, Invalid};
 
 /// Number of times that a step is begun if its nodes fail.
 const ATTEMPTS: usize = 3;
@@ -140,13 +141,7 @@ impl Environments {
             retention_ms: RETENTION_MS.min(sessions.longest_retention_s() * 1000),
             ..sessions.default_settings()
         };
-        let run = quorun_ledger::session::RunId {
-            session: Uuid::nil(),
-            number: 0,
-        };
-        sessions
-            .job_of(user, run, &settings, &Step::default(), false)
-            .await?;
+        sessions.job_of(user, Uuid::nil(), &settings, &Step::default())?;
         Ok((point, settings))
     }
 }
@@ -177,6 +172,8 @@ struct Progress {
     /// Stored pieces of the log, and the entries after them.
     log: Vec<StoredContent>,
     entries: Vec<LogEntry>,
+    /// What restores have changed, as far as the log has it.
+    changes: BTreeSet<String>,
     files: BTreeSet<FileHash>,
 }
 
@@ -235,10 +232,14 @@ impl Builder {
             }
         }
         self.progress.step = None;
-        let (environments, point) = (&self.environments, &self.progress.point);
+        let segments = self.progress.point.checkpoint.stored_files();
         self.progress
             .files
-            .extend(point.checkpoint.stored_files().map(|stored| stored.hash));
+            .extend(segments.map(|stored| stored.hash));
+        // The build must hold its files, or they would go with the session that tries them.
+        self.record(self.building(None)).await?;
+        let environments = &self.environments;
+        let point = &self.progress.point;
         let result = environments.store(&self.place.owner, point, None).await?;
         if point.ready.is_some() {
             settings.image = None;
@@ -272,10 +273,7 @@ impl Builder {
     async fn begin(&mut self, settings: SessionSettings) -> Result<(), Error> {
         self.wait_for_image().await?;
         let (sessions, progress) = (&self.environments.sessions, &mut self.progress);
-        let first = Step {
-            command: Some("cat /proc/$$/environ".to_owned()),
-            ..Step::default()
-        };
+        let first = Step::from(Action::Command(Command::shell("cat /proc/$$/environ")));
         let session = sessions.create(&self.user, settings, first).await?;
         progress.session = Some(session.id);
         let details = sessions.finished(session.last_job, deadline()).await?;
@@ -298,15 +296,15 @@ impl Builder {
     }
 
     /// Applies an instruction to the settings, and returns the run that it needs, if any.
-    fn translate(&mut self, instruction: &Instruction) -> Result<Option<Step>, Error> {
+    fn translate(&mut self, instruction: &Instruction) -> Result<Option<RunSpec>, Error> {
         let progress = &mut self.progress;
         Ok(Some(match instruction {
-            Instruction::Run { command, user } => Step {
-                command: Some(command.clone()),
+            Instruction::Run { command, user } => RunSpec {
+                action: Action::Command(Command::shell(command.clone())),
                 user: user.clone().or(progress.point.settings.user.clone()),
                 cwd: progress.point.settings.cwd.clone(),
                 env: progress.env(),
-                ..Step::default()
+                ..RunSpec::default()
             },
             Instruction::Copy(copy) => self.copying(copy)?,
             Instruction::Env(new) | Instruction::Arg(new) => {
@@ -339,11 +337,11 @@ impl Builder {
             Instruction::User(user) => {
                 progress.point.settings.user = Some(progress.expand(user)?);
                 // It shows that the user exists and is allowed.
-                Step {
-                    command: Some(":".to_owned()),
+                RunSpec {
+                    action: Action::Command(Command::shell(":")),
                     user: progress.point.settings.user.clone(),
                     cwd: Some("/".to_owned()),
-                    ..Step::default()
+                    ..RunSpec::default()
                 }
             }
         }))
@@ -351,7 +349,7 @@ impl Builder {
 
     /// Returns the run that copies files. It brings only those that can match, so that a change of the
     /// others leaves it cached.
-    fn copying(&self, copy: &CopyFiles) -> Result<Step, Error> {
+    fn copying(&self, copy: &CopyFiles) -> Result<RunSpec, Error> {
         if copy.sources.len() > MAX_SOURCES {
             return Err(
                 Invalid::too_long("copy", copy.sources.len(), MAX_SOURCES, "sources").into(),
@@ -381,36 +379,33 @@ impl Builder {
             .files
             .iter()
             .filter(|file| can_match(&file.name))
-            .map(|file| (format!("files/{}", file.name), file.data.clone()));
+            .map(|file| {
+                (
+                    format!("files/{}", file.name),
+                    file.data.clone().into_content(),
+                )
+            });
         let archive = copy
             .context
             .or(self.recipe.context)
-            .map(|hash| ("archive".to_owned(), Data::Stored(hash)));
-        let calls = files.chain(archive).map(|(name, data)| {
-            let data = match data {
-                // Text would get other line endings.
-                Data::Text(text) => Data::Bytes(text.into()),
-                data => data,
-            };
-            (
-                FileCall {
-                    path: format!("{STATE}/copy/{name}"),
-                    action: FileAction::Write {
-                        mode: None,
-                        attributes: None,
-                    },
-                },
-                Some(data),
-            )
+            .map(|hash| Content::Stored(StoredContent { hash, size: 0 }))
+            .map(|content| ("archive".to_owned(), content));
+        let calls = files.chain(archive).map(|(name, content)| FileCall {
+            path: format!("{STATE}/copy/{name}"),
+            action: FileAction::Write {
+                mode: None,
+                attributes: None,
+            },
+            content,
         });
-        Ok(Step {
+        Ok(RunSpec {
             calls: calls.collect(),
             ..self.progress.placing(copy, &sources)?
         })
     }
 
     /// Takes the result of a step from the cache, or else runs it and caches that.
-    async fn apply(&mut self, step: Step, title: String) -> Result<(), Error> {
+    async fn apply(&mut self, step: RunSpec, title: String) -> Result<(), Error> {
         let name = cache_name(&self.progress.point.checkpoint, &step);
         let is_fresh = self
             .recipe
@@ -467,19 +462,23 @@ impl Builder {
         Some((hash, checkpoint))
     }
 
-    async fn execute(&mut self, mut step: Step) -> Result<Checkpoint, Error> {
+    async fn execute(&mut self, run: RunSpec) -> Result<Checkpoint, Error> {
         let (sessions, id) = (
             self.environments.sessions.clone(),
             self.progress.session.unwrap_or_default().to_string(),
         );
         let wall_ms = self.recipe.limits.wall_ms.unwrap_or(STEP_MS);
-        (step.limits.wall_ms, step.limits.cpu_ms) = (Some(wall_ms), self.recipe.limits.cpu_ms);
-        // Another attempt of the same run could see what the first has written.
-        (step.background, step.once) = (true, true);
+        let mut step = Step::from(run);
+        step.limits.wall_ms = Some(wall_ms);
+        step.limits.cpu_ms = self.recipe.limits.cpu_ms;
+        // A lost step is repeated here, from the checkpoint before it.
+        step.run.repeat = Repeat::Never;
+        if let Action::Command(command) = &mut step.run.action {
+            command.mode = Mode::Background;
+        }
         let mut reason = String::new();
         for _ in 0..ATTEMPTS {
-            step.from = (!self.progress.is_current)
-                .then(|| Origin::Machine(self.progress.point.checkpoint.clone()));
+            step.from = (!self.progress.is_current).then(|| self.progress.point.checkpoint.clone());
             let run = sessions
                 .run(&self.user, &id, step.clone(), deadline())
                 .await?;
@@ -501,7 +500,19 @@ impl Builder {
                     last = format!(": {}", tail(&output, QUOTED));
                 }
             }
-            let not_saved = sessions.report(&details).await?.not_saved;
+            let report = sessions.report(&details).await?;
+            // Every step has the notice, because none is an answer.
+            for change in report
+                .restored
+                .into_iter()
+                .flat_map(|restored| restored.changed)
+            {
+                if self.progress.changes.insert(change.clone()) {
+                    let text =
+                        format!("the build begins with a state in which this can differ: {change}");
+                    self.note(LogKind::Warning, text);
+                }
+            }
             let (outcome, saved) = details
                 .job
                 .outcome
@@ -517,7 +528,7 @@ impl Builder {
                 .map(|code| format!("exit code {code}"))
                 .or(outcome.message)
                 .unwrap_or_else(|| "it was ended".to_owned());
-            match (outcome.verdict, not_saved) {
+            match (outcome.verdict, report.not_saved) {
                 (Verdict::Accepted, None) => return Ok(saved.checkpoint),
                 (Verdict::Accepted, Some(why)) => {
                     return Err(failed(format!("its files were not saved: {why}")));
@@ -606,7 +617,7 @@ impl Progress {
     }
 
     /// Returns a run of the script that creates folders and copies files.
-    fn placing(&self, copy: &CopyFiles, sources: &[String]) -> Result<Step, Error> {
+    fn placing(&self, copy: &CopyFiles, sources: &[String]) -> Result<RunSpec, Error> {
         let owner = match &copy.owner {
             Some(owner) => self.expand(owner)?,
             None if self.can_be_root => self
@@ -625,37 +636,21 @@ impl Progress {
             owner,
             self.expand(copy.mode.as_deref().unwrap_or_default())?,
         ];
-        Ok(Step {
-            argv: script
-                .into_iter()
-                .chain(options)
-                .chain(sources.iter().map(|source| format!("./{source}")))
-                .collect(),
+        let sources = sources.iter().map(|source| format!("./{source}"));
+        let words = Vec::from_iter(script.into_iter().chain(options).chain(sources));
+        if words.iter().any(|word| word.contains('\0')) {
+            return Err(failed("a path, an owner or a mode has a null byte"));
+        }
+        Ok(RunSpec {
+            action: Action::Command(Command::argv(&words)),
             user: self.can_be_root.then(|| "root".to_owned()),
             cwd: Some("/".to_owned()),
-            ..Step::default()
+            ..RunSpec::default()
         })
     }
 }
 
 /// Returns the name of the file with the result of a step. No client can give a file such a name.
-fn cache_name(before: &Checkpoint, step: &Step) -> String {
-    let mut hash = Sha256::new_with_prefix(codec::encode(&(
-        before,
-        &step.command,
-        &step.argv,
-        &step.user,
-        &step.cwd,
-        &step.env,
-    )));
-    for (call, data) in &step.calls {
-        hash.update(Sha256::digest(&call.path));
-        match data {
-            Some(Data::Stored(stored)) => hash.update(stored.as_bytes()),
-            Some(Data::Bytes(bytes) | Data::Spill(bytes)) => hash.update(Sha256::digest(bytes)),
-            Some(Data::Text(text)) => hash.update(Sha256::digest(text)),
-            None => {}
-        }
-    }
-    format!("step/{:x}", hash.finalize())
+fn cache_name(before: &Checkpoint, step: &RunSpec) -> String {
+    format!("step/{:x}", Sha256::digest(codec::encode(&(before, step))))
 }

@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use quorun_api::submission::LimitsRequest;
+use quorun_ledger::action::{Action, Command};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::{Session, SessionSettings};
@@ -26,7 +27,7 @@ use quorun_ledger::{Content, StoredContent, codec};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::{Error, Origin, Sessions, Step, User};
+use super::{Error, Sessions, Step, User};
 use crate::caller::Principal;
 use crate::submission::Invalid;
 
@@ -102,14 +103,16 @@ impl Environments {
             }
             let defaults = point.settings;
             // Only a machine shows that another user or folder exists.
-            first.wakes = settings.user.is_some() || settings.cwd.is_some();
-            first.from = Some(Origin::Machine(point.checkpoint));
+            if settings.user.is_some() || settings.cwd.is_some() {
+                first.run.action = Action::Wake;
+            }
+            first.from = Some(point.checkpoint);
             if settings.start.is_empty() {
                 settings.start = defaults.start;
                 if let Some(ready) = point.ready {
-                    first.command = Some(format!(
+                    first.run.action = Action::Command(Command::shell(format!(
                         "echo 'waiting for the ready command' >&2\nuntil (\n{ready}\n) > /dev/null 2>&1; do sleep 0.1; done"
-                    ));
+                    )));
                     first.limits = LimitsRequest {
                         wall_ms: Some(READY_WITHIN_MS),
                         ..first.limits
@@ -135,7 +138,7 @@ impl Environments {
         principal: &'a Principal,
         target: Target,
         session: Session,
-        state: Origin,
+        state: Checkpoint,
     ) -> BoxFuture<'a, Result<BuildId, Error>> {
         Box::pin(async move {
             self.check_rules().await?;

@@ -1,7 +1,8 @@
-//! Care of machines between runs: checkpoints on a timer, parking, and the node's memory.
+//! Care of machines between runs: checkpoints on a timer, parking, and the orderly stop.
 //!
 //! A machine is removed only after the ledger has parked its session. A run that is assigned meanwhile
-//! therefore either keeps the machine, or gets a new one with the last checkpoint.
+//! therefore either keeps the machine, or gets a new one with the last checkpoint. If the processes have
+//! been told to end, it waits for that checkpoint.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
@@ -9,25 +10,29 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures::future::BoxFuture;
+use quorun_executor::machines::Machine;
+use quorun_executor::machines::protocol::Status;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
-use quorun_ledger::{Command, JobResult, RULES_KEEPING, Reply};
+use quorun_ledger::{Command, JobResult, RULES_KEEPING, Reply, View};
+use tokio::time::sleep;
 use tracing::{debug, info};
 
-use super::{Host, Hosted};
+use super::{Host, Hosted, Losses};
 use crate::jobs::DEADLINE;
 use crate::ledger;
 use crate::network::JobNetwork;
-use crate::worker::NotRun;
 
 /// Interval at which a machine is compared with the ledger, and saved if processes run in it.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// Time that runs in the background have to end on a node that is drained.
-const DRAIN_GRACE: Duration = Duration::from_secs(10);
+/// Interval at which the memory of a machine with processes is measured, and the node's bounds are checked.
+const MEASURE_EVERY: Duration = Duration::from_millis(500);
+/// Time that runs have to end by themselves on a node that is drained.
+const DRAIN_GRACE: Duration = Duration::from_secs(8);
+/// Time that processes have to end after SIGTERM.
+const STOP_GRACE: Duration = Duration::from_secs(3);
 /// Time for which the segments of a checkpoint are offered to a storage that fails.
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Memory that a container takes outside its own limit, in bytes.
-const OVERHEAD: u64 = 12 << 20;
 pub(super) const GIVEN_UP: &str = "the session was removed, rewound, paused or moved";
 
 /// State of a machine's keeper between two checks.
@@ -38,23 +43,35 @@ struct Memory {
     draining_since: Option<Instant>,
 }
 
+/// Returns whether a client waits for a run of a session.
+fn is_awaited(session: &Session) -> bool {
+    session.active.values().any(Option::is_some)
+}
+
 impl Host {
     /// Looks after a machine until it ends.
     pub(super) async fn keep(self, hosted: Arc<Hosted>) {
-        let (mut memory, ended) = (Memory::default(), hosted.machine.ended());
         let keeping = async {
+            let mut memory = Memory::default();
             loop {
-                let pause = hosted
-                    .activity()
-                    .idle
-                    .clamp(Duration::from_secs(1), CHECK_EVERY);
+                let idle = hosted.activity().idle;
+                let pause = idle.clamp(Duration::from_secs(1), CHECK_EVERY);
                 let _ = tokio::time::timeout(pause, hosted.news.notified()).await;
                 if let Err(error) = self.check(&hosted, &mut memory).await {
                     debug!(session = %hosted.id, %error, "a machine was not checked");
                 }
             }
         };
-        ended.run_until_cancelled(keeping).await;
+        let measuring = async {
+            loop {
+                sleep(2 * MEASURE_EVERY).await;
+                if hosted.is_active() {
+                    let _ = hosted.status().await;
+                }
+            }
+        };
+        let both = futures::future::join(keeping, measuring);
+        hosted.machine.ended().run_until_cancelled(both).await;
         self.0
             .hosted
             .send_modify(|all| all.retain(|_, known| !Arc::ptr_eq(known, &hosted)));
@@ -64,25 +81,46 @@ impl Host {
             match self.record(&hosted).await {
                 _ if self.find(hosted.id).is_some() => return,
                 Ok(None) => return,
-                Ok(Some(session)) if session.active.is_empty() => drop(
-                    self.commit(&hosted, Err("its machine has ended".to_owned()), true)
-                        .await,
-                ),
+                Ok(Some(session)) if session.active.is_empty() => {
+                    let last = self.last_state(&hosted).await;
+                    let _ = self.commit(&hosted, last, true).await;
+                }
                 _ => {}
             }
             drop(turn);
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            sleep(Duration::from_secs(1)).await;
         }
     }
 
-    /// Returns the record of a machine's session, unless the ledger has given the machine up.
+    /// Returns the state of a machine that has ended, if nothing can have changed it since its last
+    /// checkpoint was committed.
+    async fn last_state(&self, hosted: &Hosted) -> Result<Checkpoint, String> {
+        let last = hosted.machine.last_checkpoint();
+        let id = hosted.id;
+        let committed = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
+        let committed = committed.await.ok().flatten();
+        let is_committed = committed.is_some_and(|committed| committed.segments == last.segments);
+        match is_committed && hosted.activity().loses == Losses::default() {
+            true => Ok(last),
+            false => Err("its machine has ended".to_owned()),
+        }
+    }
+
+    /// Returns the record of a machine's session, unless the ledger has given the machine up. On a draining
+    /// node it lacks the queued runs, which wait until the session is parked.
     async fn record(&self, hosted: &Hosted) -> Result<Option<Session>> {
-        let (id, epoch, node) = (hosted.id, hosted.epoch, self.0.node.node);
+        let Hosted { id, epoch, .. } = *hosted;
+        let node = self.0.node.node;
         let read = ledger::read_few(&self.0.node.consensus, move |view| {
-            let Some(session) = view.session(id)? else {
+            let Some((mut session, own)) = view.session(id)?.zip(view.node(node)?) else {
                 return Ok(None);
             };
-            Ok((session.epoch == epoch && view.home(&session)? == Some(node)).then_some(session))
+            if own.draining {
+                session
+                    .active
+                    .retain(|job, _| own.hosting.runs.contains(job));
+            }
+            Ok((session.epoch == epoch && session.is_live_on(&own)).then_some(session))
         });
         Ok(read.await?)
     }
@@ -106,82 +144,111 @@ impl Host {
         Ok(session)
     }
 
-    async fn check(&self, hosted: &Hosted, memory: &mut Memory) -> Result<()> {
-        let (node, machine) = (&self.0.node, &hosted.machine);
-        let status = machine
-            .status()
-            .await
-            .inspect_err(|_| machine.ended().cancel())?;
-        let activity = {
-            let mut activity = hosted.activity();
-            activity.memory_bytes = status.memory_bytes;
-            activity.clone()
-        };
-        let is_unused = activity.users == 0 && activity.used.elapsed() >= activity.idle;
-        if hosted.epoch == 0 {
-            return if is_unused {
-                self.park(hosted).await
-            } else {
-                Ok(())
-            };
+    async fn is_draining(&self) -> bool {
+        let node = &self.0.node;
+        let id = node.node;
+        let own = ledger::read_few(&node.consensus, move |view| view.node(id)).await;
+        node.membership.draining() || own.ok().flatten().is_some_and(|own| own.draining)
+    }
+
+    /// Makes all keepers look at their machines.
+    fn alert(&self) {
+        for hosted in self.live() {
+            hosted.news.notify_one();
         }
+    }
+
+    async fn check(&self, hosted: &Hosted, memory: &mut Memory) -> Result<()> {
+        let status = hosted.status().await;
+        let status = status.inspect_err(|_| hosted.machine.ended().cancel())?;
         let Some(session) = self.follow_ledger(hosted).await? else {
             return Ok(());
         };
-        hosted.activity().idle = Duration::from_secs(session.settings.idle_s.into());
-        let id = node.node;
-        let own = ledger::read_few(&node.consensus, move |view| view.node(id)).await?;
-        let is_draining = node.membership.draining() || own.is_some_and(|own| own.draining);
+        let activity = {
+            let mut activity = hosted.activity();
+            activity.idle = Duration::from_secs(session.settings.idle_s.into());
+            activity.clone()
+        };
+        let is_draining = self.is_draining().await;
         memory.draining_since =
             is_draining.then(|| memory.draining_since.unwrap_or_else(Instant::now));
-        let is_awaited = |session: &Session| session.active.values().any(Option::is_some);
-        let (now_ms, is_quiet) = (node.consensus.time_ms(), session.active.is_empty());
-        if session
-            .settings
-            .until_ms
-            .is_some_and(|until| until <= now_ms)
-        {
-            return self.evict(hosted, "the session's time is over").await;
-        } else if is_awaited(&session) {
-            // A run that is repeated must begin with the files that it had the first time.
+        if let Some(reason) = self.reason_to_stop(hosted, &session, &status, memory) {
+            return self.evict(hosted, reason, STOP_GRACE).await;
+        }
+        // A run that is repeated must begin with the files that it had the first time.
+        let may_be_awaited = activity.may_be_awaited.is_some_and(|(job, until)| {
+            let is_alone = session.active.keys().eq([&job]);
+            is_alone && !session.partly_saved.contains(&job) && Instant::now() < until
+        });
+        if is_awaited(&session) || may_be_awaited {
             return Ok(());
-        } else if memory
-            .draining_since
-            .is_some_and(|since| is_quiet || since.elapsed() >= DRAIN_GRACE)
-        {
-            return self.evict(hosted, "the session's node is drained").await;
-        } else if !is_quiet
-            && now_ms
-                > session
-                    .used_ms
-                    .saturating_add(session.settings.retention_ms)
-        {
-            return self
-                .evict(hosted, "the session was not used for its ttl_s")
-                .await;
-        } else if is_unused && status.processes.is_empty() {
+        }
+        let is_unused = activity.users == 0 && activity.used.elapsed() >= activity.idle;
+        if is_unused && status.processes.is_empty() {
             return self.park(hosted).await;
         }
         // Threads of the kernel count among the variables that a restore loses.
         if !status.processes.is_empty()
-            || activity.loses != (false, false)
+            || activity.loses != Losses::default()
             || memory.saved < Some(activity.used)
         {
-            let (id, began, checkpoint) = (hosted.id, Instant::now(), hosted.save().await);
-            let current =
-                ledger::read_few(&node.consensus, move |view| view.checkpoint(id)).await?;
-            let is_new = checkpoint.as_ref().ok().map(|new| new.version)
-                != current.map(|current| current.version);
+            let began = Instant::now();
             memory.saved = None;
-            if is_new
-                && self
-                    .record(hosted)
-                    .await?
-                    .is_some_and(|session| !is_awaited(&session))
-            {
-                self.commit(hosted, checkpoint, false).await?;
-            }
+            self.save_between_runs(hosted, &session).await?;
             memory.saved = Some(began);
+        }
+        Ok(())
+    }
+
+    /// Returns why the processes of a session must end now, if they must.
+    fn reason_to_stop(
+        &self,
+        hosted: &Hosted,
+        session: &Session,
+        status: &Status,
+        memory: &Memory,
+    ) -> Option<&'static str> {
+        let node = &self.0.node;
+        let now_ms = node.consensus.time_ms();
+        let is_quiet = session.active.is_empty();
+        let drained_for = memory.draining_since.map(|since| since.elapsed());
+        let is_overdue = drained_for.is_some_and(|time| is_quiet || time >= DRAIN_GRACE);
+        let expires_ms = session
+            .used_ms
+            .saturating_add(session.settings.retention_ms);
+        if session.settings.until_ms.is_some_and(|end| end <= now_ms) {
+            Some("the session's time is over")
+        } else if is_awaited(session) {
+            // A node that ends gives such runs back, and another one repeats them from the last
+            // checkpoint. That would lose what other processes have written.
+            let has_others = session.active.values().any(Option::is_none)
+                || hosted.activity().loses.processes && !status.processes.is_empty();
+            (is_overdue && has_others && node.membership.draining()).then_some(Machine::NODE_LEAVES)
+        } else if is_overdue {
+            Some(Machine::NODE_LEAVES)
+        } else {
+            (!is_quiet && now_ms > expires_ms).then_some("the session was not used for its ttl_s")
+        }
+    }
+
+    /// Commits a checkpoint if something has changed, unless a run has begun since `session` was read.
+    /// That run would find its own writes in it.
+    async fn save_between_runs(&self, hosted: &Hosted, session: &Session) -> Result<()> {
+        let id = hosted.id;
+        let checkpoint = hosted.save().await;
+        let current = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
+        let current = current.await?.map(|current| current.version);
+        let is_new = checkpoint.as_ref().ok().map(|new| new.version) != current;
+        let now = self.record(hosted).await?;
+        let is_overtaken = |now: &Session| {
+            let may_be_awaited = hosted.activity().may_be_awaited;
+            is_awaited(now)
+                || may_be_awaited.is_some_and(|(job, _)| {
+                    now.active.keys().eq([&job]) && !session.active.contains_key(&job)
+                })
+        };
+        if is_new && now.is_some_and(|now| !is_overtaken(&now)) {
+            self.commit(hosted, checkpoint, false).await?;
         }
         Ok(())
     }
@@ -213,12 +280,7 @@ impl Host {
             new: new.collect::<Result<_>>()?,
             max_bytes,
         };
-        if node
-            .consensus
-            .propose(command, (Instant::now() + DEADLINE).into())
-            .await?
-            != (Reply::Session { more: true })
-        {
+        if self.propose(command).await? != (Reply::Session { more: true }) {
             info!(session = %hosted.id, reason, "session parked");
             hosted.machine.end(reason.as_deref().unwrap_or(GIVEN_UP));
             anyhow::ensure!(
@@ -231,115 +293,99 @@ impl Host {
         Ok(())
     }
 
+    pub(super) async fn propose(&self, command: Command) -> Result<Reply> {
+        let deadline = Instant::now() + DEADLINE;
+        Ok(self
+            .0
+            .node
+            .consensus
+            .propose(command, deadline.into())
+            .await?)
+    }
+
     /// Parks a session, unless a run is under way.
-    async fn park(&self, hosted: &Hosted) -> Result<()> {
-        if hosted.epoch == 0 {
-            hosted.machine.ended().cancel();
-            return Ok(());
-        }
+    pub(super) async fn park(&self, hosted: &Hosted) -> Result<()> {
         self.commit(hosted, hosted.save().await, true).await
     }
 
-    /// Saves a session and ends its machine with all runs.
-    async fn evict(&self, hosted: &Hosted, reason: &str) -> Result<()> {
+    /// Ends the processes of a session in order, saves it, and ends its machine with all runs.
+    pub(super) async fn evict(&self, hosted: &Hosted, reason: &str, grace: Duration) -> Result<()> {
+        // If the machine does not answer, the checkpoint says so.
+        let _ = hosted.machine.stop_processes(grace).await;
         let parked = self.park(hosted).await;
         hosted.machine.end(reason);
         parked
     }
 
-    fn live(&self) -> Vec<Arc<Hosted>> {
-        self.0
-            .hosted
-            .borrow()
-            .values()
-            .filter(|hosted| !hosted.machine.ended().is_cancelled())
-            .cloned()
-            .collect()
-    }
-
-    /// Parks idle sessions until there is room for `more` machines, those with the least to lose first.
-    /// Returns whether there is enough memory then.
-    async fn shrink(&self, more: usize) -> bool {
-        let node = &self.0.node;
-        let fits = |live: &[Arc<Hosted>]| {
-            live.iter()
-                .map(|hosted| hosted.activity().memory_bytes + OVERHEAD)
-                .sum::<u64>()
-                + more as u64 * OVERHEAD
-                <= node.memory_bytes
-        };
-        let mut idle = self.live();
-        idle.sort_by_cached_key(|hosted| {
-            let activity = hosted.activity();
-            (activity.loses, activity.used)
-        });
-        for hosted in idle {
-            let live = self.live();
-            if fits(&live) && live.len() + more <= node.max_machines {
-                break;
-            }
-            if hosted.activity().users == 0
-                && let Err(error) = self.park(&hosted).await
-            {
-                debug!(session = %hosted.id, %error, "a session was not parked");
-                break;
-            }
-        }
-        fits(&self.live())
-    }
-
-    pub(super) async fn make_room(&self) -> Result<(), NotRun> {
-        let full = || {
-            NotRun::Node("its memory for sessions is used up by others that are running (--session-memory-mb)".to_owned())
-        };
-        self.shrink(1).await.then_some(()).ok_or_else(full)
-    }
-
-    /// Keeps the machines within the node's bounds, and tells the ledger what the node offers.
-    pub fn run(self) -> BoxFuture<'static, ()> {
+    /// Returns when the sessions of this node, which is draining, are parked. Nodes that end at the same
+    /// time need its vote for their last checkpoints, so it waits for their sessions too.
+    pub fn emptied(&self) -> BoxFuture<'_, ()> {
+        /// Time in which nodes that are told to end together have all said so.
+        const TOGETHER: Duration = Duration::from_millis(100);
         Box::pin(async move {
-            let mut offered = None;
+            let node = &self.0.node;
+            let began = Instant::now();
+            self.alert();
             loop {
-                tokio::time::sleep(Duration::from_millis(500)).await;
-                let cached = BTreeSet::from_iter(
-                    self.0
-                        .cached
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner)
-                        .clone(),
-                );
-                // A cluster without sessions needs no such entry.
-                if offered.as_ref() != Some(&cached)
-                    && !self.live().is_empty()
-                    && self.offer(cached.clone()).await.unwrap_or(false)
-                {
-                    offered = Some(cached);
+                let nodes = ledger::read(&node.consensus, View::nodes).await;
+                let is_needed = nodes.into_iter().flatten().any(|other| {
+                    let has_sessions = !other.lost && other.hosting.reserved_mb > 0;
+                    let may_end = other.draining || began.elapsed() < TOGETHER;
+                    other.id != node.node && has_sessions && may_end
+                });
+                if self.live().is_empty() && !is_needed {
+                    return;
                 }
-                if self.0.node.membership.draining() {
-                    self.live()
-                        .iter()
-                        .for_each(|hosted| hosted.news.notify_one());
-                }
-                if !self.shrink(0).await
-                    && let Some(largest) = self
-                        .live()
-                        .into_iter()
-                        .max_by_key(|hosted| hosted.activity().memory_bytes)
-                {
-                    let _ = self
-                        .evict(
-                            &largest,
-                            "the node's memory for sessions is used up (--session-memory-mb)",
-                        )
-                        .await;
-                }
+                sleep(TOGETHER).await;
             }
         })
     }
 
+    /// Keeps the machines within the node's bounds, and tells the ledger what the node offers.
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        let guard = self.clone();
+        let guarding = async move {
+            loop {
+                sleep(MEASURE_EVERY).await;
+                guard.shed(None);
+                for hosted in guard.live() {
+                    // The ledger may not know the last checkpoint, for example that of a cancelled run.
+                    hosted.segments.keep(&hosted.machine.last_files());
+                }
+            }
+        };
+        let offering = async move {
+            let mut offered = None;
+            loop {
+                sleep(MEASURE_EVERY).await;
+                // A cluster without sessions needs no offer.
+                if self.live().is_empty() {
+                    continue;
+                }
+                if self.is_draining().await {
+                    self.alert();
+                }
+                let cached = self.cached();
+                if offered.as_ref() != Some(&cached)
+                    && self.offer(cached.clone()).await.unwrap_or(false)
+                {
+                    offered = Some(cached);
+                }
+            }
+        };
+        Box::pin(async move {
+            tokio::join!(guarding, offering);
+        })
+    }
+
+    fn cached(&self) -> BTreeSet<u32> {
+        let cached = self.0.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.iter().copied().collect()
+    }
+
     async fn offer(&self, cached: BTreeSet<u32>) -> Result<bool> {
         let node = &self.0.node;
-        if ledger::read_few(&node.consensus, |view| view.counters())
+        if ledger::read_few(&node.consensus, View::counters)
             .await?
             .rules
             < RULES_KEEPING
@@ -351,23 +397,28 @@ impl Host {
             memory_mb: node.memory_bytes >> 20,
             cached,
         };
-        Ok(matches!(
-            node.consensus
-                .propose(command, (Instant::now() + DEADLINE).into())
-                .await?,
-            Reply::Node { .. }
-        ))
+        Ok(matches!(self.propose(command).await?, Reply::Node { .. }))
     }
 }
 
 impl Hosted {
     pub(super) async fn save(&self) -> Result<Checkpoint, String> {
-        let checkpoint = self
-            .machine
-            .save()
-            .await
-            .map_err(|error| error.to_string())?;
-        self.activity().loses = (!checkpoint.processes.is_empty(), checkpoint.inexact);
+        let checkpoint = self.machine.save().await;
+        let checkpoint = checkpoint.map_err(|error| error.to_string())?;
+        self.activity().loses = Losses::of(&checkpoint);
         Ok(checkpoint)
+    }
+
+    /// Returns whether something can be running in it.
+    fn is_active(&self) -> bool {
+        let activity = self.activity();
+        activity.users > 0 || activity.loses.processes
+    }
+
+    /// Returns the state of its machine, and notes the memory.
+    async fn status(&self) -> std::io::Result<Status> {
+        let status = self.machine.status().await?;
+        self.activity().memory_bytes = status.memory_bytes;
+        Ok(status)
     }
 }

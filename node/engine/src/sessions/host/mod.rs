@@ -1,43 +1,47 @@
 //! The machines on this node.
 //!
 //! The ledger says which session is live here, and in which epoch. A run finds the machine of its epoch
-//! or restores one. `keeper` saves, parks and ends machines between runs, and `asks` serves the calls
-//! that need no entry in the log.
+//! or restores one. `keeper` saves, parks and ends machines between runs, `room` shares the node among
+//! the owners, and `asks` serves the calls that need no entry in the log.
 
 pub(super) mod asks;
 mod keeper;
+mod room;
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorun_consensus::Handle;
 use quorun_executor::deadline::Step;
-use quorun_executor::kernel::{PARTS, REQUEST, RESULT, STATE, is_state};
-use quorun_executor::machines::{Machine, MachineSupply, Order, Ran, Request};
-use quorun_executor::{DOWNLOAD_LIMIT, JobFiles, JobStreams, OutputStore, Task, own_images};
+use quorun_executor::kernel::{PARTS, RESULT};
+use quorun_executor::machines::{Machine, MachineSupply, Order, Ran, Work};
+use quorun_executor::{DOWNLOAD_LIMIT, JobFiles, JobStreams, Task, own_images};
+use quorun_ledger::action::{Action, Mode, RunSpec};
 use quorun_ledger::checkpoint::{Checkpoint, Saved};
 use quorun_ledger::node::Hosting;
-use quorun_ledger::session::{Session, SessionSettings};
-use quorun_ledger::{Content, JobResult, NodeId, Outcome, Output, OutputFile, Verdict};
-use serde_json::json;
+use quorun_ledger::session::Session;
+use quorun_ledger::{
+    JobId, JobResult, NodeId, Outcome, Output, OutputFile, RULES_RECORDS, Verdict,
+};
 use tokio::sync::{Notify, RwLock, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
+use tracing::warn;
 use uuid::Uuid;
 
-use super::{checkpoint, released};
 use crate::cluster::membership::Membership;
-use crate::files::{Files, StorageWatch};
+use crate::files::{Files, Segments, StorageWatch};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
 use crate::network::{JobNetwork, Proxy};
 use crate::streams::input_channel::InputChannels;
 use crate::worker::NotRun;
 
-/// Age up to which the machine of a session without a record is used again. Its segments get no records
-/// either, so they do not stay for long.
-const CHAIN_REUSE: Duration = Duration::from_mins(5);
+/// Time for which a client is taken to wait for a command, if its API does not say. That is how long
+/// clients of E2B wait by default.
+const PROBABLY_AWAITED: Duration = Duration::from_secs(60);
 /// Number of images and environments that the node tells the ledger of.
 const CACHED: usize = 48;
 
@@ -80,20 +84,23 @@ struct Inner {
     hosted: watch::Sender<HashMap<Uuid, Arc<Hosted>>>,
     /// Held while a session gets its machine.
     starting: KeyedSemaphore<Uuid>,
+    /// Held while sessions are chosen that give way.
+    shedding: Mutex<()>,
     cached: Mutex<VecDeque<u32>>,
 }
 
 struct Hosted {
     id: Uuid,
     owner: Option<String>,
-    /// It is 0 in a session without a record.
     epoch: u64,
     machine: Arc<Machine>,
     /// Name of the machine's image.
     image: String,
     /// Shared by the runs that are under way.
     runs: RwLock<()>,
-    started: Instant,
+    segments: Segments,
+    /// Set while it gives way to others.
+    is_leaving: AtomicBool,
     activity: Mutex<Activity>,
     /// Makes its keeper look at the ledger.
     news: Notify,
@@ -108,10 +115,33 @@ struct Activity {
     used: Instant,
     idle: Duration,
     memory_bytes: u64,
-    /// True if parking would lose processes, and likewise for variables.
-    loses: (bool, bool),
-    /// State that the last run has exported, in a session without a record.
-    exported: Option<Content>,
+    loses: Losses,
+    /// Last command that a client may wait for, and until when.
+    may_be_awaited: Option<(JobId, Instant)>,
+}
+
+/// What a session loses if it is parked. The order is that of the harm.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Losses {
+    processes: bool,
+    variables: bool,
+}
+
+impl Losses {
+    const fn of(checkpoint: &Checkpoint) -> Self {
+        Self {
+            processes: !checkpoint.processes.is_empty(),
+            variables: checkpoint.inexact,
+        }
+    }
+}
+
+/// Place of an attempt in its session.
+struct Place {
+    session: Session,
+    number: u32,
+    /// See [`Work::is_partly_saved`].
+    is_partly_saved: bool,
 }
 
 impl Hosted {
@@ -133,7 +163,8 @@ impl InUse {
 impl Drop for InUse {
     fn drop(&mut self) {
         let mut activity = self.0.activity();
-        (activity.users, activity.used) = (activity.users - 1, Instant::now());
+        activity.users -= 1;
+        activity.used = Instant::now();
     }
 }
 
@@ -149,6 +180,7 @@ impl Host {
             node,
             hosted: watch::Sender::default(),
             starting: KeyedSemaphore::new(1),
+            shedding: Mutex::default(),
             cached: Mutex::default(),
         }))
     }
@@ -160,6 +192,14 @@ impl Host {
             .get(&id)
             .filter(|hosted| !hosted.machine.ended().is_cancelled())
             .cloned()
+    }
+
+    fn live(&self) -> Vec<Arc<Hosted>> {
+        let all = self.0.hosted.borrow();
+        let live = all
+            .values()
+            .filter(|one| !one.machine.ended().is_cancelled());
+        live.cloned().collect()
     }
 
     /// Returns the name of the image of a session's machine.
@@ -188,39 +228,65 @@ impl Host {
         streams: JobStreams,
         cancel: CancellationToken,
     ) -> Result<JobResult, NotRun> {
-        let node = &self.0.node;
-        let request = task
-            .spec
-            .files
-            .iter()
-            .find(|file| file.name == REQUEST)
-            .map(|file| file.content.clone());
-        let request = node
-            .files
-            .read(&request.unwrap_or_default())
-            .await
-            .map_err(|error| NotRun::reading("the request", &error))?;
-        let mut request: Request = serde_json::from_slice(&request).map_err(not_run)?;
-        let session = self.session_of(&task, &mut request).await?;
-        // In a task, because the ledger counts on the machine even if the run is cancelled.
-        let (host, owned, step) = (
-            self.clone(),
-            (session.clone(), task.clone()),
-            Step::begin(DOWNLOAD_LIMIT),
-        );
-        let starting = tokio::spawn(async move { host.machine_of(&owned.0, &owned.1).await });
-        let Some(found) = cancel.run_until_cancelled(starting).await else {
-            return Ok(JobResult {
-                outcome: Outcome::without_run(Verdict::Cancelled, "cancelled"),
-                output: Output::default(),
+        let cancelled = JobResult {
+            outcome: Outcome::without_run(Verdict::Cancelled, "cancelled"),
+            output: Output::default(),
+        };
+        let is_in_machine = task.spec.session.iter().all(|run| run.machine.is_some());
+        let Some(spec) = task.spec.run.take().filter(|_| is_in_machine) else {
+            let reason =
+                "the run is from a release before the previous one, or damaged; send it again";
+            return Ok(match cancel.is_cancelled() {
+                true => cancelled,
+                false => JobResult::internal_error(reason),
             });
         };
-        drop(step);
-        let (in_use, settings) = (found.map_err(not_run)??, &session.settings);
-        let (hosted, machine) = (&in_use.0, &in_use.0.machine);
+        let place = self.place_of(&task).await?;
+        let Some(in_use) = cancel
+            .run_until_cancelled(self.enter(&place.session, &task))
+            .await
+        else {
+            return Ok(cancelled);
+        };
+        let in_use = in_use?;
+        self.run_in(&in_use.0, (&place, &spec), task, streams, &cancel)
+            .await
+    }
+
+    /// Returns the machine of a session, which is started if necessary.
+    async fn enter(&self, session: &Session, task: &Task) -> Result<InUse, NotRun> {
+        if let Some(hosted) = self.find(session.id)
+            && hosted.machine.has_stopped().await
+        {
+            // The next machine begins with the last checkpoint of that one.
+            ledger::catch_up(&self.0.node.consensus)
+                .await
+                .map_err(not_run)?;
+        }
+        self.wait_for_room(session.id, task).await?;
+        let _step = Step::begin(DOWNLOAD_LIMIT);
+        let host = self.clone();
+        let session = session.clone();
+        let task = task.clone();
+        // In a task, because the ledger counts on the machine even if the run is cancelled.
+        let starting = tokio::spawn(async move { host.machine_of(&session, &task).await });
+        starting.await.map_err(not_run)?
+    }
+
+    async fn run_in(
+        &self,
+        hosted: &Hosted,
+        (place, spec): (&Place, &RunSpec),
+        mut task: Task,
+        streams: JobStreams,
+        cancel: &CancellationToken,
+    ) -> Result<JobResult, NotRun> {
+        let node = &self.0.node;
+        let machine = &hosted.machine;
+        let settings = &place.session.settings;
         let _running = hosted.runs.read().await;
         let has_other_hosts = !machine.reaches(&settings.network);
-        let network = node.proxy.of(&settings.network, session.owner.as_deref());
+        let network = node.proxy.of(&settings.network, hosted.owner.as_deref());
         machine.set_network(
             &settings.network,
             network.as_ref().map(JobNetwork::for_executor),
@@ -230,160 +296,109 @@ impl Host {
             hosted.news.notify_one();
         }
         // The variables of a language with a placeholder describe the limits of a job.
-        let is_of_language = settings.image.is_none() || task.spec.commands.is_some();
-        task.language
-            .env
-            .retain(|_, value| is_of_language && !value.contains('{'));
-        task.language
-            .env
-            .extend(network.iter().flat_map(JobNetwork::variables));
-        let ran = machine
-            .run(
-                &task,
-                &request,
-                settings,
-                (streams.output, streams.interaction),
-                &cancel,
-            )
-            .await;
+        let is_of_language = settings.image.is_none() || spec.provider.is_named;
+        let env = &mut task.language.env;
+        env.retain(|_, value| is_of_language && !value.contains('{'));
+        env.extend(network.iter().flat_map(JobNetwork::variables));
+        if spec.mode() == Mode::Unknown && task.spec.max_attempts > 1 {
+            let until = Instant::now() + PROBABLY_AWAITED;
+            hosted.activity().may_be_awaited = Some((task.job, until));
+        }
+        let work = Work {
+            task: &task,
+            spec,
+            settings,
+            number: place.number,
+            is_partly_saved: place.is_partly_saved,
+        };
+        let ran = machine.run(work, (streams.output, streams.interaction), cancel);
         let Ran {
             mut result,
-            mut report,
+            report,
             checkpoint,
         } = ran
+            .await
             .map_err(not_run)
             .inspect_err(|_| machine.ended().cancel())?;
-        result.output.network = network
-            .map(|network| network.connections())
-            .unwrap_or_default();
-        let loses = checkpoint.as_ref().map_or((false, false), |saved| {
-            (!saved.processes.is_empty(), saved.inexact)
-        });
-        let parks = (settings.idle_s == 0 || node.max_machines == 0) && !loses.0 && !request.wakes;
+        let output = &mut result.output;
+        output.network = network.map(|own| own.connections()).unwrap_or_default();
+        let loses = checkpoint.as_ref().map(Losses::of).unwrap_or_default();
         hosted.activity().loses = loses;
-        if session.epoch > 0 {
-            let (saved, new) = self
-                .to_commit(hosted, checkpoint, parks)
-                .await
-                .map_err(not_run)?;
-            result.output.files.extend(new);
-            result.output.saved = Some(Box::new(saved));
-        } else {
-            let exported = async {
-                released::export(&node.files, &task.files, checkpoint?)
-                    .await
-                    .map_err(|error| error.to_string())
-            };
-            let (files, parts) = exported.await.unwrap_or_else(|reason| {
-                report.insert("not_saved".to_owned(), reason.into());
-                Default::default()
-            });
-            hosted.activity().exported = checkpoint::find(&files, STATE).filter(|_| !parks);
-            result.output.files.extend(files);
-            // Older nodes need these.
-            report.extend(
-                [
-                    ("parts", json!(parts)),
-                    ("waits_s", json!(settings.idle_s)),
-                    ("unsaved", json!(loses != (false, false))),
-                ]
-                .map(|(name, value)| (name.to_owned(), value)),
-            );
-        }
-        result.output.files.push(
-            task.files
-                .output(RESULT, json!(report).to_string().into())
-                .await,
-        );
+        let is_unwanted = settings.idle_s == 0 || node.max_machines == 0;
+        let parks = is_unwanted && !loses.processes && spec.action != Action::Wake;
+        let prepared = self.to_commit(hosted, checkpoint, parks).await;
+        let (saved, new) = prepared.map_err(not_run)?;
+        output.files.extend(new);
+        output.saved = Some(Box::new(saved));
+        let report = serde_json::to_vec(&report).map_err(not_run)?;
+        output
+            .files
+            .push(task.files.output(RESULT, report.into()).await);
         Ok(result)
     }
 
-    /// Returns the session of a run, and gives the request its number.
-    async fn session_of(&self, task: &Task, request: &mut Request) -> Result<Session, NotRun> {
+    async fn place_of(&self, task: &Task) -> Result<Place, NotRun> {
         let id = task.job;
+        let is_repeated = task.attempt > 1;
         let read = ledger::read_few(&self.0.node.consensus, move |view| {
-            let Some((run, machine)) = view
-                .job(id)?
-                .and_then(|job| Some((job.run_id()?, job.in_machine())))
+            let job = view.job(id)?;
+            let Some((run, machine)) = job.and_then(|job| job.run_id().zip(job.in_machine()))
             else {
                 return Ok(None);
             };
-            Ok(Some((run, machine, view.session(run.session)?)))
+            let takes_notes = view.counters()?.rules >= RULES_RECORDS;
+            let is_current =
+                |session: &Session| session.epoch == machine.epoch && session.live.is_some();
+            Ok(view
+                .session(run.session)?
+                .filter(is_current)
+                .map(|session| Place {
+                    number: run.number,
+                    is_partly_saved: is_repeated
+                        && (!takes_notes || session.partly_saved.contains(&id)),
+                    session,
+                }))
         });
         let moved = || not_run("its session was removed, rewound or moved");
-        let (run, machine, session) = read.await.map_err(not_run)?.ok_or_else(moved)?;
-        request.run = run.number;
-        if let Some(machine) = machine {
-            return session
-                .filter(|session| session.epoch == machine.epoch && session.live.is_some())
-                .ok_or_else(moved);
-        }
-        let idle_s = request.settings["idle_s"]
-            .as_u64()
-            .map_or(0, |time| time as u32);
-        let settings = SessionSettings {
-            idle_s,
-            network: task.spec.network.clone(),
-            ..SessionSettings::default()
-        };
-        Ok(Session::new(
-            task.spec.owner_name().map(ToOwned::to_owned),
-            settings,
-            run,
-            id,
-        ))
+        read.await.map_err(not_run)?.ok_or_else(moved)
     }
 
+    /// Returns the machine of a session's epoch, or replaces the one that it has here.
     async fn machine_of(&self, session: &Session, task: &Task) -> Result<InUse, NotRun> {
-        let (node, id, settings) = (&self.0.node, session.id, &session.settings);
-
+        let id = session.id;
         let _turn = self.0.starting.acquire(id, 1).await;
-        let state = Vec::from_iter(
-            task.spec
-                .files
-                .iter()
-                .filter(|file| is_state(&file.name))
-                .cloned(),
-        );
         let image = &task.language.image;
-        let of_base = self.find(id).filter(|hosted| {
-            hosted.epoch == session.epoch
-                && own_images::is_base(&hosted.image)
-                && hosted.image != *image
-        });
-        let moved = match of_base {
-            Some(hosted) => Some(self.leave_base(&hosted, image).await?),
-            None => None,
-        };
         if let Some(hosted) = self.find(id) {
-            let exported = hosted.activity().exported.take();
-            let continues = state
-                .iter()
-                .any(|file| Some(&file.content) == exported.as_ref())
-                && hosted.started.elapsed() < CHAIN_REUSE;
-            let is_outgrown = session.active.len() <= 1
-                && hosted.machine.is_outgrown(task.spec.limits.memory_kb).await;
-            match hosted.epoch.cmp(&session.epoch) {
-                std::cmp::Ordering::Equal if (hosted.epoch > 0 || continues) && !is_outgrown => {
+            if hosted.epoch > session.epoch {
+                return Err(not_run("its session was rewound or moved"));
+            }
+            if hosted.epoch == session.epoch {
+                if own_images::is_base(&hosted.image) && hosted.image != *image {
+                    let checkpoint = self.leave_base(&hosted, image).await?;
+                    return self.start(session, task, checkpoint).await;
+                }
+                let memory_kb = task.spec.limits.memory_kb;
+                if session.active.len() > 1 || !hosted.machine.is_outgrown(memory_kb).await {
                     return Ok(InUse::new(hosted));
                 }
-                std::cmp::Ordering::Greater => {
-                    return Err(not_run("its session was rewound or moved"));
-                }
-                _ => hosted.machine.end(keeper::GIVEN_UP),
             }
+            hosted.machine.end(keeper::GIVEN_UP);
         }
-        self.make_room().await?;
-        let checkpoint = match (moved, session.epoch) {
-            (Some(checkpoint), _) => checkpoint,
-            (None, 0) => released::import(&node.files, &state)
-                .await
-                .map_err(not_run)?,
-            _ => ledger::read_few(&node.consensus, move |view| view.checkpoint(id))
-                .await
-                .map_err(not_run)?
-                .unwrap_or_default(),
-        };
+        let saved = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
+        let saved = saved.await.map_err(not_run)?;
+        self.start(session, task, saved.unwrap_or_default()).await
+    }
+
+    /// Gives a session a new machine.
+    async fn start(
+        &self,
+        session: &Session,
+        task: &Task,
+        checkpoint: Checkpoint,
+    ) -> Result<InUse, NotRun> {
+        let node = &self.0.node;
+        let Session { id, settings, .. } = session;
+        let image = &task.language.image;
         let downloads = stream::iter(Vec::from_iter(
             checkpoint.stored_files().map(|stored| stored.hash),
         ));
@@ -394,11 +409,9 @@ impl Host {
             .try_collect::<()>()
             .await
             .map_err(|error| NotRun::reading("the session's checkpoint", &error))?;
-        let outputs = node
+        let segments = node
             .files
-            .outputs(session.owner.clone().unwrap_or_default())
-            .await
-            .map_err(not_run)?;
+            .segments(session.owner.clone().unwrap_or_default());
         let order = Order {
             image: image.clone(),
             may_pull: node.may_pull,
@@ -408,41 +421,43 @@ impl Host {
             checkpoint,
             files: JobFiles::new(
                 Some(Arc::new(node.storage.clone())),
-                outputs.map(|outputs| Arc::new(outputs) as Arc<dyn OutputStore>),
+                Some(Arc::new(segments.clone())),
             ),
             file_bytes: node.files.limits().file_bytes,
         };
         let machine = node.supply.start(order).await.map_err(not_run)?;
-        let (started, idle) = (Instant::now(), Duration::from_secs(settings.idle_s.into()));
+        let build = settings.image.as_ref().map(|_| machine.image().to_owned());
         let activity = Mutex::new(Activity {
             users: 0,
-            used: started,
-            idle,
+            used: Instant::now(),
+            idle: Duration::from_secs(settings.idle_s.into()),
             memory_bytes: 0,
-            loses: (false, false),
-            exported: None,
+            loses: Losses::default(),
+            may_be_awaited: None,
         });
         let in_use = InUse::new(Arc::new(Hosted {
-            id,
+            id: *id,
             owner: session.owner.clone(),
             epoch: session.epoch,
             machine,
             image: image.clone(),
             runs: RwLock::default(),
-            started,
+            segments,
+            is_leaving: AtomicBool::new(false),
             activity,
             news: Notify::new(),
             calls: Semaphore::new(asks::MAX_CALLS),
         }));
         self.0
             .hosted
-            .send_modify(|all| all.extend([(id, Arc::clone(&in_use.0))]));
+            .send_modify(|all| all.extend([(*id, Arc::clone(&in_use.0))]));
         tokio::spawn(self.clone().keep(Arc::clone(&in_use.0)));
         let mut cached = self.0.cached.lock().unwrap_or_else(PoisonError::into_inner);
         for key in settings
             .image
             .iter()
             .chain(&settings.environment)
+            .chain(&build)
             .map(|name| Hosting::key(name))
         {
             cached.retain(|other| *other != key);
@@ -460,16 +475,20 @@ impl Host {
         checkpoint: Result<Checkpoint, String>,
         parks: bool,
     ) -> Result<(Saved, Vec<OutputFile>), ledger::ReadFailed> {
+        if checkpoint.is_err()
+            && !hosted.machine.ended().is_cancelled()
+            && let Err(error) = hosted.segments.discard(&hosted.machine.last_files()).await
+        {
+            warn!(%error, "the segments of a refused checkpoint were not removed");
+        }
         let saved = Saved {
             failure: checkpoint.as_ref().err().cloned(),
             checkpoint: checkpoint.unwrap_or_default(),
             parks,
-            follows: None,
+            ..Saved::default()
         };
-        let (stored, owner) = (
-            Vec::from_iter(saved.checkpoint.stored_files().copied()),
-            hosted.owner.clone().unwrap_or_default(),
-        );
+        let stored = Vec::from_iter(saved.checkpoint.stored_files().copied());
+        let owner = hosted.owner.clone().unwrap_or_default();
         let new = ledger::read_few(&self.0.node.consensus, move |view| {
             let mut new = Vec::new();
             for file in stored {

@@ -19,6 +19,7 @@ use quorun_engine::submission::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
     DraftUnitTests, Invalid, ProblemDraft,
 };
+use quorun_ledger::action::FileCall;
 use quorun_ledger::{Callback, CallbackFormat, Commands, Secret};
 
 /// Converts a submission.
@@ -129,6 +130,14 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
 /// Converts the field `files` of a request.
 pub fn files(files: FilesRequest) -> Result<Vec<DraftFile>, Invalid> {
     files_in("files", files)
+}
+
+/// Returns the calls that add the files of a request to a session.
+///
+/// # Errors
+/// Returns an error if a name or a content is invalid.
+pub fn added_files(added: Option<FilesRequest>) -> Result<Vec<FileCall>, Invalid> {
+    quorun_engine::submission::adding(added.map(files).transpose()?.unwrap_or_default())
 }
 
 fn files_in(field: &str, BoundedVec(files): FilesRequest) -> Result<Vec<DraftFile>, Invalid> {

@@ -26,6 +26,7 @@ use crate::render::json::Json;
 use crate::request::path_parameters::{job_id, path};
 use crate::request::query::{Parameters, RawQuery};
 use crate::request::{body, cursor};
+use crate::v1::sessions::SessionClient;
 
 /// Maximum number of jobs that a request with a filter cancels.
 pub const MAX_CANCELLED: usize = 1000;
@@ -86,7 +87,7 @@ pub struct CancelledByFilter {
 /// Cancel or remove a job
 #[utoipa::path(
     delete, path = "/v1/jobs/{id}", operation_id = "cancel_job", tag = "jobs",
-    description = "Cancels a job that has not finished. With `purge=true`, removes one that has, with all that was submitted and printed, before its retention is over.",
+    description = "Cancels a job that has not finished. With `purge=true`, removes one that has, with all that was submitted and printed, before its retention is over. The session of a run stays.",
     params(
         ("id" = String, Path, format = Uuid, description = "The job"),
         ("purge" = Option<bool>, Query, description = "Remove a finished job"),
@@ -97,17 +98,18 @@ pub struct CancelledByFilter {
         (status = 204, description = "With `purge`: it is no longer there"),
     ),
     extensions(("x-problems" = json!([
-        "unknown-job", "already-finished", "unfinished", "undelivered", "older-nodes", "no-quorum", "unconfirmed", "node-failing",
+        "unknown-job", "already-finished", "unfinished", "undelivered", "older-nodes", "session-busy", "file-quota", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn one(
     State(jobs): State<Jobs>,
+    client: SessionClient,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
 ) -> Result<Response, ApiError> {
     let id = job_id(&path(id)?)?;
     if purges(query)? {
-        jobs.purge(id).await?;
+        client.sessions.purge(&client.user, id).await?;
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let details = jobs.cancel(id).await?;

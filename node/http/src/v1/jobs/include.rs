@@ -93,7 +93,16 @@ impl JobRenderer {
             submission = include
                 .submission
                 .then(|| json!(resubmission::request(&spec)));
-            if include.source {
+            if let Some(source) = spec.run.as_ref().and_then(|run| run.source()) {
+                let name = "run".to_owned();
+                let file = ledger::SourceFile {
+                    name: name.clone(),
+                    content: source.clone(),
+                };
+                options.program = include
+                    .source
+                    .then(|| (vec![file], name.clone(), Some(name)));
+            } else if include.source {
                 let language = self.languages.of_job(&spec);
                 let language = language.map(|language| language.source);
                 options.program = Some((spec.files.clone(), spec.entrypoint.clone(), language));

@@ -4,8 +4,7 @@ use axum::body::Body;
 use axum::extract::FromRequestParts;
 use http::HeaderMap;
 use http::request::Parts;
-use quorun_engine::jobs;
-use quorun_engine::sessions::{Sessions, User, is_chain};
+use quorun_engine::sessions::{Sessions, User};
 use quorun_ledger::session::Session;
 use serde::de::DeserializeOwned;
 
@@ -15,14 +14,6 @@ use crate::request::{Requester, body};
 
 /// Memory for the bytes that a machine may send before the client has taken them.
 pub(super) const STREAM_MEMORY: u64 = 512 << 10;
-
-/// Rejects a call that needs a machine while the session has the form that older nodes know.
-pub(super) fn require_machine(session: &Session) -> Result<(), ApiError> {
-    if is_chain(session) {
-        return Err(jobs::Error::OlderNodes.into());
-    }
-    Ok(())
-}
 
 /// Extractor for the sender of a request, with the service that has its sessions.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use http::{HeaderMap, header};
 use http_body::Body as _;
 use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::sessions::{Error, FileStream};
-use quorun_engine::submission::Data;
+use quorun_ledger::{Content, StoredContent};
 
 use super::client::{STREAM_MEMORY, SessionClient};
 use crate::app::App;
@@ -28,14 +28,14 @@ pub(super) async fn receive(
     client: &SessionClient,
     headers: &HeaderMap,
     mut body: Body,
-) -> Result<Data, ApiError> {
+) -> Result<Content, ApiError> {
     let inline = INLINE.min(app.submissions.ceilings().source_bytes / 4);
     if body
         .size_hint()
         .exact()
         .is_some_and(|size| size <= inline as u64)
     {
-        return Ok(Data::Bytes(body::whole(headers, body, inline).await?));
+        return Ok(body::whole(headers, body, inline).await?.into());
     }
     let (uploads, owner) = (Uploads::from_ref(app), client.user.principal.owner_name());
     match files::receive(
@@ -50,7 +50,7 @@ pub(super) async fn receive(
     {
         Ok((hash, size)) => {
             app.files.add(owner, hash, size).await?;
-            Ok(Data::Stored(hash))
+            Ok(Content::Stored(StoredContent { hash, size }))
         }
         Err(error) => Err(body::reject(error, headers, body).await),
     }

@@ -10,8 +10,7 @@ mod paths;
 pub mod ports;
 pub(crate) mod processes;
 pub(crate) mod root;
-
-use std::time::Instant;
+pub(crate) mod runs;
 
 use axum::body::Body;
 use axum::extract::Path;
@@ -19,15 +18,10 @@ use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode, header};
 use quorun_api::session::{
-    ChangeRequest, PointRequest, RewindRequest, RunRequest, Session, SessionList, SessionRequest,
-    SessionRun, SessionState,
+    ChangeRequest, PointRequest, RewindRequest, Session, SessionList, SessionRequest, SessionState,
 };
-use quorun_api::submission::FilesRequest;
-use quorun_engine::jobs::Details;
 use quorun_engine::limits::MIN_RETENTION;
-use quorun_engine::sessions::{self, Run, Sessions, Step, session_limits};
-use quorun_engine::submission::DraftFile;
-use quorun_ledger::JobState;
+use quorun_engine::sessions::{self, Sessions, Step, session_limits};
 use quorun_ledger::session::{self as record, SessionSettings};
 use serde_json::json;
 use uuid::uuid;
@@ -36,7 +30,7 @@ use crate::error::{ApiError, ErrorType};
 use crate::render::json::Json;
 use crate::render::{self, values};
 use crate::request::path_parameters::path;
-use crate::request::query::{Parameters, RawQuery, wait_time};
+use crate::request::query::{Parameters, RawQuery};
 use crate::request::{draft, idempotency};
 
 pub use client::SessionClient;
@@ -82,30 +76,6 @@ async fn render_session(
     })
 }
 
-/// Returns a run as clients see it.
-pub async fn render_run(
-    sessions: &Sessions,
-    run: Run,
-    details: &Details,
-) -> Result<SessionRun, ApiError> {
-    let report = sessions.report(details).await?;
-    Ok(SessionRun {
-        error: report.error,
-        job: render::job::details(details),
-        not_saved: report.not_saved,
-        pid: report.pid,
-        restored: report.restored,
-        value: report.value,
-        results: report.results,
-        run: run.id.number,
-        session: run.id.session,
-    })
-}
-
-fn draft_files(files: Option<FilesRequest>) -> Result<Vec<DraftFile>, ApiError> {
-    Ok(files.map(draft::files).transpose()?.unwrap_or_default())
-}
-
 fn example() -> Session {
     Session {
         created_at: "2026-01-01T00:00:00.000Z".to_owned(),
@@ -124,17 +94,6 @@ fn example() -> Session {
         root: false,
         state: SessionState::Live,
         user: sessions::USER.to_owned(),
-    }
-}
-
-fn example_of_run() -> SessionRun {
-    SessionRun {
-        job: render::job::example(),
-        results: vec![[("text/plain".to_owned(), "42".to_owned())].into()],
-        run: 1,
-        value: Some(0),
-        session: uuid!("01900000-0000-7000-8000-000000000001"),
-        ..SessionRun::default()
     }
 }
 
@@ -177,9 +136,8 @@ pub async fn create(
         ..default
     };
     let first = Step {
-        files: draft_files(request.files)?,
         key,
-        ..Step::default()
+        ..Step::of_calls(draft::added_files(request.files)?, None)
     };
     let session = match &request.environment {
         Some(name) => {
@@ -271,7 +229,6 @@ pub async fn change(
 ) -> Result<Json<Session>, ApiError> {
     let request: ChangeRequest = client.read(&headers, body).await?;
     let id = path(id)?;
-    client::require_machine(&client.session(&id).await?)?;
     let edit = |settings: &mut SessionSettings| {
         if let Some(hosts) = &request.network {
             settings.network.clone_from(&hosts.0);
@@ -304,150 +261,6 @@ pub async fn remove(
         .remove(&client.user.principal, &path(id)?)
         .await?;
     Ok(StatusCode::NO_CONTENT)
-}
-
-/// Interrupt a run
-#[utoipa::path(
-    post, path = "/v1/sessions/{id}/interrupt", operation_id = "interrupt_session", tag = "sessions",
-    description = "Sends SIGINT to the last run, and to all others that are not in the background. Their files and variables so far are kept. A run that is still queued, or has not ended 5 s later, is cancelled.",
-    params(("id" = String, Path, format = Uuid, description = "The session")),
-    responses((status = 200, description = "The last run, which has ended", body = SessionRun, example = json!(example_of_run()))),
-    extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),
-)]
-pub async fn interrupt(
-    client: SessionClient,
-    id: Result<Path<String>, PathRejection>,
-) -> Result<Json<SessionRun>, ApiError> {
-    let sessions = &client.sessions;
-    let _waits = client.requester.waiting_slot()?;
-    let session = sessions.get(&client.user.principal, &path(id)?).await?;
-    let details = sessions.interrupt(&session).await?;
-    Ok(Json(
-        render_run(sessions, Run::last_of(&session), &details).await?,
-    ))
-}
-
-/// Run code or a command in a session
-#[utoipa::path(
-    post, path = "/v1/sessions/{id}/runs", operation_id = "run_in_session", tag = "sessions",
-    description = "Code waits for the code before it, and commands run side by side. Each run is a job, so clients can follow its output, attach to it and cancel it. If a node dies, the run is repeated from the last checkpoint, unless it is in the background.",
-    params(
-        ("id" = String, Path, format = Uuid, description = "The session"),
-        ("wait" = Option<f64>, Query, minimum = 0, description = "Wait so many seconds for the end of the run; 300 if not said"),
-        ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
-            description = "Makes a retry safe; printable ASCII"),
-    ),
-    request_body(content = RunRequest, example = json!({ "code": "x = 6 * 7\nx" })),
-    responses(
-        (status = 200, description = "The run has ended", body = SessionRun, example = json!(example_of_run())),
-        (status = 202, description = "The run goes on: it is in the background, or the time is up", body = SessionRun, example = json!(example_of_run())),
-    ),
-    extensions(("x-problems" = json!([
-        "unknown-session", "session-busy", "machine-failed", "older-nodes", "idempotency-conflict", "unknown-file", "file-quota", "owner-busy", "queue-full", "disk-full", "no-quorum", "unconfirmed", "node-failing",
-    ]))),
-)]
-pub async fn run_code(
-    client: SessionClient,
-    id: Result<Path<String>, PathRejection>,
-    query: RawQuery,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, ApiError> {
-    let sessions = &client.sessions;
-    let wait = wait_time(Parameters::new(query)?.one("wait")?)?;
-    let _waits = client.requester.waiting_slot()?;
-    let id = path(id)?;
-    let request: RunRequest = client.read(&headers, body).await?;
-    let key = idempotency::idempotency(&headers, || json!(request))?;
-    let count = [&request.code, &request.command]
-        .into_iter()
-        .flatten()
-        .count();
-    if count == 2 || count == 0 && request.files.is_none() {
-        let text = "code: send either code or a command, or only files";
-        return Err(ApiError::invalid("code", text));
-    }
-    let step = Step {
-        code: request.code,
-        language: request.language,
-        context: request.context,
-        command: request.command,
-        stdin: request.stdin,
-        cwd: request.cwd,
-        env: request.env.0,
-        files: draft_files(request.files)?,
-        limits: request.limits,
-        key,
-        once: !request.repeat.unwrap_or(!request.background),
-        background: request.background,
-        user: request.user,
-        interactive: request.interactive,
-        terminal: request.terminal,
-        ..Step::default()
-    };
-    let deadline = wait.map_or_else(sessions::deadline, |wait| Instant::now() + wait);
-    let run = sessions.run(&client.user, &id, step, deadline).await?;
-    let (mut pid, mut deadline) = (None, deadline);
-    // With `wait`, a run that is still queued then has no process to wait for.
-    let has_begun =
-        |run: Details| run.job.state == JobState::Running && run.awaited_image.is_none();
-    if request.background && (wait.is_none() || has_begun(sessions.wait(run, deadline).await?)) {
-        pid = sessions
-            .pid(&sessions.find(&client.user.principal, &id).await?, run)
-            .await?;
-        deadline = wait.map_or_else(Instant::now, |_| deadline);
-    }
-    let details = sessions.wait(run, deadline).await?;
-    let status = match details.job.state {
-        JobState::Finished => StatusCode::OK,
-        JobState::Queued | JobState::Running => StatusCode::ACCEPTED,
-    };
-    let mut rendered = render_run(sessions, run, &details).await?;
-    rendered.pid = rendered.pid.or(pid);
-    Ok((status, Json(rendered)).into_response())
-}
-
-/// Get a run
-#[utoipa::path(
-    get, path = "/v1/sessions/{id}/runs/{run}", operation_id = "get_session_run", tag = "sessions",
-    description = "As it is now. `source` is its code or its command.",
-    params(
-        ("id" = String, Path, format = Uuid, description = "The session"),
-        ("run" = u32, Path, description = "Number of the run"),
-    ),
-    responses((status = 200, description = "The run", body = SessionRun, example = json!(example_of_run()))),
-    extensions(("x-problems" = json!(["invalid-request", "unknown-session", "no-quorum", "node-failing"]))),
-)]
-pub async fn get_run(client: SessionClient, of: Parts) -> Result<Json<SessionRun>, ApiError> {
-    let sessions = &client.sessions;
-    let run = named_run(&client, of).await?;
-    let mut rendered = render_run(sessions, run, &sessions.details(run).await?).await?;
-    let source = sessions.source(run).await?;
-    let command = source.command.or_else(|| command_line(&source.argv));
-    let language = command.as_ref().map(|_| "bash".to_owned());
-    rendered.job.language = language.unwrap_or(source.language);
-    rendered.job.source = source.code.or(command);
-    Ok(Json(rendered))
-}
-
-/// Returns the run that a path names.
-async fn named_run(client: &SessionClient, of: Parts) -> Result<Run, ApiError> {
-    let (id, run) = parts(of)?;
-    let session = client.session(&id).await?;
-    let number = run.parse::<u32>();
-    let number = number.map_err(|_| ApiError::no_such("run", &run, "the number of a run"))?;
-    Ok(client.sessions.run_of(&session, "run", number).await?)
-}
-
-/// Returns a program with its arguments as a command for Bash.
-fn command_line(argv: &[String]) -> Option<String> {
-    let words: Vec<&str> = argv.iter().map(String::as_str).collect();
-    match words[..] {
-        [] => None,
-        // E2B's clients wrap each command in this way.
-        ["/bin/bash", "-l", "-c", command] => Some(command.to_owned()),
-        _ => shlex::Quoter::new().allow_nul(true).join(words).ok(),
-    }
 }
 
 /// Copy a session

@@ -15,7 +15,8 @@ use quorun_engine::streams::cursor::StreamCursor;
 use quorun_executor::Stream;
 use quorun_executor::machines::WHOLE_OUTPUT;
 
-use super::{Parts, SessionClient, content, named_run};
+use super::runs::named_run;
+use super::{Parts, SessionClient, content};
 use crate::error::ApiError;
 
 /// Time in which the output must have reached this node.

@@ -8,8 +8,9 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use quorun_api::session::{PathEntries, PathEntry, PathType};
 use quorun_engine::admission::Permit;
-use quorun_engine::sessions::{Error, FileAction, FileCall, FileInfo, Place, Step, is_chain};
-use quorun_engine::submission::Data;
+use quorun_engine::sessions::{Error, FileInfo, Place, Step};
+use quorun_ledger::Content;
+use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::Session;
 
 use super::{SessionClient, content};
@@ -142,7 +143,7 @@ impl PathCall {
         };
         if matches!(action, FileAction::Write { .. }) {
             let content = content::receive(app, &self.client, headers, body).await?;
-            return self.change(action, Some(content)).await;
+            return self.change(action, content).await;
         }
         if body::next_piece(&mut body)
             .await?
@@ -151,12 +152,12 @@ impl PathCall {
             let error = ApiError::invalid("body", "body: a folder or a link has no content");
             return Err(body::reject(error, headers, body).await);
         }
-        self.change(action, None).await
+        self.change(action, Content::default()).await
     }
 
     pub(super) async fn remove(self) -> Result<StatusCode, ApiError> {
         self.check_changeable()?;
-        self.change(FileAction::Remove, None).await
+        self.change(FileAction::Remove, Content::default()).await
     }
 
     fn check_changeable(&self) -> Result<(), ApiError> {
@@ -170,30 +171,19 @@ impl PathCall {
         Err(ApiError::no_such("path", &self.path, should))
     }
 
-    async fn change(
-        &self,
-        action: FileAction,
-        content: Option<Data>,
-    ) -> Result<StatusCode, ApiError> {
+    async fn change(&self, action: FileAction, content: Content) -> Result<StatusCode, ApiError> {
         let SessionClient { sessions, user, .. } = &self.client;
         let action = match action {
-            FileAction::Write { mode: None, .. } if self.is_plain() && !is_chain(&self.session) => {
-                FileAction::Replace
-            }
+            FileAction::Write { mode: None, .. } if self.is_plain() => FileAction::Replace,
             action => action,
         };
-        let (makes_folder, path) = (action == FileAction::MakeFolder, self.path.clone());
-        let step = Step {
-            calls: vec![(
-                FileCall {
-                    path: path.clone(),
-                    action,
-                },
-                content,
-            )],
-            user: self.account.clone(),
-            ..Step::default()
+        let makes_folder = action == FileAction::MakeFolder;
+        let path = self.path.clone();
+        let call = FileCall {
+            content,
+            ..FileCall::new(&path, action)
         };
+        let step = Step::of_calls(vec![call], self.account.clone());
         let (kind, reason) = match sessions
             .apply(user, &self.session.id.to_string(), step)
             .await

@@ -5,7 +5,6 @@ use axum::extract::rejection::PathRejection;
 use http::StatusCode;
 use quorun_api::session::{SessionProcess, SessionProcesses};
 
-use super::client::require_machine;
 use super::{Parts, SessionClient, parts};
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::Json;
@@ -35,7 +34,6 @@ pub async fn list(
 ) -> Result<Json<SessionProcesses>, ApiError> {
     let _waits = client.requester.waiting_slot()?;
     let session = client.session(&path(id)?).await?;
-    require_machine(&session)?;
     let (status, commands) = tokio::try_join!(
         client.sessions.status(&session),
         client.sessions.commands(&session)
@@ -83,7 +81,6 @@ pub async fn signal(
     let signal = signal_number(Parameters::new(query)?.one("signal")?.unwrap_or("KILL"))?;
     let _waits = client.requester.waiting_slot()?;
     let session = client.session(&id).await?;
-    require_machine(&session)?;
     if !client.sessions.signal(&session, pid, signal, true).await? {
         let detail = format!("the session has no process {pid}; it may have ended");
         return Err(ApiError::new(ErrorType::UnknownProcess, detail).with("pid", pid));

@@ -1,5 +1,6 @@
 //! A ledger with two nodes, and the commands of sessions.
 
+use quorun_ledger::action::{Provider, Repeat, RunSpec};
 use quorun_ledger::checkpoint::{Checkpoint, Saved, Segment};
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::{InMachine, InSession, Recorded, RunId, Session, SessionSettings};
@@ -53,6 +54,8 @@ pub fn rewind(to: Checkpoint) -> InMachine {
 
 pub struct Cluster {
     pub ledger: Ledger,
+    /// Rule of the runs that are submitted from now on.
+    pub repeat: Repeat,
     /// Number of the last job or session.
     last: u64,
 }
@@ -63,7 +66,11 @@ impl Cluster {
         let mut ledger = Ledger::default();
         ledger.begin_rules();
         ledger.batch(vec![node_up(1, 1, 1), node_up(2, 1, 1)]);
-        Self { ledger, last: 1000 }
+        Self {
+            ledger,
+            repeat: Repeat::default(),
+            last: 1000,
+        }
     }
 
     /// Also creates a session.
@@ -92,10 +99,22 @@ impl Cluster {
             }),
             machine: Some(run),
         };
-        let spec = JobSpec {
-            session: Some(Box::new(session)),
-            ..spec("python")
+        let run = RunSpec {
+            repeat: self.repeat,
+            provider: Provider {
+                language: "python".to_owned(),
+                is_named: false,
+            },
+            ..RunSpec::default()
         };
+        let mut spec = JobSpec {
+            session: Some(Box::new(session)),
+            run: Some(Box::new(run)),
+            ..spec("bash")
+        };
+        if self.repeat == Repeat::Never {
+            spec.max_attempts = 1;
+        }
         Submission {
             id: numbered(self.last),
             spec,

@@ -46,6 +46,8 @@ pub fn check(ledger: &Ledger) {
         assert_eq!(Vec::from_iter(last.map(|job| job.id)), [session.last_job]);
         let active = runs.filter(|job| job.state != JobState::Finished);
         assert!(active.map(|job| &job.id).eq(session.active.keys()));
+        let is_active = |job| session.active.contains_key(job);
+        assert!(session.partly_saved.iter().all(is_active));
         let checkpoint = view.checkpoint(session.id).unwrap().unwrap();
         needed.extend(
             checkpoint

@@ -3,6 +3,7 @@
 mod checkpoints;
 mod fixture;
 mod invariants;
+mod once;
 mod placement;
 mod random;
 mod runs;

@@ -89,7 +89,9 @@ fn session_leaves_a_draining_node_after_its_runs() {
         draining: true,
     });
     cluster.run(session, saved((1, 1), &[]));
-    assert_eq!(cluster.complete(&first, saved((1, 2), &[])).failure, None);
+    let mut last = saved((1, 2), &[]);
+    last.parks = true;
+    assert_eq!(cluster.complete(&first, last).failure, None);
     assert_eq!(cluster.start(session).node, Some(2));
 }
 

@@ -4,6 +4,7 @@ use quorun_ledger::session::{InMachine, MAX_ACTIVE};
 use quorun_ledger::{Command, Verdict};
 
 use super::fixture::{Cluster, saved};
+use crate::rules::session_records::settings;
 
 #[test]
 fn creation_needs_no_node() {
@@ -80,5 +81,56 @@ fn only_an_awaited_run_postpones_the_expiry() {
             "its session has expired"
         );
         assert!(cluster.files_after(60).is_empty());
+    }
+}
+
+#[test]
+fn runs_without_a_node_wait_apart_until_one_returns() {
+    let (mut cluster, session) = Cluster::with_session();
+    let drain = |node, draining| Command::Drain { node, draining };
+    cluster.apply(drain(1, true));
+    cluster.apply(drain(2, true));
+    let jobs = [(); 3].map(|()| cluster.start(session));
+    let needed = cluster.ledger.view().needed().unwrap();
+    assert_eq!(needed, [("(session)python".to_owned(), jobs[0].id)]);
+    cluster.apply(Command::Cancel { job: jobs[1].id });
+    cluster.apply(drain(2, false));
+    assert_eq!(
+        jobs.map(|job| cluster.job(job.id).node),
+        [Some(2), None, Some(2)]
+    );
+}
+
+#[test]
+fn removed_session_takes_the_files_that_no_copy_needs() {
+    let (mut cluster, id) = Cluster::with_session();
+    let first = cluster.run(id, saved((1, 1), &[1])).checkpoint;
+    cluster.create(settings(), first);
+    cluster.run(id, saved((1, 2), &[1, 2]));
+    cluster.save(id, 1, saved((1, 3), &[3]));
+    cluster.apply(Command::RemoveSession { id, limit: 10 });
+    assert_eq!(cluster.files_after(0), [1]);
+}
+
+#[test]
+fn run_waits_for_the_last_checkpoint_of_a_draining_node() {
+    for is_parked in [true, false] {
+        let (mut cluster, session) = Cluster::with_session();
+        cluster.run(session, saved((1, 1), &[1]));
+        cluster.apply(Command::Drain {
+            node: 1,
+            draining: true,
+        });
+        let job = cluster.start(session);
+        assert_eq!(job.node, None);
+        if is_parked {
+            let mut last = saved((1, 2), &[2]);
+            last.parks = true;
+            cluster.save(session, 1, last);
+            assert_eq!(cluster.checkpoint(session).version, (1, 2));
+        } else {
+            cluster.expire(30_000);
+        }
+        assert_eq!(cluster.job(job.id).node, Some(2));
     }
 }

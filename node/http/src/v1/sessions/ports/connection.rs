@@ -11,7 +11,7 @@ use tokio_util::io::{InspectReader, InspectWriter};
 
 use crate::app::Shutdown;
 use crate::error::ApiError;
-use crate::v1::sessions::client::{STREAM_MEMORY, SessionClient, require_machine};
+use crate::v1::sessions::client::{STREAM_MEMORY, SessionClient};
 
 /// Time without a byte in either direction after which an HTTP request ends.
 pub(super) const REQUEST_IDLE: Duration = Duration::from_secs(300);
@@ -42,7 +42,6 @@ pub(super) async fn open(
     session: &Session,
     port: u16,
 ) -> Result<(impl AsyncRead + AsyncWrite + Unpin + use<>, Lease), ApiError> {
-    require_machine(session)?;
     let permits = [
         client.requester.waiting_slot()?,
         client

@@ -1,40 +1,31 @@
-//! Saved states in the form of released versions, and their conversion.
+//! Saved states in the form of the second release, and their conversion.
 //!
 //! Such a state has only the home folder and the variables. It is one file: the length of its index, the
 //! index in JSON, the contents of the files, and the variables. Large contents are *parts*, further files
 //! that have their SHA-256 as their name. The kernel still saves its variables in this form, without files.
 //!
-//! A session is imported when a machine first needs it. While older nodes are in the cluster, each run
-//! exports it again.
+//! A state is imported whenever it is read, until a new run gives its session a checkpoint.
 
 use std::collections::{BTreeMap, HashMap};
-use std::fmt::Write as _;
 
-use bytes::Bytes;
-use quorun_executor::JobFiles;
-use quorun_executor::kernel::{PARTS, STATE};
+use quorun_executor::kernel::{PARTS, STATE, is_state};
 use quorun_executor::machines::checkpoint::{
     Extent, FOLDER, HOME_OWNER, Inode, LINK, Place, REGULAR, Record, State, TYPE, cut,
 };
 use quorun_executor::machines::protocol::{self, HOME};
 use quorun_ledger::checkpoint::{Checkpoint, Segment};
-use quorun_ledger::{Content, OutputFile, SourceFile};
+use quorun_ledger::{Content, JobSpec, SourceFile};
 use serde::Deserialize;
-use serde_json::json;
 use serde_json::value::RawValue;
-use sha2::{Digest, Sha256};
 
-use super::Error;
-use super::archive::{Archive, READERS, damaged};
 use crate::files::Files;
+use crate::jobs::Details;
+use crate::sessions::archive::{READERS, damaged};
+use crate::sessions::{Error, Sessions};
 
 /// Maximum size of an index, and of all contents that it names, in bytes. A program can write any index.
 const MAX_INDEX: usize = 16 << 20;
 const MAX_CONTENTS: u64 = 4 << 30;
-/// Maximum size of an exported state, in bytes.
-const MAX_EXPORTED: u64 = 512 << 20;
-/// Size from which an exported file is a part, in bytes.
-const LARGE: u64 = 256 << 10;
 
 /// Members of an index as they are written. The order within `variables` is that of their bytes.
 type Members = BTreeMap<String, Box<RawValue>>;
@@ -77,20 +68,6 @@ fn name_bytes(mut name: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Reverts [`name_bytes`], and returns a string of JSON.
-fn name_json(name: &[u8]) -> String {
-    let mut text = String::new();
-    for chunk in name.utf8_chunks() {
-        let valid = json!(chunk.valid()).to_string();
-        text += &valid[1..valid.len() - 1];
-        let _ = chunk
-            .invalid()
-            .iter()
-            .try_for_each(|byte| write!(text, "\\udc{byte:02x}"));
-    }
-    format!("\"{text}\"")
-}
-
 /// Returns the index of a state, and what follows it.
 fn split(state: &[u8]) -> Result<(&[u8], &[u8]), Error> {
     let (length, rest) = state
@@ -104,16 +81,9 @@ fn split(state: &[u8]) -> Result<(&[u8], &[u8]), Error> {
         .ok_or_else(|| damaged("their list is too large"))
 }
 
-fn joined(index: &Members, rest: &[&[u8]]) -> Result<Vec<u8>, Error> {
+fn joined(index: &Members, variables: &[u8]) -> Result<Vec<u8>, Error> {
     let index = serde_json::to_vec(index).map_err(damaged)?;
-    if index.len() > MAX_INDEX {
-        return Err(damaged(
-            "they are too many for the older nodes of the cluster",
-        ));
-    }
-    Ok([&[&(index.len() as u64).to_be_bytes()[..], &index], rest]
-        .concat()
-        .concat())
+    Ok([&(index.len() as u64).to_be_bytes()[..], &index, variables].concat())
 }
 
 /// Returns the record of a path whose content is at an offset of a segment.
@@ -161,7 +131,10 @@ fn record(
 
 /// Returns a state as a checkpoint. Its files become segments as they are. One more has the records and
 /// the variables, and is inline whatever its size.
-pub(super) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkpoint, Error> {
+pub(in crate::sessions) async fn import(
+    files: &Files,
+    state: &[SourceFile],
+) -> Result<Checkpoint, Error> {
     let Some(main) = state.iter().find(|file| file.name == STATE) else {
         return Ok(Checkpoint::default());
     };
@@ -192,7 +165,7 @@ pub(super) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
         .ok_or_else(short)?;
     let mut members: Members = serde_json::from_slice(text).map_err(damaged)?;
     members.remove("files");
-    let (mut last, id) = (joined(&members, &[variables])?, state.len() as u32);
+    let (mut last, id) = (joined(&members, variables)?, state.len() as u32);
     let (records_at, own) = (last.len() as u64, |name: &str| {
         format!("{}/{name}", protocol::STATE).into_bytes()
     });
@@ -247,72 +220,58 @@ pub(super) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
         .ok_or_else(short)
 }
 
-/// Returns a checkpoint as the output files of a run, and the names and sizes of its parts.
-pub(super) async fn export(
-    files: &Files,
-    store: &JobFiles,
-    checkpoint: Checkpoint,
-) -> Result<(Vec<OutputFile>, BTreeMap<String, u64>), Error> {
-    let archive = Archive::new(files.clone(), checkpoint.segments);
-    let (mut outputs, mut parts, mut listed, mut contents) =
-        (Vec::new(), BTreeMap::new(), Vec::new(), Vec::new());
-    let (mut saved, mut room) = (Bytes::from(joined(&Members::new(), &[])?), MAX_EXPORTED);
-    for entry in archive.entries().await? {
-        let of_kernel = entry
-            .path
-            .strip_prefix(protocol::STATE)
-            .filter(|name| *name == "/state" || name.starts_with("/parts/"));
-        if of_kernel.is_none() && !entry.is_at_home() {
-            continue;
-        }
-        room = room
-            .checked_sub(entry.size)
-            .ok_or_else(|| damaged("they are too large for the older nodes of the cluster"))?;
-        let (content, mut place) = (archive.content(&entry, 0, entry.size).await?, String::new());
-        if of_kernel == Some("/state") {
-            saved = content;
-        } else if of_kernel.is_some() || entry.size >= LARGE {
-            let part = format!("{:x}", Sha256::digest(&content));
-            place = format!(r#","part":"{part}""#);
-            if parts.insert(part.clone(), entry.size).is_none() {
-                outputs.push(store.output(&format!("{PARTS}{part}"), content).await);
-            }
-        } else {
-            contents.extend_from_slice(&content);
-        }
-        listed.extend(of_kernel.is_none().then(|| {
-            format!(
-                r#"{{"path":{},"mode":{},"size":{},"mtime":{}{place}}}"#,
-                name_json(&entry.name),
-                entry.mode,
-                entry.size,
-                entry.mtime
-            )
-        }));
+/// Report of a run, as far as it describes its state.
+#[derive(Default, Deserialize)]
+struct Report {
+    /// Names and sizes of the large files that belong to the state.
+    parts: Option<BTreeMap<String, u64>>,
+}
+
+impl Sessions {
+    /// Returns the state that a run has left, if it has left all of it. It has not left again what it
+    /// began with.
+    async fn left(
+        &self,
+        details: &Details,
+        spec: &JobSpec,
+    ) -> Result<Option<Vec<SourceFile>>, Error> {
+        let Report { parts } = self.read_report(details).await?;
+        let file = |name: String| {
+            let before = spec
+                .files
+                .iter()
+                .find(|file| file.name == name && name != STATE);
+            let content = details.output.whole_file(&name);
+            let content = content.or_else(|| before.map(|file| file.content.clone()))?;
+            Some(SourceFile { name, content })
+        };
+        Ok(parts.and_then(|parts| {
+            let parts = parts.keys().map(|part| format!("{PARTS}{part}"));
+            std::iter::once(STATE.to_owned())
+                .chain(parts)
+                .map(file)
+                .collect()
+        }))
     }
-    let (index, variables) = split(&saved)?;
-    let (mut members, raw) = (
-        serde_json::from_slice::<Members>(index).map_err(damaged)?,
-        |text| RawValue::from_string(text).map_err(damaged),
-    );
-    for name in ["variables", "buffers", "lost"] {
-        members
-            .entry(name.to_owned())
-            .or_insert(raw("{}".to_owned())?);
+
+    pub(in crate::sessions) async fn has_left_state(
+        &self,
+        details: &Details,
+    ) -> Result<bool, Error> {
+        let spec = self.spec(details.job.id).await?;
+        Ok(self.left(details, &spec).await?.is_some())
     }
-    for (name, text) in [
-        ("files", format!("[{}]", listed.join(","))),
-        ("parts", json!(parts).to_string()),
-        ("run", checkpoint.run.to_string()),
-    ] {
-        members.insert(name.to_owned(), raw(text)?);
+
+    /// Returns the files of the state after a run: its own, or those that it began with.
+    pub(in crate::sessions) async fn released_state(
+        &self,
+        details: &Details,
+    ) -> Result<Vec<SourceFile>, Error> {
+        let mut spec = self.spec(details.job.id).await?;
+        let left = self.left(details, &spec).await?;
+        spec.files.retain(|file| is_state(&file.name));
+        Ok(left.unwrap_or(spec.files))
     }
-    outputs.push(
-        store
-            .output(STATE, joined(&members, &[&contents, variables])?.into())
-            .await,
-    );
-    Ok((outputs, parts))
 }
 
 #[cfg(test)]
@@ -322,12 +281,11 @@ mod tests {
     #[test]
     fn names_that_are_no_text_survive_an_index() {
         let name = b"caf\xc3\xa9 \"\xff\x80\n";
-        let index = format!(
-            r#"{{"files": [{{"path": {}, "mode": 0, "size": 0, "mtime": -1}}]}}"#,
-            name_json(name)
-        );
+        let index = r#"{"files": [
+            {"path": "café \"\udcff\udc80\n", "mode": 0, "size": 0, "mtime": -1}
+        ]}"#;
         assert_eq!(
-            name_bytes(&serde_json::from_str::<Index>(&index).unwrap().files[0].path),
+            name_bytes(&serde_json::from_str::<Index>(index).unwrap().files[0].path),
             name
         );
     }

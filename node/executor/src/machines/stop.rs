@@ -1,0 +1,47 @@
+//! The orderly stop of a machine's processes, which precedes its last checkpoint.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use quorun_warden::protocol::machine::{Call, Process};
+
+use super::machine::{CALL_TIMEOUT, Machine, within};
+use super::process::SIGKILL;
+
+const SIGTERM: i32 = 15;
+/// Interval at which the node looks whether the processes have ended.
+const LOOK_EVERY: Duration = Duration::from_millis(25);
+
+impl Machine {
+    /// Sends SIGTERM to all processes, and kills those that are left after `grace`. Further checkpoints
+    /// name them as lost. From now on no run has a result of its own: each waits until the caller
+    /// [ends](Self::end) the machine.
+    ///
+    /// # Errors
+    /// Returns an error if the machine does not answer.
+    pub async fn stop_processes(&self, grace: Duration) -> io::Result<()> {
+        self.state().is_stopping = true;
+        let mut left = self.status().await?.processes;
+        self.state().stopped_processes.extend(left.clone());
+        self.signal_all(&left, SIGTERM).await?;
+        let began = Instant::now();
+        while !left.is_empty() && began.elapsed() < grace {
+            tokio::time::sleep(LOOK_EVERY).await;
+            left = self.status().await?.processes;
+        }
+        self.signal_all(&left, SIGKILL).await
+    }
+
+    async fn signal_all(&self, processes: &[Process], signal: i32) -> io::Result<()> {
+        for process in processes {
+            let call = Call::Signal {
+                pid: process.pid,
+                signal,
+                with_children: false,
+            };
+            let sent = async { self.call(&call).await?.receiver.reply::<bool>().await };
+            within(CALL_TIMEOUT, sent).await?;
+        }
+        Ok(())
+    }
+}
