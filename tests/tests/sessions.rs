@@ -3,8 +3,10 @@
 mod bounds;
 mod diff;
 mod disk;
+mod instant;
 mod libraries;
 mod limits;
+mod many_files;
 mod once;
 mod owners;
 mod parking;

@@ -111,6 +111,12 @@ impl Cgroup {
         self.memory.as_ref()?.used()
     }
 
+    /// Returns the memory that would be free if all processes ended, in bytes. Files in memory stay.
+    pub(crate) fn room_without_programs(&self) -> Option<u64> {
+        let memory = self.memory.as_ref()?;
+        Some(memory.limit.saturating_sub(memory.sum(&memory.keys[1..])?))
+    }
+
     /// Returns the memory that cannot be reclaimed, in bytes, if it clearly exceeds `expected`. The
     /// kernel sums its per-processor counters in batches, so a difference of up to a sixteenth of
     /// the limit means nothing.
@@ -182,13 +188,14 @@ impl Memory {
     }
 
     fn used(&self) -> Option<u64> {
+        self.sum(&self.keys)
+    }
+
+    fn sum(&self, keys: &[&'static str]) -> Option<u64> {
         let mut buffer = [0; 4096];
         let length = self.statistics.read_at(&mut buffer, 0).ok()?;
         let text = std::str::from_utf8(&buffer[..length]).ok()?;
-        self.keys
-            .iter()
-            .map(|key| parse(text, Format::Keyed(key)))
-            .sum()
+        keys.iter().map(|key| parse(text, Format::Keyed(key))).sum()
     }
 }
 

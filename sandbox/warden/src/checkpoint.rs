@@ -179,6 +179,13 @@ impl State {
     }
 }
 
+/// Returns the hash of a chunk.
+#[must_use]
+pub fn hash(chunk: &[u8]) -> ChunkHash {
+    let hash = blake3::hash(chunk);
+    std::array::from_fn(|n| hash.as_bytes()[n])
+}
+
 /// Cuts bytes into chunks, and calls `each` with the offset, the hash and the bytes of each.
 ///
 /// # Errors
@@ -198,12 +205,7 @@ pub fn cut(
                 break;
             }
             let bytes = &buffer[done..done + chunk.length];
-            let hash = blake3::hash(bytes);
-            each(
-                at + done as u64,
-                std::array::from_fn(|n| hash.as_bytes()[n]),
-                bytes,
-            )?;
+            each(at + done as u64, hash(bytes), bytes)?;
             done += chunk.length;
         }
         if is_last {

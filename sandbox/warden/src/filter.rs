@@ -11,6 +11,7 @@
 //! inherit it. Otherwise the kernel would have to check and compile the filter again for each job.
 
 use std::collections::BTreeMap;
+use std::os::fd::{FromRawFd, OwnedFd};
 
 use rustix::io::Errno;
 use seccompiler::{
@@ -63,6 +64,13 @@ const SHARED_OBJECTS: &[libc::c_long] = &[
     libc::SYS_msgget, libc::SYS_msgsnd, libc::SYS_msgrcv, libc::SYS_msgctl,
     libc::SYS_mq_open, libc::SYS_mq_unlink, libc::SYS_mq_timedsend, libc::SYS_mq_timedreceive, libc::SYS_mq_notify,
     libc::SYS_mq_getsetattr,
+];
+
+/// Calls that make a hard link.
+#[rustfmt::skip]
+pub(crate) const LINKS: &[libc::c_long] = &[
+    libc::SYS_linkat,
+    #[cfg(target_arch = "x86_64")] libc::SYS_link,
 ];
 
 /// Flags of clone that create a namespace.
@@ -123,6 +131,8 @@ impl Filter {
     pub(crate) fn of_machine() -> Result<Self, seccompiler::Error> {
         let sockets = other_sockets(&[JOB_SOCKETS, MACHINE_SOCKETS].concat())?;
         let mut forbidden = always(FORBIDDEN);
+        // The warden pauses programs with it. They lose it when they start.
+        forbidden.remove(&libc::SYS_ptrace);
         // Root could otherwise take descriptors and memory away from the warden.
         let sets_limit = SeccompCondition::new(2, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0)?;
         forbidden.insert(
@@ -157,6 +167,12 @@ impl Filter {
                 .push(program(signals.into(), SeccompAction::Errno(0))?);
         }
         Ok(filter)
+    }
+
+    /// Builds the filter that the programs of a machine have in addition to those of its warden.
+    pub(crate) fn of_machine_programs() -> Result<Self, seccompiler::Error> {
+        let programs = vec![program(always(&[libc::SYS_ptrace]), errno(Errno::PERM))?];
+        Ok(Self { programs })
     }
 
     fn build(
@@ -226,6 +242,40 @@ impl Filter {
         }
         Ok(())
     }
+}
+
+/// Makes the [`LINKS`] of this thread and its descendants wait for an answer on the returned descriptor.
+pub(crate) fn report_links() -> std::io::Result<OwnedFd> {
+    // The library lacks this action.
+    let mut code =
+        program(always(LINKS), SeccompAction::Trace(0)).map_err(std::io::Error::other)?;
+    for instruction in &mut code {
+        if instruction.k == libc::SECCOMP_RET_TRACE {
+            instruction.k = libc::SECCOMP_RET_USER_NOTIF;
+        }
+    }
+    let code = libc::sock_fprog {
+        len: code.len() as u16,
+        filter: code.as_mut_ptr().cast(),
+    };
+    // From Linux 5.19 on, no signal interrupts a call that the warden has begun to handle.
+    for flags in [libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, 0] {
+        let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
+        // SAFETY: the instructions outlive the call, and both libraries give them the kernel's layout.
+        // The result is a new descriptor.
+        unsafe {
+            let listener = libc::syscall(
+                libc::SYS_seccomp,
+                libc::SECCOMP_SET_MODE_FILTER,
+                flags,
+                &raw const code,
+            );
+            if listener >= 0 {
+                return Ok(OwnedFd::from_raw_fd(listener as i32));
+            }
+        }
+    }
+    Err(std::io::Error::last_os_error())
 }
 
 type Rules = BTreeMap<i64, Vec<SeccompRule>>;

@@ -20,7 +20,8 @@ pub(crate) struct Sample {
     pub(crate) cpu_us: u64,
 }
 
-/// A process that has ended.
+/// A process that has ended. Without an exit code and a signal, it is a thread that the warden traces
+/// and that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reaped {
     pub(crate) pid: i32,

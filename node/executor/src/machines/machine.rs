@@ -406,7 +406,8 @@ impl Machine {
     ///
     /// # Errors
     /// Returns an error if the machine has ended, its disk is full, or a segment cannot be stored. It makes
-    /// no further checkpoints then.
+    /// no further checkpoints then. After an error of the kind [`io::ErrorKind::ResourceBusy`] it does:
+    /// its disk could not be read as of one instant.
     pub async fn save(self: &Arc<Self>) -> io::Result<Checkpoint> {
         let _step = Step::begin(2 * DISK_TIMEOUT);
         let (machine, mut failure) = (
@@ -419,8 +420,9 @@ impl Machine {
                 return Err(io::Error::other(reason.clone()));
             }
             let received = within(DISK_TIMEOUT, machine.receive_segments()).await;
-            let (segments, processes) =
-                received.inspect_err(|error| *failure = Some(error.to_string()))?;
+            let (segments, processes) = received.inspect_err(|error| {
+                *failure = (error.kind() != io::ErrorKind::ResourceBusy).then(|| error.to_string());
+            })?;
             Ok(machine.describe(segments, &processes))
         });
         saving.await?
@@ -467,8 +469,9 @@ impl Machine {
         let (mut segments, mut inline) = (self.state().last.segments.clone(), 0);
         let (mut bytes, mut file, mut size, mut total) =
             (Vec::new(), None::<Box<dyn NewFile>>, 0, 0);
-        // The warden enforces the limits, and the node does not rely on it.
-        while total <= 2 * self.disk_bytes + 2 * SEGMENT_BYTES
+        // The warden enforces the limits, and the node does not rely on it. A file can come ahead of
+        // the instant, as of the instant, and from a retired segment.
+        while total <= 3 * self.disk_bytes + 2 * SEGMENT_BYTES
             && size <= self.segment_bytes
             && segments.len() <= MAX_SEGMENTS
             && inline <= 2
@@ -507,6 +510,9 @@ impl Machine {
                 Saving::Done(kept, processes) => {
                     segments.retain(|segment| kept.contains(&segment.id));
                     return Ok((segments, processes));
+                }
+                Saving::NoInstant(reason) => {
+                    return Err(io::Error::new(io::ErrorKind::ResourceBusy, reason));
                 }
             }
         }

@@ -260,6 +260,7 @@ impl Process {
             (Some(limit @ MachineLimit::Terminals), _) => {
                 failed(Reason::Processes, limit.to_string())
             }
+            (Some(limit @ MachineLimit::Memory), _) => failed(Reason::Memory, limit.to_string()),
             (None, Some(verdict)) => verdict,
             (None, None) if is_out_of_memory => failed(
                 Reason::Memory,

@@ -20,6 +20,7 @@ use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process_group};
 
 use super::accounts::Account;
 use super::file_calls;
+use crate::filter::Filter;
 use crate::options::DEFAULT_PATH;
 
 /// Size up to which a command is an argument of the shell, in bytes. Linux allows 128 KiB.
@@ -127,6 +128,9 @@ fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
             home,
         });
     }
+    Filter::of_machine_programs()
+        .map_err(io::Error::other)?
+        .install()?;
     // When memory runs out, the kernel then prefers any program to the warden. gVisor has no such choice.
     let _ = fs::write("/proc/self/oom_score_adj", "1000");
     let account = Account::find(name)

@@ -10,7 +10,8 @@
 //! - It opens no path for a client. `launch` and `file_calls` run in processes of their own.
 //! - It starts its two threads at once, so it still works when programs have used up the processes.
 //!
-//! One thread serves the [calls](quorun_warden::protocol::machine). The other one has the `disk`.
+//! One thread serves the [calls](quorun_warden::protocol::machine). The other one has the `disk`, and
+//! asks the first for a `pause` of the programs.
 
 mod accounts;
 mod attributes;
@@ -18,6 +19,8 @@ mod descriptor;
 mod disk;
 mod file_calls;
 mod launch;
+mod links;
+mod pause;
 mod prepare;
 mod process;
 mod server;

@@ -23,6 +23,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::descriptor::Descriptor;
 use super::disk::{DiskThread, Work};
 use super::launch::Mode;
+use super::links::Links;
+use super::pause::{self, Programs};
 use super::state::Machine;
 use super::{prepare, process, size, sudo, table};
 use crate::cgroup::Cgroup;
@@ -73,7 +75,7 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
 
 /// Puts the warden out of reach of programs that are root.
 fn protect() -> io::Result<()> {
-    // The warden keeps these. It needs the first one to see the open files of other users.
+    // The warden keeps these. It needs the first one to pause other users, and to see their open files.
     for capability in [CapabilitySet::SYS_PTRACE, CapabilitySet::SETPCAP] {
         rustix::thread::remove_capability_from_bounding_set(capability)?;
     }
@@ -97,7 +99,16 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
         Descriptor::new(io::stdout().as_fd().try_clone_to_owned()?)?,
     );
     let (node, mut calls, moving) = Connection::new(&stdin, &stdout, Side::Server);
-    let disk = DiskThread::start(&machine.root, node.clone())?;
+    let (programs, pauses) = tokio::sync::mpsc::unbounded_channel();
+    let links = Links::default();
+    let disk = DiskThread::start(
+        &machine.root,
+        node.clone(),
+        Programs(programs),
+        links.clone(),
+    )?;
+    // After the start of that thread, whose own links need no report.
+    let observing = links.observe(machine.is_contained);
     let ready = Ready {
         version: VERSION,
         pid: std::process::id(),
@@ -126,6 +137,8 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
         failed = answering => failed,
         failed = guard(&machine, &disk) => failed,
         failed = size::enforce(&machine) => failed,
+        failed = observing => failed,
+        () = pause::serve(&machine.threads, pauses) => Err(io::Error::other("the thread of the disk has ended")),
     }
 }
 
@@ -272,8 +285,8 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
             has_worked.notified().await;
             let began = Instant::now();
             match disk.measure().await? {
-                Some(bytes) => machine.disk_bytes.set(bytes),
-                None => machine.stop(MachineLimit::Disk),
+                Ok(bytes) => machine.disk_bytes.set(bytes),
+                Err(limit) => machine.stop(limit),
             }
             sleep((10 * began.elapsed()).min(2 * CHECK_EVERY[1])).await;
         }

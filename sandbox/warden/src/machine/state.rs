@@ -11,6 +11,7 @@ use quorun_warden::protocol::machine::{Exit, MachineLimit, Usage};
 use tokio::sync::{Notify, oneshot};
 
 use super::launch::Mode;
+use super::pause::Threads;
 use crate::cgroup::Cgroup;
 use crate::processes::{self, Reap};
 
@@ -34,6 +35,7 @@ pub(super) struct Machine {
     /// Limit for which all processes were killed, until a client has learned of it.
     pub(super) unreported: Cell<Option<MachineLimit>>,
     pub(super) children: RefCell<HashMap<i32, Child>>,
+    pub(super) threads: RefCell<Threads>,
 }
 
 /// A process whose end a task waits for.
@@ -62,17 +64,23 @@ impl Machine {
         self.children
             .borrow_mut()
             .insert(pid, Child { ended, limit: None });
+        self.threads.borrow_mut().note_start();
         self.activity.notify_one();
         Ok((pid, end))
     }
 
-    /// Collects the processes that have ended, orphans included.
+    /// Collects the processes that have ended, orphans included, and attends to threads that have stopped.
     pub(super) fn reap(&self) -> io::Result<()> {
         loop {
             let reaped = match processes::reap()? {
                 Reap::One(reaped) => reaped,
                 Reap::Later | Reap::Nobody => return Ok(()),
             };
+            if reaped.exit_code.is_none() && reaped.signal.is_none() {
+                self.threads.borrow_mut().attend(reaped.pid);
+                continue;
+            }
+            self.threads.borrow_mut().note_end(reaped.pid);
             if let Some(Child { ended, limit }) = self.children.borrow_mut().remove(&reaped.pid) {
                 let exit = Exit {
                     code: reaped.exit_code,

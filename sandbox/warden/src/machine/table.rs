@@ -23,6 +23,21 @@ fn pids() -> Vec<i32> {
     }
 }
 
+/// Returns the IDs of all threads of programs.
+pub(super) fn threads() -> Vec<i32> {
+    let of_process = |pid| {
+        let entries = fs::read_dir(format!("/proc/{pid}/task"))
+            .into_iter()
+            .flatten();
+        entries
+            .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+            // A process that has just ended must not go unnoticed.
+            .filter(move |tid| *tid != pid)
+            .chain([pid])
+    };
+    pids().into_iter().flat_map(of_process).collect()
+}
+
 /// Returns the beginning of a file of a process, or nothing if that has ended.
 fn read(pid: i32, name: &str, most: u64) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(1024);
@@ -110,6 +125,8 @@ pub(super) struct OpenFiles {
     pub(super) nameless: BTreeMap<u64, u64>,
     /// True if a file is open under a name that was removed, and has another one.
     pub(super) has_other_name: bool,
+    /// True if a process uses asynchronous I/O, whose writes end without an event.
+    pub(super) has_async_io: bool,
 }
 
 pub(super) fn open_files() -> OpenFiles {
@@ -147,7 +164,11 @@ pub(super) fn open_files() -> OpenFiles {
             if let (Some([_, b'w', _, b's']), Some(path)) = (fields.nth(1), fields.nth(3))
                 && is_on_disk(path.trim_ascii_start())
             {
-                open.mapped.insert(path.trim_ascii_start().to_vec());
+                if path.ends_with(b"/[aio] (deleted)") {
+                    open.has_async_io = true;
+                } else {
+                    open.mapped.insert(path.trim_ascii_start().to_vec());
+                }
             }
         }
     }

@@ -102,6 +102,9 @@ pub enum Saving {
     Segment(SegmentInfo),
     /// End of the checkpoint, with the IDs of all its segments and the processes that run.
     Done(Vec<u32>, Vec<Process>),
+    /// End without a checkpoint, with the reason why the disk could not be read as of one instant. The
+    /// new segments are void, and the next checkpoint builds on the last one.
+    NoInstant(String),
 }
 
 /// A process to start.
@@ -288,6 +291,8 @@ pub enum MachineLimit {
     Sockets,
     /// [`MAX_TERMINALS`].
     Terminals,
+    /// Memory for the list of the changed paths.
+    Memory,
 }
 
 impl std::fmt::Display for MachineLimit {
@@ -301,6 +306,7 @@ impl std::fmt::Display for MachineLimit {
                 super::network::MAX_SOCKETS
             ),
             Self::Terminals => write!(f, "it had more than {MAX_TERMINALS} terminals"),
+            Self::Memory => f.write_str("the list of its files did not fit into its memory"),
         }
     }
 }

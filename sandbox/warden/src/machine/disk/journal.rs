@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read};
+use std::ops::Range;
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
@@ -20,17 +21,17 @@ use quorun_warden::checkpoint::{
     TYPE,
 };
 use quorun_warden::protocol::channels::Sender;
-use rustix::fs::{OFlags, SeekFrom, seek};
+use rustix::fs::OFlags;
 use rustix::io::Errno;
 
+use super::budget::Budget;
 use super::node::Node;
-use super::paths::{self, Root, if_there};
+use super::paths::{self, if_there};
 use super::segments::{Reader, Writer};
 use super::tracker::{Seen, Tracker};
 use crate::machine::attributes;
 
 const MERGED: usize = 8;
-const MEASURE_EVERY: Duration = Duration::from_secs(2);
 /// Time in which Linux takes a lease away from a program that does not give it up.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(50);
 /// Number of replaced bytes after which all segments are reviewed.
@@ -42,6 +43,15 @@ pub(super) struct Held {
     since: u32,
     segment: u32,
     length: u32,
+}
+
+/// What is at a path that has changed.
+pub(super) enum Found {
+    /// A regular file with the ranges of its data. The inode has no extents yet.
+    File(File, Vec<Range<u64>>, Inode),
+    Other(State),
+    /// Nothing, because a program has just removed it.
+    Gone,
 }
 
 pub(super) struct Journal {
@@ -61,9 +71,17 @@ pub(super) struct Journal {
     replaced: u64,
 }
 
+/// Returns the class of a segment's size: 0 up to 64 KiB, 1 up to 512 KiB, 2 up to 4 MiB, and so on.
+fn class(segment: &SegmentInfo) -> u32 {
+    (segment.size / checkpoint::INLINE)
+        .max(1)
+        .ilog(MERGED as u64)
+}
+
 impl Journal {
     pub(super) fn load(node: Node, segments: &[SegmentInfo]) -> io::Result<Self> {
         let (mut reader, mut records) = (Reader::new(node.clone(), 0, Vec::new()), BTreeMap::new());
+        let mut budget = Budget::default();
         for segment in segments {
             let length = u32::try_from(segment.size.saturating_sub(segment.records_at))
                 .map_err(io::Error::other)?;
@@ -75,6 +93,7 @@ impl Journal {
             while !bytes.is_empty() {
                 let before = bytes.len();
                 let Record { path, since, state } = Record::take(&mut bytes)?;
+                budget.spend(before - bytes.len(), 0)?;
                 records.insert(
                     path,
                     Held {
@@ -114,39 +133,25 @@ impl Journal {
         );
     }
 
-    /// Sends the new segments of the next checkpoint, and returns the IDs of all.
-    pub(super) fn save(
+    /// Returns the writer of the next checkpoint's new segments.
+    pub(super) fn writer<'a>(&self, replies: &'a Sender, segment_bytes: u64) -> Writer<'a> {
+        Writer::new(self.node.clone(), replies, self.next_id, segment_bytes)
+    }
+
+    /// Forgets what was written for a checkpoint that has not come about.
+    pub(super) fn forget_new_chunks(&mut self) {
+        self.chunks.retain(|_, place| place.segment < self.next_id);
+    }
+
+    /// Ends the next checkpoint with the states of the changed paths. Returns the IDs of all segments.
+    pub(super) fn commit(
         &mut self,
+        states: BTreeMap<Vec<u8>, State>,
+        mut writer: Writer<'_>,
         tracker: &mut Tracker,
-        segment_bytes: u64,
-        replies: &Sender,
     ) -> io::Result<Vec<u32>> {
-        let mut writer = Writer::new(self.node.clone(), replies, self.next_id, segment_bytes);
         let mut paths = BTreeSet::new();
-        let mut measured = Instant::now();
-        for path in tracker.take_changed() {
-            // Programs go on writing meanwhile, and must not fill the disk.
-            if measured.elapsed() > MEASURE_EVERY {
-                tracker.refresh()?;
-                measured = Instant::now();
-            }
-            let state = match tracker.seen(&path) {
-                None => State::Reverted,
-                Some(Seen::Removed { is_folder }) => State::Removed { is_folder },
-                Some(Seen::Present(stamp)) => match self
-                    .read(&mut tracker.root, &path, &mut writer)
-                    .map_err(|error| paths::named(&path, &error))?
-                {
-                    Some(inode) => State::Present(Inode {
-                        in_image: stamp.in_image,
-                        ..inode
-                    }),
-                    None => {
-                        tracker.postpone(path);
-                        continue;
-                    }
-                },
-            };
+        for (path, state) in states {
             let old = self.records.get(&path);
             if *old.map_or(&State::Reverted, |old| &old.state) != state {
                 let extents = old.iter().flat_map(|old| old.state.extents());
@@ -154,6 +159,7 @@ impl Journal {
                     .map(|extent| u64::from(extent.place.length))
                     .sum::<u64>()
                     + 64;
+                tracker.spend(path.len())?;
                 let since = old.map_or(self.next_id, |old| old.since);
                 self.records.insert(
                     path.clone(),
@@ -182,24 +188,28 @@ impl Journal {
         Ok(self.segments.keys().copied().collect())
     }
 
-    /// Describes a path and stores its new chunks. Returns `None` if a program has just removed it.
-    fn read(
-        &mut self,
-        root: &mut Root,
-        path: &[u8],
-        writer: &mut Writer<'_>,
-    ) -> io::Result<Option<Inode>> {
+    /// Describes a path that has changed.
+    pub(super) fn describe(&self, tracker: &mut Tracker, path: &[u8]) -> io::Result<Found> {
+        let stamp = match tracker.seen(path) {
+            None => return Ok(Found::Other(State::Reverted)),
+            Some(Seen::Removed { is_folder }) => {
+                return Ok(Found::Other(State::Removed { is_folder }));
+            }
+            Some(Seen::Present(stamp)) => stamp,
+        };
+        let root = &mut tracker.root;
         let Some(mut found) = root.stat(path)? else {
-            return Ok(None);
+            return Ok(Found::Gone);
         };
         let mut inode = Inode::default();
+        let mut content = None;
         match found.st_mode & TYPE {
             FIFO => {}
             LINK => {
                 let Ok(target) = root.at(path, |folder, name| {
                     rustix::fs::readlinkat(folder, name, Vec::new())
                 }) else {
-                    return Ok(None);
+                    return Ok(Found::Gone);
                 };
                 inode.target = target.into_bytes().into();
                 inode.size = inode.target.len() as u64;
@@ -215,16 +225,16 @@ impl Journal {
                     }
                 };
                 let Some(file) = opened.map(File::from) else {
-                    return Ok(None);
+                    return Ok(Found::Gone);
                 };
                 found = rustix::fs::fstat(&file)?;
                 inode.attributes = attributes::read(file.as_fd()).into();
                 if found.st_mode & TYPE == REGULAR {
                     inode.size = found.st_size as u64;
-                    inode.extents = self.read_content(&file, inode.size, writer)?.into();
+                    content = Some((paths::data_of(&file, inode.size)?, file));
                 }
             }
-            _ => return Ok(None),
+            _ => return Ok(Found::Gone),
         }
         if found.st_nlink > 1 && found.st_mode & TYPE != FOLDER {
             inode.links = self
@@ -233,7 +243,8 @@ impl Journal {
                 .copied()
                 .unwrap_or_else(|| self.new_links.hash_one((found.st_dev, found.st_ino)) | 1);
         }
-        Ok(Some(Inode {
+        let inode = Inode {
+            in_image: stamp.in_image,
             mode: found.st_mode,
             owner: (found.st_uid, found.st_gid),
             modified: match found.st_mtime_nsec as i32 {
@@ -242,49 +253,41 @@ impl Journal {
                 after => (found.st_mtime, after.cast_unsigned()),
             },
             ..inode
-        }))
+        };
+        Ok(match content {
+            Some((data, file)) => Found::File(file, data, inode),
+            None => Found::Other(State::Present(inode)),
+        })
     }
 
-    fn read_content(
+    /// Cuts the bytes that a file has from an offset on, writes the new chunks, and adds the extents.
+    pub(super) fn store(
         &mut self,
-        file: &File,
-        size: u64,
+        start: u64,
+        bytes: impl Read,
         writer: &mut Writer<'_>,
-    ) -> io::Result<Vec<Extent>> {
-        let (mut extents, mut end) = (Vec::new(), 0);
-        // Some file systems, such as that of gVisor, do not reveal their holes.
-        let find = |what, otherwise| match seek(file, what) {
-            Err(Errno::INVAL) => Ok(Some(otherwise)),
-            found => if_there(found),
-        };
-        while end < size
-            && let Some(start) = find(SeekFrom::Data(end), end)?.filter(|start| *start < size)
-        {
-            end =
-                find(SeekFrom::Hole(start), size)?.map_or(size, |hole| hole.clamp(start + 1, size));
-            seek(file, SeekFrom::Start(start))?;
-            checkpoint::cut(file.take(end - start), |at, hash, bytes| {
-                let place = match self
+        extents: &mut Vec<Extent>,
+    ) -> io::Result<()> {
+        checkpoint::cut(bytes, |at, hash, bytes| {
+            let place = match self
+                .chunks
+                .get(&hash)
+                .filter(|place| self.has(place.segment))
+            {
+                Some(place) => *place,
+                None => *self
                     .chunks
-                    .get(&hash)
-                    .filter(|place| self.has(place.segment))
-                {
-                    Some(place) => *place,
-                    None => *self
-                        .chunks
-                        .entry(hash)
-                        .insert_entry(writer.chunk(bytes)?)
-                        .get(),
-                };
-                extents.push(Extent {
-                    at: start + at,
-                    hash,
-                    place,
-                });
-                Ok(())
-            })?;
-        }
-        Ok(extents)
+                    .entry(hash)
+                    .insert_entry(writer.chunk(bytes)?)
+                    .get(),
+            };
+            extents.push(Extent {
+                at: start + at,
+                hash,
+                place,
+            });
+            Ok(())
+        })
     }
 
     /// Returns whether a segment belongs to the checkpoint that is being made.
@@ -294,12 +297,14 @@ impl Journal {
 
     /// Retires segments. Writes their chunks again, and adds the paths whose records must follow.
     fn retire(&mut self, paths: &mut BTreeSet<Vec<u8>>, writer: &mut Writer<'_>) -> io::Result<()> {
+        let has_inline = self.segments.values().any(|segment| segment.is_inline);
         self.segments.retain(|_, segment| !segment.is_inline);
         let mut at_hand = Vec::new();
         if let Some((recent, bytes)) = self.recent.take().filter(|_| self.replaced < REVIEW_AFTER) {
             paths.extend(recent);
             at_hand = bytes;
-        } else {
+        } else if has_inline || self.replaced >= REVIEW_AFTER || self.crowded_class().is_some() {
+            // This looks at all records.
             self.review();
             let stays = |held: &Held| {
                 self.has(held.segment)
@@ -361,23 +366,17 @@ impl Journal {
         }
         self.segments
             .retain(|id, segment| used.get(id).is_some_and(|used| 2 * used >= segment.size));
-        // Up to 64 KiB, 512 KiB and 4 MiB.
-        let class = |segment: &SegmentInfo| {
-            (segment.size / checkpoint::INLINE)
-                .max(1)
-                .ilog(MERGED as u64)
-        };
-        for small in 0..3 {
-            if self
-                .segments
-                .values()
-                .filter(|segment| class(segment) == small)
-                .count()
-                >= MERGED
-            {
-                self.segments.retain(|_, segment| class(segment) != small);
-            }
+        while let Some(crowded) = self.crowded_class() {
+            self.segments.retain(|_, segment| class(segment) != crowded);
         }
+    }
+
+    /// Returns a class of small segments that has too many.
+    fn crowded_class(&self) -> Option<u32> {
+        (0..3).find(|small| {
+            let segments = self.segments.values();
+            segments.filter(|segment| class(segment) == *small).count() >= MERGED
+        })
     }
 
     /// Writes the records of some paths. Leaves out those that would only revert what no segment has.

@@ -1,9 +1,13 @@
 //! The disk of a machine: what differs from the image, and its [checkpoints](quorun_warden::checkpoint).
 //!
-//! `tracker` finds the paths that have changed, `journal` turns them into segments, and `restore`
-//! applies segments to an unused machine. All of it runs on one thread, and so counts towards the
-//! session's own processor time and memory. The node only stores the bytes.
+//! `tracker` finds the paths that have changed, `instant` reads them as of one instant, `journal` turns
+//! them into segments, and `restore` applies segments to an unused machine. All of it runs on one
+//! thread, and so counts towards the session's own processor time and memory. The node only stores the
+//! bytes.
 
+mod budget;
+mod copies;
+mod instant;
 mod journal;
 mod node;
 mod paths;
@@ -16,12 +20,16 @@ use std::path::Path;
 use std::sync::mpsc;
 
 use quorun_warden::protocol::channels::{Connection, PIECE, Sender};
-use quorun_warden::protocol::machine::{ImageFolder, Saving, Setup};
+use quorun_warden::protocol::machine::{ImageFolder, MachineLimit, STATE, Saving, Setup};
 use tokio::sync::oneshot;
 
+use self::copies::Spool;
+use self::instant::Draft;
 use self::journal::Journal;
 use self::node::Node;
 use self::tracker::Tracker;
+use super::links::Links;
+use super::pause::Programs;
 use super::table;
 
 /// Work for the disk's thread, with the channel of its replies.
@@ -29,7 +37,7 @@ pub(super) enum Work {
     ListImage(Sender),
     Restore(Setup, Sender),
     Save(u64, Sender),
-    Measure(oneshot::Sender<Option<u64>>),
+    Measure(oneshot::Sender<Result<u64, MachineLimit>>),
 }
 
 #[derive(Clone)]
@@ -37,16 +45,26 @@ pub(super) struct DiskThread(mpsc::Sender<Work>);
 
 struct Disk {
     node: Node,
+    programs: Programs,
+    spool: Spool,
     tracker: Tracker,
     /// `None` until the machine has a session.
     journal: Option<Journal>,
 }
 
 impl DiskThread {
-    pub(super) fn start(root: &Path, node: Connection) -> io::Result<Self> {
+    pub(super) fn start(
+        root: &Path,
+        node: Connection,
+        programs: Programs,
+        links: Links,
+    ) -> io::Result<Self> {
         let node = Node::new(node);
         let mut disk = Disk {
-            tracker: Tracker::new(root, node.clone())?,
+            programs,
+            // Before the tracker, so that it is no change.
+            spool: Spool::new(&root.join(&STATE[1..]))?,
+            tracker: Tracker::new(root, node.clone(), links)?,
             node,
             journal: None,
         };
@@ -62,8 +80,8 @@ impl DiskThread {
             .map_err(|_| io::Error::other("the thread of the disk has ended"))
     }
 
-    /// Returns the space that the changes take, or `None` if they exceed a limit.
-    pub(super) async fn measure(&self) -> io::Result<Option<u64>> {
+    /// Returns the space that the changes take, or the limit that they exceed.
+    pub(super) async fn measure(&self) -> io::Result<Result<u64, MachineLimit>> {
         let (reply, measured) = oneshot::channel();
         self.send(Work::Measure(reply))?;
         measured.await.map_err(io::Error::other)
@@ -77,11 +95,14 @@ impl Disk {
             Work::Restore(setup, replies) => (self.restore(&setup, &replies), replies),
             Work::Save(segment_bytes, replies) => (self.save(segment_bytes, &replies), replies),
             Work::Measure(reply) => {
-                let _ = reply.send(if self.journal.is_some() {
-                    self.tracker.refresh().ok()
-                } else {
-                    Some(0)
-                });
+                let measured = match self.journal {
+                    Some(_) => self.tracker.refresh(),
+                    None => Ok(0),
+                };
+                let _ = reply.send(measured.map_err(|error| match error.kind() {
+                    io::ErrorKind::OutOfMemory => MachineLimit::Memory,
+                    _ => MachineLimit::Disk,
+                }));
                 return;
             }
         };
@@ -135,10 +156,26 @@ impl Disk {
             .journal
             .take()
             .ok_or_else(|| io::Error::other("an earlier checkpoint has failed"))?;
-        self.tracker.refresh()?;
-        let segments = journal.save(&mut self.tracker, segment_bytes, replies)?;
+        let mut writer = journal.writer(replies, segment_bytes);
+        let draft = Draft::new(
+            &mut journal,
+            &mut self.tracker,
+            &mut self.spool,
+            &mut writer,
+        );
+        let taken = draft.take(&self.programs);
+        self.spool.clear()?;
+        let end = match taken? {
+            Ok(states) => Saving::Done(
+                journal.commit(states, writer, &mut self.tracker)?,
+                table::of_programs(),
+            ),
+            Err(reason) => {
+                journal.forget_new_chunks();
+                Saving::NoInstant(reason)
+            }
+        };
         self.journal = Some(journal);
-        self.node
-            .reply(replies, &Saving::Done(segments, table::of_programs()))
+        self.node.reply(replies, &end)
     }
 }

@@ -3,12 +3,13 @@
 //! A path is its bytes. That of the root is empty, and all others begin with a slash. So a folder sorts
 //! before what is in it.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Read, Seek};
 use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, openat, statat};
+use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, SeekFrom, Stat, openat, seek, statat};
 use rustix::io::{Errno, Result};
 
 use crate::files::folder_at;
@@ -49,12 +50,39 @@ pub(super) fn if_there<T>(result: Result<T>) -> Result<Option<T>> {
     }
 }
 
-/// Adds its path to an error.
-pub(super) fn named(path: &[u8], error: &io::Error) -> io::Error {
+/// Adds its path to an error, unless memory has run out.
+pub(super) fn named(path: &[u8], error: io::Error) -> io::Error {
+    if error.kind() == io::ErrorKind::OutOfMemory {
+        return error;
+    }
     io::Error::other(format!(
         "{}: {error}",
         String::from_utf8_lossy(&path[..path.len().min(200)])
     ))
+}
+
+/// Returns the ranges of a file that are not holes.
+pub(super) fn data_of(file: &File, size: u64) -> Result<Vec<Range<u64>>> {
+    let mut ranges = Vec::new();
+    let mut end = 0;
+    // Some file systems, such as that of gVisor, do not reveal their holes.
+    let find = |what, otherwise| match seek(file, what) {
+        Err(Errno::INVAL) => Ok(Some(otherwise)),
+        found => if_there(found),
+    };
+    while end < size
+        && let Some(start) = find(SeekFrom::Data(end), end)?.filter(|start| *start < size)
+    {
+        end = find(SeekFrom::Hole(start), size)?.map_or(size, |hole| hole.clamp(start + 1, size));
+        ranges.push(start..end);
+    }
+    Ok(ranges)
+}
+
+/// Returns a reader of a range of a file.
+pub(super) fn part<'a>(mut file: &'a File, range: &Range<u64>) -> io::Result<io::Take<&'a File>> {
+    file.seek(io::SeekFrom::Start(range.start))?;
+    Ok(file.take(range.end - range.start))
 }
 
 /// The root folder.
@@ -67,7 +95,7 @@ pub(super) struct Root {
 impl Root {
     pub(super) fn new(root: &Path) -> io::Result<Self> {
         Ok(Self {
-            root: std::fs::File::open(root)?.into(),
+            root: File::open(root)?.into(),
             trail: Vec::new(),
         })
     }

@@ -34,7 +34,7 @@ pub(super) fn apply(journal: &mut Journal, root: &mut Root) -> io::Result<Vec<Ve
             State::Reverted => Ok(()),
             State::Removed { .. } => remove(root, path),
             State::Present(inode) => {
-                // A program has replaced its folder while the checkpoint was made.
+                // Checkpoints of earlier releases are not one instant, and a newer image can differ.
                 if !make_folders(root, split(path).0)? {
                     orphans.push(path.clone());
                     return Ok(());
@@ -55,7 +55,7 @@ pub(super) fn apply(journal: &mut Journal, root: &mut Root) -> io::Result<Vec<Ve
                 create(root, path, inode)
             }
         };
-        place().map_err(|error| named(path, &error))?;
+        place().map_err(|error| named(path, error))?;
     }
     chunks.sort_unstable();
     let mut reader = Reader::new(journal.node.clone(), 0, Vec::new());
@@ -64,7 +64,7 @@ pub(super) fn apply(journal: &mut Journal, root: &mut Root) -> io::Result<Vec<Ve
         let file = File::from(root.open(path, OFlags::WRONLY)?);
         for (place, _, at) in chunks {
             file.write_all_at(reader.read(*place)?, *at)
-                .map_err(|error| named(path, &error))?;
+                .map_err(|error| named(path, error))?;
         }
     }
     for (links, path) in first_names {
@@ -78,7 +78,7 @@ pub(super) fn apply(journal: &mut Journal, root: &mut Root) -> io::Result<Vec<Ve
         } else {
             inode.owner
         };
-        finish(root, path, inode, owner).map_err(|error| named(path, &error))?;
+        finish(root, path, inode, owner).map_err(|error| named(path, error))?;
     }
     Ok(orphans)
 }

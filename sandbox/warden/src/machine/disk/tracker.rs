@@ -8,8 +8,9 @@
 //! Events miss three kinds of change:
 //!
 //! - Writes through a mapping. `/proc` names the files that are mapped or can be.
-//! - Writes through another hard link. All watched folders are walked if a changed file has several
-//!   names, or if a name can have come and gone unseen.
+//! - Writes through another hard link. The other names of a changed file count as changed, and so does
+//!   a file that a program [has linked](crate::machine::links). Where that cannot be observed, all watched
+//!   folders are walked if a changed file has several names, or if a name can have come and gone unseen.
 //! - Everything, when the queue has overflowed or a folder has no watch. They are walked then, too.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -26,13 +27,17 @@ use quorun_warden::protocol::machine::{STATE, Upcall};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{Mode, Stat, Uid};
 
+use super::budget::Budget;
 use super::node::Node;
 use super::paths::{self, Root, below, join, split};
+use crate::machine::links::Links;
 use crate::machine::prepare::WRITTEN;
 use crate::machine::table::{self, OpenFiles};
 
 /// Time within which a second change of a file can leave its ctime as it is, in nanoseconds.
 const TICK_NS: i64 = 20_000_000;
+/// Time within which an asynchronous write ends, in nanoseconds.
+const ASYNC_IO_NS: i64 = 3_000_000_000;
 const OVERLAYFS: i64 = 0x794c_7630;
 const EVENTS: WatchFlags = WatchFlags::ALL_EVENTS.difference(
     WatchFlags::ACCESS
@@ -54,7 +59,8 @@ pub(super) struct Stamp {
     inode: u64,
     changed_ns: i64,
     bytes: u64,
-    has_other_names: bool,
+    /// Number of its hard links, which is 1 for a folder.
+    names: u32,
     /// True if it had only just changed, so that an equal stamp proves nothing.
     is_fresh: bool,
 }
@@ -85,14 +91,24 @@ pub(super) struct Tracker {
     seen: BTreeMap<Vec<u8>, Seen>,
     bytes: u64,
     open: OpenFiles,
+    links: Links,
+    /// Paths of the files with several names, by their inodes.
+    names: BTreeMap<u64, BTreeSet<Vec<u8>>>,
+    /// Those inodes of which a name has changed.
+    shared: BTreeSet<u64>,
+    /// Those with a name that is not known yet. It can be written and removed before it ever is.
+    incomplete: BTreeSet<u64>,
+    budget: Budget,
     /// Paths to look at.
     suspects: BTreeSet<Vec<u8>>,
     /// Paths that have changed since the last checkpoint.
     changed: BTreeSet<Vec<u8>>,
     needs_walk: bool,
+    /// True if the events are also those of a write through a hard link.
+    may_be_linked: bool,
     lacks_watches: bool,
     /// Reason why changes cannot be followed any more.
-    failure: Option<String>,
+    failure: Option<(io::ErrorKind, String)>,
 }
 
 fn changed_ns(found: &Stat) -> i64 {
@@ -129,6 +145,13 @@ fn next_tick(folder: &Path) -> io::Result<i64> {
     ))
 }
 
+/// Makes a path count as changed when it is examined next, whatever its times are.
+fn distrust(seen: &mut BTreeMap<Vec<u8>, Seen>, path: &[u8]) {
+    if let Some(Seen::Present(stamp)) = seen.get_mut(path) {
+        stamp.is_fresh = true;
+    }
+}
+
 /// Creates an inotify instance that counts towards an unused user. Root has only 128 on the whole host.
 fn own_inotify() -> io::Result<Option<OwnedFd>> {
     let unused = Uid::from_raw(20_000 + (RandomState::new().hash_one(()) % 40_000) as u32);
@@ -144,7 +167,7 @@ fn own_inotify() -> io::Result<Option<OwnedFd>> {
 }
 
 impl Tracker {
-    pub(super) fn new(root: &Path, node: Node) -> io::Result<Self> {
+    pub(super) fn new(root: &Path, node: Node, links: Links) -> io::Result<Self> {
         let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
         let mounts = mounts
             .lines()
@@ -179,9 +202,15 @@ impl Tracker {
             seen: BTreeMap::new(),
             bytes: 0,
             open: OpenFiles::default(),
+            links,
+            names: BTreeMap::new(),
+            shared: BTreeSet::new(),
+            incomplete: BTreeSet::new(),
+            budget: Budget::default(),
             suspects: BTreeSet::from([Vec::new()]),
             changed: BTreeSet::new(),
             needs_walk: false,
+            may_be_linked: false,
             lacks_watches: false,
             failure: None,
         })
@@ -202,21 +231,36 @@ impl Tracker {
         self.seen.get(path).copied()
     }
 
+    /// Returns whether a program had a file open for writing at the last refresh.
+    pub(super) fn is_open(&self, path: &[u8]) -> bool {
+        let path = [&self.prefix, path].concat();
+        self.open.written.contains(&path) || self.open.mapped.contains(&path)
+    }
+
+    /// Notes a new entry of this size in any list. Returns an error if the memory is nearly used up.
+    pub(super) fn spend(&mut self, bytes: usize) -> io::Result<()> {
+        self.budget.spend(bytes, self.watches.len())
+    }
+
     /// Finds what has changed. Returns the space that all changes take, or an error if they exceed a limit.
     pub(super) fn refresh(&mut self) -> io::Result<u64> {
         if self.failure.is_none() {
-            self.failure = self.find_changes().err().map(|error| error.to_string());
+            self.failure = self
+                .find_changes()
+                .err()
+                .map(|error| (error.kind(), error.to_string()));
         }
         let bytes = self.bytes + self.open.nameless.values().sum::<u64>();
         if bytes > self.max_bytes {
-            self.failure = Some(format!(
+            let reason = format!(
                 "the session's files take more than {} MiB (limits.disk_mb)",
                 self.max_bytes >> 20
-            ));
+            );
+            self.failure = Some((io::ErrorKind::QuotaExceeded, reason));
         }
-        self.failure
-            .clone()
-            .map_or(Ok(bytes), |reason| Err(io::Error::other(reason)))
+        self.failure.clone().map_or(Ok(bytes), |(kind, reason)| {
+            Err(io::Error::new(kind, reason))
+        })
     }
 
     fn find_changes(&mut self) -> io::Result<()> {
@@ -230,7 +274,9 @@ impl Tracker {
             let own = |path: &Vec<u8>| path.strip_prefix(&self.prefix[..]).map(<[u8]>::to_vec);
             self.suspects
                 .extend(open.written.union(&open.mapped).filter_map(own));
-            self.changed.extend(open.mapped.iter().filter_map(own));
+            for path in open.mapped.iter().filter_map(own) {
+                distrust(&mut self.seen, &path);
+            }
             self.needs_walk |= open.has_other_name;
         }
         // A mounted file, such as `/etc/hostname`, has its events in a folder of the host.
@@ -241,7 +287,11 @@ impl Tracker {
                 .filter(|path| path.starts_with(b"/etc/")),
         );
         let is_first = self.watched.is_empty();
-        self.read_events();
+        self.read_events()?;
+        match self.links.take() {
+            Some(sources) => self.suspects.extend(sources),
+            None => self.needs_walk = true,
+        }
         for path in &self.frontier {
             if self
                 .root
@@ -252,25 +302,62 @@ impl Tracker {
             }
         }
         self.examine_suspects()?;
+        self.needs_walk |= self.may_be_linked && !self.links.are_observed();
         if (self.needs_walk || self.lacks_watches) && !is_first {
-            self.suspects.extend(self.seen.keys().cloned());
+            for path in self.seen.keys() {
+                self.budget.spend(path.len(), self.watches.len())?;
+                self.suspects.insert(path.clone());
+            }
             for path in Vec::from_iter(self.watched.keys().cloned()) {
                 self.walk(&path)?;
             }
             self.examine_suspects()?;
         }
+        self.examine_other_names()?;
         self.needs_walk = false;
+        self.may_be_linked = false;
         Ok(())
     }
 
-    fn read_events(&mut self) {
+    /// Makes all names of a file change with one of them.
+    fn examine_other_names(&mut self) -> io::Result<()> {
+        let names = self
+            .incomplete
+            .iter()
+            .filter_map(|inode| self.names.get(inode)?.first());
+        self.suspects.extend(names.cloned());
+        self.examine_suspects()?;
+        let mut done = BTreeSet::new();
+        while !self.shared.is_empty() {
+            for inode in std::mem::take(&mut self.shared) {
+                if done.insert(inode) {
+                    for path in self.names.get(&inode).into_iter().flatten() {
+                        distrust(&mut self.seen, path);
+                        self.suspects.insert(path.clone());
+                    }
+                }
+            }
+            self.examine_suspects()?;
+        }
+        if self.links.are_observed() {
+            self.incomplete.append(&mut done);
+            self.incomplete.retain(|inode| {
+                self.names.get(inode).is_some_and(|names| {
+                    let seen = names.first().and_then(|path| self.seen.get(path));
+                    matches!(seen, Some(Seen::Present(stamp)) if stamp.names as usize > names.len())
+                })
+            });
+        }
+        Ok(())
+    }
+
+    fn read_events(&mut self) -> io::Result<()> {
         let Some(instance) = &self.inotify else {
-            return;
+            return Ok(());
         };
         let mut buffer = [MaybeUninit::uninit(); 16 << 10];
         let mut events = inotify::Reader::new(instance, &mut buffer);
         let (mut created, mut replaced) = (BTreeSet::new(), BTreeSet::new());
-        let mut linked = BTreeSet::new();
         // Programs may cause events as fast as they are read. The queue holds fewer than this.
         for _ in 0..100_000 {
             let Ok(event) = events.next() else { break };
@@ -284,7 +371,8 @@ impl Tracker {
                 continue;
             };
             let path = join(folder, name.to_bytes());
-            self.needs_walk |= kind.intersects(ReadFlags::DELETE | ReadFlags::MOVED_TO)
+            self.budget.spend(path.len(), self.watches.len())?;
+            self.may_be_linked |= kind.intersects(ReadFlags::DELETE | ReadFlags::MOVED_TO)
                 && created.contains(&path)
                 && !path.starts_with(STATE.as_bytes());
             if kind.intersects(ReadFlags::CREATE | ReadFlags::MOVED_TO) {
@@ -295,32 +383,26 @@ impl Tracker {
             {
                 replaced.insert(path.clone());
             }
-            // In gVisor, mappings and extended attributes change a file without changing its times.
-            if kind.intersects(ReadFlags::CLOSE_WRITE | ReadFlags::ATTRIB)
-                && crate::gvisor::is_kernel()
-                && let Some(Seen::Present(stamp)) = self.seen.get_mut(&path)
+            // A write sets the times when it begins. In gVisor, mappings and extended attributes do not.
+            if kind.contains(ReadFlags::MODIFY)
+                || kind.intersects(ReadFlags::CLOSE_WRITE | ReadFlags::ATTRIB)
+                    && crate::gvisor::is_kernel()
             {
-                stamp.is_fresh = true;
-                linked.extend(stamp.has_other_names.then_some(stamp.inode));
+                distrust(&mut self.seen, &path);
             }
             self.suspects.insert(path);
-        }
-        if !linked.is_empty() {
-            for seen in self.seen.values_mut() {
-                if let Seen::Present(stamp) = seen {
-                    stamp.is_fresh |= linked.contains(&stamp.inode);
-                }
-            }
         }
         replaced
             .iter()
             .for_each(|folder| self.forget_content(folder));
+        Ok(())
     }
 
     fn examine_suspects(&mut self) -> io::Result<()> {
         while let Some(path) = self.suspects.pop_first() {
             self.examine(&path)
-                .map_err(|error| paths::named(&path, &error))?;
+                .map_err(|error| paths::named(&path, error))?;
+            self.spend(2 * path.len())?;
             if self.seen.len() > MAX_PATHS {
                 return Err(io::Error::other(format!(
                     "the session has changed more than {MAX_PATHS} files and folders"
@@ -337,7 +419,8 @@ impl Tracker {
             Some(folder) if !paths::is_foreign(path) => folder.image.get(name).copied(),
             _ => return Ok(()),
         };
-        let fresh_ns = now_ns() - TICK_NS;
+        let is_async = self.open.has_async_io && self.is_open(path);
+        let fresh_ns = now_ns() - if is_async { ASYNC_IO_NS } else { TICK_NS };
         let found = self.root.stat(path)?;
         let is_old =
             image_folder.is_some() && found.is_some_and(|found| changed_ns(&found) < self.start_ns);
@@ -379,7 +462,7 @@ impl Tracker {
                     } else {
                         u64::from(found.st_nlink as u32).max(1)
                     },
-                has_other_names: !is_folder && found.st_nlink > 1,
+                names: if is_folder { 1 } else { found.st_nlink as u32 },
                 is_fresh: changed_ns(&found) >= fresh_ns,
             })),
         };
@@ -399,10 +482,22 @@ impl Tracker {
         if old == new && !stamp(old).is_some_and(|old: Stamp| old.is_fresh) {
             return;
         }
-        self.needs_walk |= stamp(old)
-            .into_iter()
-            .chain(stamp(new))
-            .any(|stamp| stamp.has_other_names);
+        if let Some(old) = stamp(old).filter(|old| old.names > 1) {
+            self.shared.insert(old.inode);
+            let names = self.names.entry(old.inode).or_default();
+            names.remove(path);
+            if names.is_empty() {
+                self.names.remove(&old.inode);
+            }
+        }
+        if let Some(new) = stamp(new).filter(|new| new.names > 1) {
+            self.shared.insert(new.inode);
+            self.names
+                .entry(new.inode)
+                .or_default()
+                .insert(path.to_vec());
+        }
+        self.may_be_linked |= !self.shared.is_empty();
         self.bytes = self.bytes + stamp(new).map_or(0, |new| new.bytes)
             - stamp(old).map_or(0, |old| old.bytes);
         self.changed.insert(path.to_vec());
@@ -429,7 +524,7 @@ impl Tracker {
         self.frontier.remove(path);
         self.watched
             .insert(path.to_vec(), Watched { watch: None, image });
-        self.needs_walk = true;
+        self.may_be_linked = true;
         self.walk(path)
     }
 
@@ -455,12 +550,10 @@ impl Tracker {
             .extend(watched.watch.map(|watch| (watch, path.to_vec())));
         self.suspects
             .extend(watched.image.keys().map(|name| join(path, name)));
-        self.suspects.extend(
-            self.root
-                .list(path)?
-                .iter()
-                .map(|(name, _)| join(path, name)),
-        );
+        for (name, _) in self.root.list(path)? {
+            self.spend(path.len() + name.len())?;
+            self.suspects.insert(join(path, &name));
+        }
         Ok(())
     }
 

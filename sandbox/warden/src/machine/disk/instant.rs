@@ -1,0 +1,194 @@
+//! Reads the changes of the disk as of one instant.
+//!
+//! A [`Draft`] catches up with the disk in rounds. Each round reads the paths that have changed since
+//! the round before. The draft is an instant if one of two things is shown:
+//!
+//! - No program has run during a round, according to the [surveys](crate::machine::pause) around it.
+//! - A round finds no change. A file with a writable mapping always counts as changed.
+//!
+//! So programs that sleep, or that write nothing, are never stopped. Otherwise the rounds go on while
+//! they get shorter, and the last one happens in a pause. Only the first round sends to the node. Later
+//! ones make [copies](super::copies), which are sent after the pause.
+//!
+//! A write that is under way at the instant can be there in part, as after a power failure. Its end
+//! causes an event, so the next checkpoint has all of it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::{Duration, Instant};
+
+use quorun_warden::checkpoint::{Inode, State};
+
+use super::copies::{FileCopy, Part, Spool};
+use super::journal::{Found, Journal};
+use super::paths;
+use super::segments::Writer;
+use super::tracker::Tracker;
+use crate::machine::pause::{MAX_PAUSE, Programs};
+
+const MEASURE_EVERY: Duration = Duration::from_secs(2);
+/// Number of changed paths that is left to a pause.
+const FEW: usize = 16;
+/// Number of pauses that a checkpoint tries, and of the rounds in each.
+const PAUSES: u32 = 3;
+const ROUNDS: u32 = 8;
+const BETWEEN_PAUSES: Duration = Duration::from_millis(200);
+
+/// The paths that have changed since the last checkpoint.
+pub(super) struct Draft<'a, 'w> {
+    journal: &'a mut Journal,
+    tracker: &'a mut Tracker,
+    spool: &'a mut Spool,
+    writer: &'a mut Writer<'w>,
+    states: BTreeMap<Vec<u8>, State>,
+    /// Contents of the files whose states have no extents yet.
+    copies: BTreeMap<Vec<u8>, FileCopy>,
+}
+
+/// Files whose content a round sends at once.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sent {
+    All,
+    /// Those that no program has open for writing.
+    Closed,
+    None,
+}
+
+impl<'a, 'w> Draft<'a, 'w> {
+    pub(super) const fn new(
+        journal: &'a mut Journal,
+        tracker: &'a mut Tracker,
+        spool: &'a mut Spool,
+        writer: &'a mut Writer<'w>,
+    ) -> Self {
+        Self {
+            journal,
+            tracker,
+            spool,
+            writer,
+            states: BTreeMap::new(),
+            copies: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the states of the changed paths, whose chunks are written. If no instant can be had, it
+    /// returns the reason, and leaves the paths to the next checkpoint.
+    pub(super) fn take(
+        mut self,
+        programs: &Programs,
+    ) -> io::Result<Result<BTreeMap<Vec<u8>, State>, String>> {
+        if let Err(reason) = self.reach_instant(programs)? {
+            for path in self.states.into_keys() {
+                self.tracker.postpone(path);
+            }
+            return Ok(Err(reason));
+        }
+        for (path, copy) in self.copies {
+            let mut extents = Vec::new();
+            for part in copy.parts(self.spool) {
+                match part {
+                    Part::Stored(extent) => extents.push(extent),
+                    Part::New(at, bytes) => {
+                        self.journal.store(at, bytes, self.writer, &mut extents)?;
+                    }
+                }
+            }
+            if let Some(State::Present(inode)) = self.states.get_mut(&path) {
+                inode.extents = extents.into();
+            }
+        }
+        Ok(Ok(self.states))
+    }
+
+    fn reach_instant(&mut self, programs: &Programs) -> io::Result<Result<(), String>> {
+        // The last survey is old, so it mostly takes two.
+        let are_still = programs.are_still()? || programs.are_still()?;
+        let mut changed = self.round(if are_still { Sent::All } else { Sent::Closed })?;
+        if changed == 0 || programs.are_still()? && are_still {
+            return Ok(Ok(()));
+        }
+        for pauses in 0..PAUSES {
+            std::thread::sleep(pauses * BETWEEN_PAUSES);
+            loop {
+                let before = std::mem::replace(&mut changed, self.round(Sent::None)?);
+                if changed == 0 {
+                    return Ok(Ok(()));
+                } else if changed <= FEW || 4 * changed > 3 * before {
+                    break;
+                }
+            }
+            let pause = programs.pause();
+            let began = Instant::now();
+            let mut are_still = true;
+            for _ in 0..ROUNDS {
+                are_still = are_still && pause.stop()?;
+                if self.round(Sent::None)? == 0 || are_still && programs.are_still()? {
+                    return Ok(Ok(()));
+                } else if began.elapsed() >= MAX_PAUSE {
+                    return Ok(Err(format!(
+                        "the files that programs are writing cannot be read within a pause of {} s",
+                        MAX_PAUSE.as_secs()
+                    )));
+                }
+            }
+        }
+        Ok(Err(
+            "a program that cannot be paused keeps changing files".to_owned()
+        ))
+    }
+
+    /// Reads the paths that have changed since the last round, and returns their number.
+    fn round(&mut self, sent: Sent) -> io::Result<usize> {
+        self.tracker.refresh()?;
+        let changed = self.tracker.take_changed();
+        let count = changed.len();
+        let mut measured = Instant::now();
+        for path in changed {
+            // Programs may go on writing meanwhile, and must not fill the disk.
+            if measured.elapsed() > MEASURE_EVERY {
+                self.tracker.refresh()?;
+                measured = Instant::now();
+            }
+            match self.read(&path, sent) {
+                Ok(Some(state)) => drop(self.states.insert(path, state)),
+                Ok(None) => self.tracker.postpone(path),
+                Err(error) => return Err(paths::named(&path, error)),
+            }
+        }
+        Ok(count)
+    }
+
+    /// Returns the state of a path, or `None` if a program has just removed it.
+    fn read(&mut self, path: &[u8], sent: Sent) -> io::Result<Option<State>> {
+        let (file, data, inode) = match self.journal.describe(self.tracker, path)? {
+            Found::Gone => return Ok(None),
+            Found::Other(state) => {
+                self.copies.remove(path);
+                return self.tracker.spend(path.len()).map(|()| Some(state));
+            }
+            Found::File(file, data, inode) => (file, data, inode),
+        };
+        let mut extents = Vec::new();
+        if sent == Sent::All || sent == Sent::Closed && !self.tracker.is_open(path) {
+            for range in data {
+                let bytes = paths::part(&file, &range)?;
+                self.journal
+                    .store(range.start, bytes, self.writer, &mut extents)?;
+            }
+            self.tracker.spend(path.len() + size_of_val(&extents[..]))?;
+        } else {
+            let earlier = self.states.get(path);
+            let earlier = earlier.or_else(|| Some(&self.journal.records.get(path)?.state));
+            let copy = self
+                .copies
+                .entry(path.to_vec())
+                .or_insert_with(|| FileCopy::new(earlier.map_or(&[], State::extents)));
+            copy.update(&file, &data, self.spool)?;
+            self.tracker.spend(2 * path.len() + copy.memory())?;
+        }
+        Ok(Some(State::Present(Inode {
+            extents: extents.into(),
+            ..inode
+        })))
+    }
+}

@@ -1,0 +1,93 @@
+//! The calls of `ptrace`. Each can fail because its thread was killed meanwhile, and then nothing is
+//! left to do.
+
+use libc::{c_int, c_uint};
+
+/// Code of a stop at a system call, with `PTRACE_O_TRACESYSGOOD`.
+const AT_CALL: c_int = libc::SIGTRAP | 0x80;
+
+/// Reason why a traced thread has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    /// The warden has interrupted it.
+    Interrupt,
+    /// It is about to get this signal.
+    Signal(c_int),
+    /// A signal has stopped its process.
+    Group,
+    /// It enters or leaves a system call.
+    Call,
+}
+
+/// Makes a request whose argument is a number.
+fn request(request: c_uint, tid: i32, argument: c_int) -> bool {
+    // SAFETY: these requests read and write no memory of this process.
+    unsafe { libc::ptrace(request, tid, 0_usize, argument as usize) == 0 }
+}
+
+/// Becomes the tracer of a thread, and interrupts it. Returns `false` if that is not allowed.
+pub(super) fn seize(tid: i32) -> bool {
+    request(libc::PTRACE_SEIZE, tid, libc::PTRACE_O_TRACESYSGOOD)
+        && request(libc::PTRACE_INTERRUPT, tid, 0)
+}
+
+/// Returns why a thread has stopped, if it has and the warden is its tracer.
+pub(super) fn stop_of(tid: i32) -> Option<Stop> {
+    // SAFETY: the structure consists of integers, and is the one that this request fills.
+    let info = unsafe {
+        let mut info: libc::siginfo_t = std::mem::zeroed();
+        let has_stopped = libc::ptrace(libc::PTRACE_GETSIGINFO, tid, 0_usize, &raw mut info) == 0;
+        has_stopped.then_some(info)?
+    };
+    let is_event = info.si_code >> 8 == libc::PTRACE_EVENT_STOP;
+    Some(match info.si_signo {
+        libc::SIGTRAP if is_event => Stop::Interrupt,
+        libc::SIGTRAP if info.si_code == AT_CALL => Stop::Call,
+        _ if is_event => Stop::Group,
+        signal => Stop::Signal(signal),
+    })
+}
+
+/// Lets go of a thread that has stopped. It gets the signal that it was about to get.
+pub(super) fn detach(tid: i32, stop: Stop) {
+    let signal = match stop {
+        Stop::Signal(signal) => signal,
+        Stop::Interrupt | Stop::Group | Stop::Call => 0,
+    };
+    request(libc::PTRACE_DETACH, tid, signal);
+}
+
+/// Sends a signal that programs ignore unless they ask for it, and that debuggers pass on in silence.
+pub(super) fn nudge(tid: i32) {
+    // SAFETY: the call takes only numbers.
+    unsafe { libc::syscall(libc::SYS_tkill, tid, libc::SIGURG) };
+}
+
+/// Lets a thread that has stopped run until it enters or leaves a system call.
+#[cfg(target_arch = "x86_64")]
+pub(super) fn run_to_call(tid: i32) {
+    request(libc::PTRACE_SYSCALL, tid, 0);
+}
+
+#[cfg(target_arch = "x86_64")]
+pub(super) fn registers(tid: i32) -> Option<libc::user_regs_struct> {
+    // SAFETY: the structure consists of integers, and is the one that this request fills.
+    unsafe {
+        let mut registers: libc::user_regs_struct = std::mem::zeroed();
+        let is_read = libc::ptrace(libc::PTRACE_GETREGS, tid, 0_usize, &raw mut registers) == 0;
+        is_read.then_some(registers)
+    }
+}
+
+#[cfg(target_arch = "x86_64")]
+pub(super) fn set_registers(tid: i32, registers: &libc::user_regs_struct) {
+    // SAFETY: the pointer is to a live value of the type that this request reads.
+    unsafe {
+        libc::ptrace(
+            libc::PTRACE_SETREGS,
+            tid,
+            0_usize,
+            std::ptr::from_ref(registers),
+        )
+    };
+}

@@ -1,0 +1,103 @@
+//! A checkpoint is one instant of the disk, and programs notice nothing but the pause.
+
+use quorun_tests::{Client, SharedCluster};
+use serde_json::json;
+
+use super::create;
+use super::disk::printed;
+use super::restores::fork;
+
+/// Number of checkpoints that a test examines.
+const FORKS: usize = 3;
+
+/// Creates a session with the programs of these tests. It starts a command in the background, and
+/// returns when that has created `NAME.ready`.
+async fn start(client: &Client, name: &str, command: &str) -> String {
+    let files = [
+        ("writer.py", include_str!("programs/writer.py")),
+        ("bystander.py", include_str!("programs/bystander.py")),
+        ("debugger.py", include_str!("programs/debugger.py")),
+    ]
+    .map(|(name, content)| json!({ "name": name, "content": content }));
+    let session = create(client, &json!({ "files": files })).await;
+    add(client, &session, name, command).await;
+    session
+}
+
+async fn add(client: &Client, session: &str, name: &str, command: &str) {
+    let text =
+        format!("{command} > {name}.log 2>&1 & until [ -e {name}.ready ]; do sleep 0.05; done");
+    printed(client, session, &text).await;
+}
+
+/// Checks the invariant of a writer in forks of its session.
+async fn check_forks(client: &Client, session: &str, kind: &str) {
+    for round in 0..FORKS {
+        // The log is empty while the writer works.
+        assert_eq!(
+            printed(client, session, &format!("cat {kind}.log")).await,
+            ""
+        );
+        let copy = fork(client, session).await;
+        let checked = printed(client, &copy, &format!("python3 writer.py {kind} check")).await;
+        assert_eq!(checked, "True\n", "{kind}, round {round}");
+        client.delete(&copy).await;
+    }
+}
+
+async fn check_writer(cluster: SharedCluster, kind: &str) {
+    let session = start(cluster.any(), kind, &format!("python3 writer.py {kind}")).await;
+    check_forks(cluster.any(), &session, kind).await;
+}
+
+#[test]
+async fn database_with_rollback_journal_is_whole() {
+    check_writer(SharedCluster::with_containers().await, "delete").await;
+}
+
+#[test]
+async fn database_with_write_ahead_log_is_whole() {
+    check_writer(SharedCluster::with_containers().await, "wal").await;
+}
+
+#[test]
+async fn mapped_file_is_one_instant() {
+    check_writer(SharedCluster::with_containers().await, "mmap").await;
+}
+
+#[test]
+async fn file_that_new_processes_move_exists_once() {
+    check_writer(SharedCluster::with_containers().await, "forks").await;
+}
+
+#[test]
+async fn database_is_whole_without_a_container() {
+    check_writer(SharedCluster::with_processes().await, "delete").await;
+}
+
+/// Only programs without a container may trace each other.
+#[test]
+async fn writer_under_a_debugger_is_paused() {
+    let cluster = SharedCluster::with_processes().await;
+    let command = "ONE_THREAD=1 python3 debugger.py python3 writer.py mmap";
+    let session = start(cluster.any(), "mmap", command).await;
+    check_forks(cluster.any(), &session, "mmap").await;
+}
+
+/// The mapped file makes every checkpoint pause the programs.
+#[test]
+async fn programs_notice_no_pause() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let session = start(client, "mmap", "python3 writer.py mmap").await;
+    add(client, &session, "bystander", "python3 bystander.py").await;
+    // A shell with job control goes on if its job is stopped, and reports that.
+    let shell = "bash -c 'set -m; touch shell.ready; (until [ -e end ]; do sleep 0.01 || echo woken; done); echo $?; jobs'";
+    add(client, &session, "shell", shell).await;
+    for _ in 0..5 {
+        printed(client, &session, "true").await;
+    }
+    check_forks(client, &session, "mmap").await;
+    let end = "touch end; until [ -s bystander.log -a -s shell.log ]; do sleep 0.05; done; cat bystander.log shell.log";
+    assert_eq!(printed(client, &session, end).await, "[]\n0\n");
+}
