@@ -61,6 +61,10 @@ impl JobExecutor for ExecutorWithFiles {
         self.files.store_outputs(result, limit)
     }
 
+    fn report_within(&self) -> Duration {
+        self.files.report_within()
+    }
+
     fn execute(
         &self,
         mut task: Task,

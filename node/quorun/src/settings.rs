@@ -334,8 +334,8 @@ pub struct Settings {
     /// Size of the cache of stored files on this node, MiB; only with --file-store or --executor-only
     #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(KEPT_MB), default_value_t = 10_240)]
     pub file_cache_mb: u64,
-    /// Time for which --file-store keeps objects that nothing needs, seconds (only for tests)
-    #[arg(long, hide = true, value_name = "S", default_value_t = 600)]
+    /// Time for which the nodes, or else --file-store, keep content that nothing needs, seconds (only for tests)
+    #[arg(long, hide = true, value_name = "S", value_parser = value_parser!(u64).range(1..), default_value_t = 600)]
     pub file_sweep_s: u64,
     /// Free disk space below which the node accepts and executes no jobs, MiB; 0 disables the check
     #[arg(long, value_name = "MB", default_value_t = 256)]

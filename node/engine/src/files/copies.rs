@@ -21,9 +21,8 @@ use super::{Error, Files};
 use crate::jobs::{self, DEADLINE};
 use crate::ledger;
 
-/// Time for which a copy is kept although no record names the file. The record of a new file is
-/// written after its copies.
-const UNNAMED: Duration = Duration::from_secs(600);
+/// Time for which the cache of an object storage keeps a file that no record names.
+const UNNAMED_IN_CACHE: Duration = Duration::from_secs(600);
 /// Interval at which changes that could not be completed are tried again.
 const AGAIN: Duration = Duration::from_secs(5);
 /// Maximum time between two pieces of a file from another node.
@@ -53,8 +52,20 @@ pub struct FileFigures {
 }
 
 impl Files {
-    /// Time within which the record of a new file must be written after its copies.
-    pub const REPORT_WITHIN: Duration = UNNAMED.checked_div(2).unwrap();
+    /// Returns the time for which a copy is kept although no record names the file. The record of a
+    /// new file is written after its copies.
+    fn unnamed(&self) -> Duration {
+        match self.inner.objects {
+            Some(_) => UNNAMED_IN_CACHE,
+            None => self.inner.limits.sweep,
+        }
+    }
+
+    /// Returns the time within which the record of a new file must be written after its copies.
+    #[must_use]
+    pub fn report_within(&self) -> Duration {
+        self.unnamed() / 2
+    }
 
     /// Returns this node's figures.
     #[must_use]
@@ -86,7 +97,7 @@ impl Files {
             self.copy_to_majority(hash).await?;
             // The copies must last until the record is written. If this took long, all nodes
             // confirm again, which is fast because they have the file.
-            if began.elapsed() < Self::REPORT_WITHIN {
+            if began.elapsed() < self.report_within() {
                 self.inner.cached.notify_one();
                 return Ok(());
             }
@@ -298,7 +309,7 @@ impl Files {
             // some if it was replaced by a snapshot.
             let resets = self.inner.resets.load(Ordering::Relaxed);
             // An upload that was cut off at its very end leaves content that nothing names.
-            let period = started.elapsed().as_secs() / UNNAMED.as_secs();
+            let period = started.elapsed().as_secs() / self.unnamed().as_secs();
             let now = Some((voters, resets, period));
             if compared != now && self.compare().await.is_ok() {
                 compared = now;
@@ -372,7 +383,7 @@ impl Files {
             // This node's ledger may be behind.
             inner.linearize().await?;
             let named = ledger::read_few(&inner.consensus, move |view| view.has_file(hash));
-            return Ok(named.await? || inner.store.remove(hash, UNNAMED).await?);
+            return Ok(named.await? || inner.store.remove(hash, self.unnamed()).await?);
         }
         if !inner.store.has(hash) {
             if self.is_cache() {

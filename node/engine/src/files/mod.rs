@@ -87,6 +87,8 @@ pub struct FileLimits {
     pub owner_bytes: u64,
     /// Time for which a file is kept after its last use.
     pub retention: Duration,
+    /// Time for which a copy is kept although no record names the file. It is at least a second.
+    pub sweep: Duration,
     /// Maximum size of the files on this node's disk if they are only a cache, in bytes. Files in use
     /// can exceed it.
     pub cache_bytes: u64,

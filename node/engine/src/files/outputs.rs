@@ -43,7 +43,7 @@ impl Files {
     }
 
     /// Makes sure that the output files of a result survive the loss of this node, for at least
-    /// [`Self::REPORT_WITHIN`]. Says so in the result if one still cannot be stored after
+    /// [`Self::report_within`]. Says so in the result if one still cannot be stored after
     /// `limit`. Returns the maximum total size of an owner's files.
     ///
     /// # Errors

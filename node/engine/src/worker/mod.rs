@@ -102,6 +102,11 @@ pub trait JobExecutor: Send + Sync {
     ) -> BoxFuture<'a, Result<u64, files::Error>> {
         Box::pin(async { Ok(0) })
     }
+
+    /// Returns the time within which a result must be reported after its output files were stored.
+    fn report_within(&self) -> Duration {
+        Duration::MAX
+    }
 }
 
 /// Executes the attempts that are assigned to this node.

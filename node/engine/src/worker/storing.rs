@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{Inner, SHUTTING_DOWN};
-use crate::files::{self, Files};
+use crate::files;
 use crate::streams::output_log::Attempt;
 use crate::{jobs, ledger};
 
@@ -104,7 +104,8 @@ impl Inner {
                 result: result.clone(),
                 max_bytes,
             };
-            if let Ok(reported) = timeout(Files::REPORT_WITHIN, self.report(command)).await {
+            let limit = self.executor.report_within();
+            if let Ok(reported) = timeout(limit, self.report(command)).await {
                 return reported;
             }
         }

@@ -53,6 +53,7 @@ pub const fn file_limits(settings: &Settings) -> FileLimits {
         file_bytes: mib(settings.max_stored_file_mb),
         owner_bytes: mib(settings.files_per_owner_mb),
         retention: Duration::from_secs(settings.file_retention_s),
+        sweep: Duration::from_secs(settings.file_sweep_s),
     }
 }
 
