@@ -1,18 +1,21 @@
 //! A short chaos run with a fixed seed, in which every kind of fault and of job occurs and no
 //! invariant may be violated, and regression tests for bugs that longer runs have found.
 
+use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorun_harness::by_profile;
 use quorun_tests::chaos::cluster::{ChaosCluster, PowerLossTargets, Shape};
 use quorun_tests::chaos::history::History;
-use quorun_tests::chaos::plan::FaultPlan;
+use quorun_tests::chaos::plan::{FaultPlan, Kind};
+use quorun_tests::chaos::report::Report;
 use quorun_tests::chaos::{self, Settings};
 use quorun_tests::{LONG, eventually};
 
-#[test]
-async fn invariants_hold_under_all_faults() {
-    let settings = Settings {
+fn usual() -> Settings {
+    Settings {
         seed: 20_260_801,
         length: Duration::from_secs(45),
         nodes: 3,
@@ -23,19 +26,91 @@ async fn invariants_hold_under_all_faults() {
         mix_rate: 2.0,
         jobs: u64::MAX,
         long: false,
+        sweep_s: 30,
+        postgres: None,
         args: Vec::new(),
         env: Vec::new(),
         until: Vec::new(),
         keep: false,
-    };
-    let report = chaos::run(&settings).await;
-    let (table, reproduce) = (report.table(), report.reproduce());
-    assert!(report.passed(), "{table}\nREPRODUCE: {reproduce}");
+    }
+}
+
+/// Runs a test that must pass, and must have made these kinds of checks.
+async fn passes(settings: &Settings, checks: &[&str]) -> Report {
+    let report = chaos::run(settings).await;
+    let table = report.table();
+    assert!(
+        report.passed(),
+        "{table}\nREPRODUCE: {}",
+        report.reproduce()
+    );
+    for kind in checks {
+        assert!(report.checks.contains_key(*kind), "no {kind}:\n{table}");
+    }
+    report
+}
+
+#[test]
+async fn invariants_hold_under_all_faults() {
+    let checks = [
+        "sqlite-journal after a fork",
+        "sqlite-wal after a rewind",
+        "mmap after a backup",
+        "git after a fork",
+        "number by native, side by side",
+        "answer accepted, by E2B",
+        "answer accepted, by MCP",
+        "purge of the last run",
+    ];
+    let report = passes(&usual(), &checks).await;
     // The run must also have observed enough.
     assert!(report.acknowledged > 100, "{} jobs", report.acknowledged);
     assert!(report.samples.1 > 50, "{:?} states", report.samples);
     assert!(report.sessions.restored > 0, "{:?}", report.sessions);
     assert!(report.sessions.commands > 0, "{:?}", report.sessions);
+}
+
+/// Returns the folder in which Debian has the programs of PostgreSQL.
+fn postgres() -> Result<PathBuf, String> {
+    by_profile(
+        Err("is part of the long run: ./deploy.sh test --long"),
+        Ok(()),
+    )?;
+    // The server refuses root, which therefore starts it in a user namespace.
+    let namespace = Command::new("unshare")
+        .args(["--map-user=1", "true"])
+        .status();
+    if rustix::process::getuid().is_root() && !namespace.is_ok_and(|status| status.success()) {
+        return Err("needs another user than root, or user namespaces".to_owned());
+    }
+    let versions = std::fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .flatten();
+    versions
+        .map(|version| version.path().join("bin"))
+        .find(|folder| folder.join("pg_amcheck").exists())
+        .ok_or_else(|| "needs PostgreSQL 14 or newer: apt-get install postgresql".to_owned())
+}
+
+#[test(needs = postgres())]
+async fn postgres_stays_whole_under_faults() {
+    let settings = Settings {
+        length: Duration::from_secs(120),
+        kinds: vec![Kind::KillAll, Kind::RollingRestart, Kind::Backup],
+        // A database needs some seconds to recover, and to be checked.
+        pause: Duration::from_secs(15),
+        rate: 1.0,
+        mix_rate: 0.0,
+        postgres: postgres().ok(),
+        ..usual()
+    };
+    let checks = [
+        "postgres after a fork",
+        "postgres after a rewind",
+        "postgres after a restore",
+    ];
+    passes(&settings, &checks).await;
 }
 
 #[test]

@@ -48,6 +48,12 @@ struct Args {
     /// Make half of the programs and all pauses long
     #[arg(long)]
     long: bool,
+    /// Time for which nodes keep content that nothing needs, in seconds; commands outlast it if it is at most four times the pause
+    #[arg(long, default_value_t = 30)]
+    sweep_s: u64,
+    /// Add PostgreSQL under pgbench to the writers in sessions, from this folder of its programs
+    #[arg(long, value_name = "FOLDER")]
+    postgres: Option<PathBuf>,
     /// Additional option for every node (repeatable)
     #[arg(long, allow_hyphen_values = true)]
     arg: Vec<String>,
@@ -158,6 +164,8 @@ fn settings(args: &Args) -> Result<Settings, String> {
         mix_rate: args.mix_rate,
         jobs: args.jobs,
         long: args.long,
+        sweep_s: args.sweep_s,
+        postgres: args.postgres.clone(),
         args: args.arg.clone(),
         env,
         until: args.until.clone(),

@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use reqwest::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::cluster::ChaosCluster;
 use super::history::Invariant;
-use super::workload::{PATIENCE, PAUSE, is_overloaded, unexpected};
+use super::workload::{PATIENCE, PAUSE, is_overloaded, unexpected, was_cut_short};
 use crate::client::{Answer, Client};
 
 /// Time limit for anything that a client waits for, once the faults are over.
@@ -18,6 +18,11 @@ const TRANSIENT: [&str; 2] = [
     "urn:quorun:error:session-busy",
     "urn:quorun:error:older-nodes",
 ];
+
+/// Returns the path of the session with this id.
+pub(super) fn path_of(id: &Value) -> String {
+    format!("/v1/sessions/{}", id.as_str().unwrap_or_default())
+}
 
 /// A request that can be repeated.
 #[derive(Debug)]
@@ -60,12 +65,45 @@ pub(super) struct Caller<'a> {
     pub(super) cluster: &'a ChaosCluster,
     /// Set once the faults are over.
     pub(super) stop: &'a AtomicBool,
+    /// Node that gets all requests in place of the cluster.
+    pub(super) twin: Option<&'a Client>,
 }
 
-impl Caller<'_> {
+impl<'a> Caller<'a> {
+    pub(super) const fn new(cluster: &'a ChaosCluster, stop: &'a AtomicBool) -> Self {
+        Self {
+            cluster,
+            stop,
+            twin: None,
+        }
+    }
+
+    /// Creates the client of a fault. It waits only for a limited time, because the faults are not
+    /// over before it has its answers.
+    pub(super) fn of_fault(cluster: &'a ChaosCluster) -> Self {
+        static STOP: AtomicBool = AtomicBool::new(true);
+        Self::new(cluster, &STOP)
+    }
+
+    /// Returns whether the faults are over.
+    pub(super) fn is_over(self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
+    /// Waits for some time, or until the faults are over.
+    pub(super) async fn pause(self, time: Duration) {
+        let end = Instant::now() + time;
+        while !self.is_over() && Instant::now() < end {
+            tokio::time::sleep(PAUSE.min(time)).await;
+        }
+    }
+
     /// Returns a client of a random node. The choice does not follow from the seed, because the
     /// number of repetitions does not either.
     pub(super) fn any_node(self) -> (u64, Client) {
+        if let Some(twin) = self.twin {
+            return (0, twin.patience(PATIENCE));
+        }
         let ids = self.cluster.ids();
         let node = ids[fastrand::usize(..ids.len())];
         (node, self.cluster.client(node, PATIENCE))
@@ -73,7 +111,7 @@ impl Caller<'_> {
 
     /// Returns whether a wait may continue. `since` is its start, which moves while faults come.
     pub(super) fn may_wait(self, since: &mut Instant) -> bool {
-        if !self.stop.load(Ordering::Relaxed) {
+        if !self.is_over() {
             *since = Instant::now();
         }
         since.elapsed() < SETTLE_TIMEOUT
@@ -95,6 +133,40 @@ impl Caller<'_> {
     pub(super) async fn post(self, path: &str, key: &str, body: &Value) -> Option<Value> {
         let request = Request::new(Method::POST, path, &[200, 201]);
         Some(self.send(request.key(key).body(body)).await?.json())
+    }
+
+    /// Creates a session with a machine. Returns its path.
+    pub(super) async fn session(self, key: &str, files: &[Value]) -> Option<String> {
+        // A new cluster refuses `disk_mb` until its sessions have machines.
+        let body = json!({ "language": "bash", "files": files, "limits": { "disk_mb": 512 } });
+        Some(path_of(&self.post("/v1/sessions", key, &body).await?["id"]))
+    }
+
+    /// Sends a run to a session, and returns its result.
+    pub(super) async fn run(self, session: &str, key: &str, body: &Value) -> Option<Value> {
+        self.post(&format!("{session}/runs?wait=3"), key, body)
+            .await
+    }
+
+    /// Runs a command that may act twice, until no fault keeps it from ending and being saved.
+    pub(super) async fn insist(self, session: &str, command: &str) -> Option<Value> {
+        // The machine may be busy.
+        let body = json!({ "command": command, "limits": { "wall_ms": 180_000 } });
+        let mut since = Instant::now();
+        loop {
+            let key = fastrand::u64(..).to_string();
+            let shown = self.run(session, &key, &body).await?;
+            if shown["verdict"] == "accepted" && shown["not_saved"].is_null() {
+                return Some(shown);
+            }
+            if shown["verdict"] != "accepted" && !was_cut_short(&shown)
+                || !self.may_wait(&mut since)
+            {
+                let what = format!("`{command}` fails in {session}: {shown}");
+                return self.violated(Invariant::I13, what);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 
     /// Removes a resource. An earlier request without an answer may have done so already.

@@ -21,6 +21,9 @@ use crate::proxy::Network;
 use crate::shim::Shim;
 use crate::{LONG, ports, say};
 
+/// Part of the folder's name of a node that was restored from a backup. It is another cluster, so its
+/// executions do not count.
+pub(super) const TWIN: &str = "restored-twin-";
 /// Request timeout of a status query.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(20);
@@ -208,7 +211,8 @@ impl ChaosCluster {
         node_ids.clone()
     }
 
-    fn place_of(&self, name: u64) -> Option<u64> {
+    /// Returns the place of the node with this id, unless that node was replaced.
+    pub(super) fn place_of(&self, name: u64) -> Option<u64> {
         let node_ids = self.node_ids.lock().unwrap_or_else(PoisonError::into_inner);
         let mut node_ids = node_ids.iter();
         node_ids

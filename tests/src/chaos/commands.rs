@@ -5,7 +5,6 @@
 //! after a rewind.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -13,9 +12,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use super::caller::{Caller, Request};
+use super::caller::{Caller, Request, path_of};
 use super::history::Invariant;
-use super::workload::{has_given_up, short};
+use super::workload::{short, was_cut_short};
 
 /// Number of commands that each client sends to a session.
 const COMMANDS: usize = 5;
@@ -26,7 +25,7 @@ const BACKGROUND: &str = "while sleep 0.5; do date >> log; done";
 /// were saved, or `None` after a violation.
 pub(super) async fn run(caller: Caller<'_>, mut random: fastrand::Rng) -> Option<usize> {
     let (mut round, mut saved) = (0, 0);
-    while !caller.stop.load(Ordering::Relaxed) {
+    while !caller.is_over() {
         round += 1;
         saved += session(caller, &format!("commands-{round}"), &mut random).await?;
     }
@@ -76,7 +75,7 @@ struct Session<'a> {
 impl<'a> Session<'a> {
     /// Takes the answer to a creation, a fork or a rewind, whose run must have needed no node.
     async fn open(caller: Caller<'a>, shown: &Value, files: BTreeSet<String>) -> Option<Self> {
-        let path = format!("/v1/sessions/{}", shown["id"].as_str().unwrap_or_default());
+        let path = path_of(&shown["id"]);
         let run = caller.get(&format!("{path}/runs/{}", shown["run"])).await?;
         if run["verdict"] != "accepted" || run["attempts"] != 0 {
             let what = format!("a run of {path} should have ended in the ledger: {run}");
@@ -129,8 +128,7 @@ fn check<'a>(
     before: &BTreeSet<String>,
 ) -> Result<Option<&'a str>, String> {
     let is_saved = shown["not_saved"].is_null();
-    // A machine ends with all its runs if one of them cannot be saved.
-    if has_given_up(shown) || shown["verdict"] == "cancelled" && !is_saved {
+    if was_cut_short(shown) {
         return Ok(None);
     }
     let found = BTreeSet::from_iter(shown["stdout"].as_str().unwrap_or_default().lines());

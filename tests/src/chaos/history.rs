@@ -43,6 +43,12 @@ pub enum Invariant {
     I14,
     /// A job whose parties misbehave has the result that follows from their behaviour.
     I15,
+    /// A restored disk is one instant: programs find what they could find after a kill.
+    I16,
+    /// A command acts once on the disk, or at most once if its answer is a failure.
+    I17,
+    /// No cancellation, purge, drain or orderly stop destroys work, and `not_saved` is true.
+    I18,
     /// Clients receive only expected answers.
     Answers,
     /// No process exits by itself without a reason.
@@ -128,6 +134,15 @@ pub struct Tally {
     pub late: u64,
 }
 
+/// Counts of one kind of check.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Checks {
+    /// Checks that were made.
+    pub made: u64,
+    /// Those of them that found a violation.
+    pub failed: u64,
+}
+
 #[derive(Debug, Default)]
 struct Inner {
     jobs: BTreeMap<u64, Record>,
@@ -139,6 +154,9 @@ struct Inner {
     states: BTreeMap<u64, (String, u64)>,
     samples: u64,
     compared: u64,
+    checks: BTreeMap<String, Checks>,
+    /// Number of faults in progress, and the end of the last one.
+    faults: (usize, Option<Instant>),
 }
 
 /// The record of a chaos run.
@@ -187,6 +205,43 @@ impl History {
             ));
         }
         inner.violations.push(violation);
+    }
+
+    /// Counts a check of some kind, and records a violation if it has failed.
+    pub fn checked(&self, invariant: Invariant, kind: &str, result: Result<(), String>) {
+        {
+            let mut inner = self.lock();
+            let checks = inner.checks.entry(kind.to_owned()).or_default();
+            checks.made += 1;
+            checks.failed += u64::from(result.is_err());
+        }
+        if let Err(what) = result {
+            self.violated(invariant, format!("{kind}: {what}"));
+        }
+    }
+
+    /// Returns the counts of each kind of check.
+    #[must_use]
+    pub fn checks(&self) -> BTreeMap<String, Checks> {
+        self.lock().checks.clone()
+    }
+
+    /// Records the start of a fault.
+    pub fn fault_begins(&self) {
+        self.lock().faults.0 += 1;
+    }
+
+    /// Records the end of a fault.
+    pub fn fault_ends(&self) {
+        let mut inner = self.lock();
+        inner.faults = (inner.faults.0 - 1, Some(Instant::now()));
+    }
+
+    /// Returns whether no fault was in progress from `margin` before `start` until now.
+    #[must_use]
+    pub fn is_calm(&self, start: Instant, margin: Duration) -> bool {
+        let (active, ended) = self.lock().faults;
+        active == 0 && ended.is_none_or(|ended| ended + margin < start)
     }
 
     /// Returns all violations.

@@ -7,14 +7,15 @@
 //!
 //! - `plan` draws the faults from the seed.
 //! - `faults` injects them into the `cluster`.
-//! - `workload`, `sessions`, `commands` and `mix` contain the clients, and `history` records what
-//!   they see.
+//! - `workload`, `sessions`, `commands`, `disks` and `mix` contain the clients, and `history`
+//!   records what they see.
 //! - `invariants` checks the record, and `report` prints the result.
 //! - `validate` shows that the harness finds bugs.
 
 mod caller;
 pub mod cluster;
 mod commands;
+pub mod disks;
 pub mod faults;
 pub mod history;
 pub mod invariants;
@@ -27,6 +28,7 @@ pub mod validate;
 pub mod workload;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -35,6 +37,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use self::cluster::{ChaosCluster, PowerLossTargets, Shape};
+use self::disks::Disks;
 use self::faults::{FaultContext, FaultRecord, inject};
 use self::history::{History, Invariant};
 use self::invariants::{FinalState, PeakUsage};
@@ -71,6 +74,10 @@ pub struct Settings {
     pub jobs: u64,
     /// Makes half of the programs and all pauses long.
     pub long: bool,
+    /// Time for which nodes keep content that nothing needs, in seconds.
+    pub sweep_s: u64,
+    /// Folder with the programs of PostgreSQL, which is then among the writers in sessions.
+    pub postgres: Option<PathBuf>,
     /// Additional options for every node.
     pub args: Vec<String>,
     /// Additional environment variables for every node.
@@ -126,6 +133,7 @@ pub async fn run(settings: &Settings) -> Report {
     );
     let history = Arc::new(History::default());
     let server = Server::start().await;
+    let sweep = [format!("--file-sweep-s={}", settings.sweep_s)];
     let shape = Shape {
         nodes: settings.nodes,
         slots: 2,
@@ -134,7 +142,7 @@ pub async fn run(settings: &Settings) -> Report {
             kinds if kinds.contains(&Kind::PowerLoss) => PowerLossTargets::One,
             _ => PowerLossTargets::None,
         },
-        args: [&server.node_options()[..], &settings.args].concat(),
+        args: [&server.node_options()[..], &sweep, &settings.args].concat(),
         env: settings.env.clone(),
     };
     let mut cluster = ChaosCluster::start(&shape, Arc::clone(&history)).await;
@@ -151,7 +159,9 @@ pub async fn run(settings: &Settings) -> Report {
         long: settings.long,
         execution_log: execution_log.clone(),
     };
+    let disks = Arc::new(Disks::new(settings));
     let context = Arc::new(FaultContext {
+        disks: Arc::clone(&disks),
         cluster: Arc::clone(&cluster),
         execution_log: execution_log.clone(),
         long: settings.long,
@@ -173,7 +183,8 @@ pub async fn run(settings: &Settings) -> Report {
         tokio::spawn(async move {
             let sessions = sessions::run(&cluster, workload.seed, &stop);
             let mix = mix.run(&cluster, &stop);
-            tokio::join!(workload.run(&cluster, &stop), sessions, mix)
+            let disks = Box::pin(disks.run(&cluster, &stop));
+            tokio::join!(workload.run(&cluster, &stop), sessions, mix, disks)
         })
     };
 
@@ -193,7 +204,7 @@ pub async fn run(settings: &Settings) -> Report {
         clients.abort();
     } else {
         cluster.heal(HEAL_TIMEOUT).await;
-        (jobs, sessions, ()) = clients.await.expect("the clients");
+        (jobs, sessions, (), ()) = clients.await.expect("the clients");
         settled = invariants::check_final_state(&cluster, &workload).await;
         invariants::check_slots(&cluster).await;
     }
@@ -237,6 +248,7 @@ pub async fn run(settings: &Settings) -> Report {
         settled,
         executed,
         sessions,
+        checks: history.checks(),
         mix: mix.stats().clone(),
         rss_kb: usage.rss_kb.load(Ordering::Relaxed),
         disk_kb: usage.disk_kb.load(Ordering::Relaxed),

@@ -56,6 +56,7 @@ kinds! {
     KillLeader "kill-leader" Node 30 "SIGKILL to the leader",
     KillFollower "kill-follower" Node 10 "SIGKILL to a follower",
     KillAfterRun "kill-after-run" Node 8 "SIGKILL to a node right after an execution on it has ended and before it is reported",
+    KillHost "kill-host" Node 12 "SIGKILL to the node of a session whose disk is being written",
     KillMajority "kill-majority" All 3 "SIGKILL to a majority at once",
     KillAll "kill-all" All 2 "SIGKILL to all nodes at once",
     PauseLeader "pause-leader" Node 6 "SIGSTOP to the leader, then SIGCONT",
@@ -76,6 +77,9 @@ kinds! {
     RollingRestart "rolling-restart" All 1 "SIGTERM and start, one node after the other",
     MoveLeader "move-leader" Soft 4 "the leadership is transferred on request",
     Drain "drain" Soft 3 "a node is drained on request, and gets work again later",
+    StopHost "stop-host" All 3 "SIGTERM to the node of a session with a server, which must be signalled and saved",
+    DrainHost "drain-host" All 3 "the node of such a session is drained until the session has left it",
+    Backup "backup" Node 3 "a backup is restored beside the cluster, and its sessions are checked there",
     Replace "replace" Node 2 "a node is killed for good, and a new one with an empty folder takes its place",
     DamageLedger "damage-ledger" Node 0 "a bit is flipped in the ledger of a node while it is down",
     StaleFolder "stale-folder" Node 0 "the whole folder of a node is put back to an older copy while it is down",
@@ -92,6 +96,7 @@ impl Kind {
             Self::KillLeader
                 | Self::KillFollower
                 | Self::KillAfterRun
+                | Self::KillHost
                 | Self::KillMajority
                 | Self::KillAll
                 | Self::PowerLoss

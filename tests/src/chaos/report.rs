@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::Settings;
 use super::faults::FaultRecord;
-use super::history::{Tally, Violation};
+use super::history::{Checks, Tally, Violation};
 use super::invariants::{ExecutionStats, FinalState};
 use super::mix::{Counts, MixStats};
 use super::plan::Kind;
@@ -39,6 +39,8 @@ pub struct Report {
     pub executed: ExecutionStats,
     /// Statistics of the sessions.
     pub sessions: SessionStats,
+    /// Counts of each kind of check of the sessions' disks.
+    pub checks: BTreeMap<String, Checks>,
     /// Statistics of the mix.
     pub mix: MixStats,
     /// Peak memory of any node, in KiB.
@@ -132,12 +134,18 @@ impl Report {
             pause,
             rate,
             mix_rate,
+            sweep_s,
+            postgres,
             ..
         } = &self.settings;
+        let postgres = postgres
+            .as_ref()
+            .map(|folder| format!(" --postgres {}", folder.display()));
         let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
         format!(
-            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {} --nodes {nodes} --rate {rate} --mix-rate {mix_rate} --pause-ms {} --faults {}",
+            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {} --nodes {nodes} --rate {rate} --mix-rate {mix_rate} --sweep-s {sweep_s}{} --pause-ms {} --faults {}",
             length.as_secs_f64() / 60.0,
+            postgres.unwrap_or_default(),
             pause.as_millis(),
             names.join(",")
         )
@@ -148,7 +156,7 @@ impl Report {
     pub fn table(&self) -> String {
         let mut text = String::new();
         let mut line = |name: &str, value: String| {
-            let _ = writeln!(text, "{name:<34} {value}");
+            let _ = writeln!(text, "{name:<48} {value}");
         };
         let Tally {
             requests,
@@ -203,6 +211,11 @@ impl Report {
         line("runs of sessions", self.sessions.runs.to_string());
         line("  restored", self.sessions.restored.to_string());
         line("saved commands", self.sessions.commands.to_string());
+        let checks: u64 = self.checks.values().map(|checks| checks.made).sum();
+        line("answers and checks of disks", checks.to_string());
+        for (kind, Checks { made, failed }) in &self.checks {
+            line(&format!("  {kind}"), format!("{made}, {failed} failed"));
+        }
         let mixed: u64 = self.mix.kinds.values().map(|counts| counts.jobs).sum();
         line("jobs of the mix", mixed.to_string());
         for (name, counts) in self.mix_counts() {
@@ -299,6 +312,13 @@ impl Report {
                 (name, counts)
             })
             .collect();
+        let checks: BTreeMap<_, _> = self
+            .checks
+            .iter()
+            .map(|(kind, Checks { made, failed })| {
+                (kind, json!({ "made": made, "failed": failed }))
+            })
+            .collect();
         let end = &self.settled;
         json!({
             "seed": self.settings.seed,
@@ -340,6 +360,7 @@ impl Report {
                 "commands": self.sessions.commands,
                 "restored": self.sessions.restored,
             },
+            "checks": checks,
             "mix": mix,
             "leader_kill_to_accepted": figures(&self.gaps),
             "death_to_next_execution": figures(&self.executed.reassigned),

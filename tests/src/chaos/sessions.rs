@@ -4,7 +4,7 @@
 //! A run prints the name that the run before it has left in a variable and in a file, and leaves
 //! its own. The names must form one chain.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -14,7 +14,7 @@ use super::caller::Caller;
 use super::cluster::ChaosCluster;
 use super::commands;
 use super::history::Invariant;
-use super::workload::{has_given_up, short};
+use super::workload::{has_given_up, short, was_cut_short};
 
 /// Code that ends each run, one for each session. The second has a variable that cannot be saved,
 /// and the state of the third is often a stored file.
@@ -23,6 +23,8 @@ const ENDINGS: [&str; 3] = [
     "lock = threading.Lock()",
     "pad = os.urandom(random.choice([0, 40_000]))",
 ];
+/// Retention of these sessions, by which they differ from those of other clients.
+const TTL_S: u64 = 100_000;
 /// Name that the first run finds.
 const NO_NAME: &str = "-";
 
@@ -44,7 +46,7 @@ struct Clients<'a>(Caller<'a>);
 
 /// Uses the sessions until `stop` is set, and checks them.
 pub async fn run(cluster: &ChaosCluster, seed: u64, stop: &AtomicBool) -> SessionStats {
-    let clients = Clients(Caller { cluster, stop });
+    let clients = Clients(Caller::new(cluster, stop));
     let mut random = fastrand::Rng::with_seed(seed);
     let commands = Box::pin(commands::run(clients.0, random.fork()));
     let sessions = ENDINGS.iter().enumerate();
@@ -52,9 +54,8 @@ pub async fn run(cluster: &ChaosCluster, seed: u64, stop: &AtomicBool) -> Sessio
     let (sessions, commands) = tokio::join!(join_all(sessions), commands);
     let runs: Vec<Run> = sessions.into_iter().flatten().flatten().collect();
     if let Some(listed) = clients.0.get("/v1/sessions").await {
-        // All other sessions have another language.
         let all = listed["sessions"].as_array().into_iter().flatten();
-        if all.filter(|shown| shown["language"] == "python").count() != ENDINGS.len() {
+        if all.filter(|shown| shown["ttl_s"] == TTL_S).count() != ENDINGS.len() {
             let what = format!("{} sessions were created: {listed}", ENDINGS.len());
             cluster.history.violated(Invariant::I2, what);
         }
@@ -73,6 +74,7 @@ impl Clients<'_> {
         let name = format!("session-{n}");
         let body = json!({
             "files": [{ "name": "last", "content": NO_NAME }],
+            "ttl_s": TTL_S,
             // The machine may be busy.
             "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },
         });
@@ -118,7 +120,7 @@ impl Clients<'_> {
     ) -> Option<Vec<Run>> {
         let (path, mut runs) = (format!("{session}/runs?wait=3"), Vec::new());
         loop {
-            let is_last = self.0.stop.load(Ordering::Relaxed);
+            let is_last = self.0.is_over();
             let name = format!("{client}-{}", runs.len());
             // A fault then finds some runs with changes that are not saved yet.
             let seconds = if random.u8(..10) == 0 { 0.3 } else { 0.0 };
@@ -143,7 +145,8 @@ impl Clients<'_> {
 
 /// Checks that the runs of a session, ordered by their numbers, continue one another.
 fn check(runs: &[Run]) -> Result<(), String> {
-    let mut last = NO_NAME;
+    // More than one after a run that was cut short.
+    let mut last = vec![NO_NAME];
     for ((name, shown), number) in runs.iter().zip(1..) {
         if shown["run"] != number {
             return Err(format!("{name} should be run {number}: {shown}"));
@@ -151,11 +154,22 @@ fn check(runs: &[Run]) -> Result<(), String> {
         if has_given_up(shown) {
             continue;
         }
-        if shown["verdict"] != "accepted" || shown["stdout"] != format!("{last} {last}\n") {
-            return Err(format!("{name} does not continue {last}: {shown}"));
+        if was_cut_short(shown) {
+            // It can have been saved at any point, also while its file was empty.
+            last.extend([name.as_str(), ""]);
+            continue;
+        }
+        let line = shown["stdout"]
+            .as_str()
+            .and_then(|stdout| stdout.strip_suffix('\n'));
+        let found = line.and_then(|line| line.split_once(' '));
+        let continues =
+            found.is_some_and(|(variable, file)| last.contains(&variable) && last.contains(&file));
+        if shown["verdict"] != "accepted" || !continues {
+            return Err(format!("{name} does not continue {last:?}: {shown}"));
         }
         if shown["not_saved"].is_null() {
-            last = name;
+            last = vec![name];
         }
     }
     Ok(())
@@ -183,6 +197,12 @@ mod tests {
         ] {
             assert!(after_a(run("b", number, stdout)).is_err(), "{fault}");
         }
+        let mut cut = run("a", 1, "");
+        cut.1["verdict"] = json!("internal_error");
+        assert!(check(&[cut.clone()]).is_err(), "it names no cause");
+        cut.1["cause"] = json!({ "party": "cluster", "reason": "interrupted" });
+        assert_eq!(check(&[cut.clone(), run("b", 2, "- a\n")]), Ok(()));
+        assert!(check(&[cut, run("b", 2, "b b\n")]).is_err());
         let mut unsaved = run("a", 1, "- -\n");
         unsaved.1["not_saved"] = json!("no copies");
         assert_eq!(check(&[unsaved, run("b", 2, "- -\n")]), Ok(()));

@@ -246,6 +246,22 @@ pub(super) fn has_given_up(shown: &Value) -> bool {
     shown["verdict"] == "internal_error" && message.starts_with("gave up after ")
 }
 
+/// Returns whether a run has failed because it could not be repeated, or not often enough.
+pub(super) fn was_lost(shown: &Value) -> bool {
+    let cause = &shown["cause"];
+    let is_interrupted = cause["party"] == "cluster" && cause["reason"] == "interrupted";
+    has_given_up(shown) || shown["verdict"] == "internal_error" && is_interrupted
+}
+
+/// Returns whether a run has ended with its machine: that was lost, given up, or stopped in order.
+pub(super) fn was_cut_short(shown: &Value) -> bool {
+    const SIGTERM: i32 = 15;
+    was_lost(shown)
+        || shown["verdict"] == "cancelled"
+        || shown["signal"] == SIGTERM
+        || shown["exit_code"] == 128 + SIGTERM
+}
+
 /// Returns the first 600 bytes of a job as shown.
 #[must_use]
 pub fn short(shown: &Value) -> String {

@@ -1,7 +1,9 @@
 //! Fault injection. Every fault verifies that it took effect, and cleans up after itself.
 
 mod accidents;
+mod backup;
 mod files;
+mod hosts;
 mod machine;
 mod network;
 mod operations;
@@ -12,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::cluster::{ChaosCluster, Reservation};
+use super::disks::Disks;
 use super::history::Invariant;
 use super::plan::{Kind, Step};
 
@@ -29,6 +32,8 @@ pub struct FaultContext {
     pub cluster: Arc<ChaosCluster>,
     /// File in which programs record their executions.
     pub execution_log: PathBuf,
+    /// The clients that write to the disks of sessions.
+    pub disks: Arc<Disks>,
     /// Uses long pauses.
     pub long: bool,
 }
@@ -69,7 +74,9 @@ pub async fn inject(context: &FaultContext, step: Step) -> FaultRecord {
         injected_at: None,
         nodes: Vec::new(),
     };
+    context.cluster.history.fault_begins();
     let seen = Box::pin(fault.run(step.kind)).await;
+    context.cluster.history.fault_ends();
     FaultRecord {
         step,
         began,
@@ -92,6 +99,7 @@ impl ActiveFault<'_> {
                 self.kill(reserved, 4000).await
             }
             Kind::KillAfterRun => self.kill_after_run().await,
+            Kind::KillHost => Box::pin(self.kill_host()).await,
             Kind::KillMajority => {
                 let mut ids = self.cluster().ids();
                 self.random.shuffle(&mut ids);
@@ -132,6 +140,8 @@ impl ActiveFault<'_> {
             Kind::RollingRestart => self.rolling_restart().await,
             Kind::MoveLeader => self.move_leader().await,
             Kind::Drain => self.drain().await,
+            Kind::StopHost | Kind::DrainHost => Box::pin(self.leave_host(kind)).await,
+            Kind::Backup => Box::pin(self.backup()).await,
             Kind::SlowSync => self.slow_sync().await,
             Kind::ClockJump => self.clock_jump().await,
             Kind::DiskFull => self.disk_full().await,

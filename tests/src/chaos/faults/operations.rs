@@ -34,19 +34,24 @@ impl ActiveFault<'_> {
         self.injected_at = Some(began);
         for id in cluster.ids() {
             let reserved = self.reserve(vec![id]);
-            cluster.node(id).signal(rustix::process::Signal::TERM);
-            let last = cluster.until_ended(id, RECOVERY_TIMEOUT).await;
-            if let Err(why) = last {
-                let what = format!("after SIGTERM {why}");
-                cluster.history.violated(Invariant::Processes, what);
-                cluster.node(id).kill();
-            }
+            self.stop(id).await;
             self.back(&reserved).await?;
         }
         Ok(format!(
             "all nodes, one after the other, in {:?}",
             began.elapsed()
         ))
+    }
+
+    /// Sends SIGTERM to a reserved node, and waits for its end.
+    pub(super) async fn stop(&self, id: u64) {
+        let cluster = self.cluster();
+        cluster.node(id).signal(rustix::process::Signal::TERM);
+        if let Err(why) = cluster.until_ended(id, RECOVERY_TIMEOUT).await {
+            let what = format!("after SIGTERM {why}");
+            cluster.history.violated(Invariant::Processes, what);
+            cluster.node(id).kill();
+        }
     }
 
     async fn ask(&self, method: Method, path: &str, body: Option<Value>) -> FaultResult {
@@ -96,13 +101,24 @@ impl ActiveFault<'_> {
         let unreserved = cluster.unreserved();
         let id = *self.random.choice(&unreserved).ok_or("no node is free")?;
         self.nodes = vec![id];
-        let path = format!("/v1/cluster/nodes/{}/drain", cluster.node_id_at(id));
         self.injected_at = Some(Instant::now());
+        let time = self.between(500, 3000);
+        self.drained(id, async { tokio::time::sleep(time).await })
+            .await?;
+        Ok(format!("node {id} for {time:?}"))
+    }
+
+    /// Keeps a node drained during a call.
+    pub(super) async fn drained<T>(
+        &self,
+        id: u64,
+        call: impl Future<Output = T>,
+    ) -> Result<T, String> {
+        let path = format!("/v1/cluster/nodes/{}/drain", self.cluster().node_id_at(id));
         let draining = |on: bool| Some(serde_json::json!({ "draining": on }));
         self.ask(Method::POST, &path, draining(true)).await?;
         let shown = self.wait_until_draining(id, true).await;
-        let time = self.between(500, 3000);
-        tokio::time::sleep(time).await;
+        let result = call.await;
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         while let Err(why) = self.ask(Method::POST, &path, draining(false)).await {
             if Instant::now() >= deadline {
@@ -112,7 +128,7 @@ impl ActiveFault<'_> {
         }
         shown?;
         self.wait_until_draining(id, false).await?;
-        Ok(format!("node {id} for {time:?}"))
+        Ok(result)
     }
 
     async fn wait_until_draining(&self, id: u64, draining: bool) -> Result<(), String> {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use super::FinalState;
+use crate::chaos::cluster::TWIN;
 use crate::chaos::faults::FaultRecord;
 use crate::chaos::history::{History, Invariant};
 
@@ -41,6 +42,9 @@ pub fn read_executions(text: &str) -> Vec<Execution> {
         let Some(job) = name.strip_prefix("job-").and_then(|n| n.parse().ok()) else {
             continue;
         };
+        if folder.contains(TWIN) {
+            continue;
+        }
         let node = folder
             .split('/')
             .find_map(|part| part.strip_prefix("node")?.parse().ok())

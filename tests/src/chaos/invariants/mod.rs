@@ -16,6 +16,9 @@
 //! | I13 | each run of a session counts once and continues the one before | the clients of sessions |
 //! | I14 | every job ends by itself, and all slots are free afterwards | the clients of the mix; [`watch_aborts`], [`check_slots`] |
 //! | I15 | misbehaving programs and judges get the right verdicts | the clients of the mix |
+//! | I16 | a restored disk is one instant | the writers of [`disks`](super::disks) |
+//! | I17 | a command acts once | the numbers of [`disks`](super::disks) |
+//! | I18 | nothing ordinary destroys work; `not_saved` is true | the same; the faults that stop or drain a host |
 
 mod executions;
 mod final_state;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::plan::JobPlan;
 use crate::chaos::caller::{Caller, Request};
 use crate::chaos::history::Invariant;
-use crate::chaos::workload::{PAUSE, has_given_up, short};
+use crate::chaos::workload::{PAUSE, short, was_lost};
 
 /// Time after which an attempt counts as stalled. The longest job needs about five seconds.
 const STALLED: Duration = Duration::from_secs(60);
@@ -96,7 +96,7 @@ impl JobClient<'_> {
 
     /// Checks the verdict of a finished job.
     pub(super) fn ending(self, shown: &Value, verdict: &str) -> Option<Ending> {
-        if has_given_up(shown) {
+        if was_lost(shown) {
             return Some(Ending::Disrupted);
         }
         if shown["verdict"] == "cancelled" && self.plan.cancellation.is_some() {

@@ -106,7 +106,7 @@ impl Mix {
         if self.rate <= 0.0 {
             return;
         }
-        let caller = Caller { cluster, stop };
+        let caller = Caller::new(cluster, stop);
         let mut tick = tokio::time::interval(Duration::from_secs_f64(1.0 / self.rate));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut last = 0;
