@@ -69,12 +69,17 @@ impl Disks {
         );
     }
 
-    /// Returns the path of the session with the writers, or else of that with the numbers.
-    pub(super) async fn session(&self, has_writers: bool) -> Option<String> {
-        match has_writers {
-            true => Some(self.writers.lock().await.as_ref()?.path.clone()),
-            false => Some(self.numbers.lock().await.as_ref()?.path.clone()),
-        }
+    /// Returns the path of the session with the writers.
+    pub(super) async fn with_writers(&self) -> Option<String> {
+        Some(self.writers.lock().await.as_ref()?.path.clone())
+    }
+
+    /// Returns the path of the session with the numbers, if a checkpoint has a part of a command that
+    /// is under way.
+    pub(super) async fn half_saved(&self) -> Option<String> {
+        let numbers = self.numbers.lock().await;
+        let session = numbers.as_ref().filter(|session| session.is_half_saved())?;
+        Some(session.path.clone())
     }
 
     /// Makes a backup. Returns what was acknowledged before it began.

@@ -23,7 +23,7 @@ use super::{Disks, apis, record, settle};
 use crate::chaos::caller::{Caller, Request, path_of};
 use crate::chaos::cluster::TWIN;
 use crate::chaos::history::Invariant;
-use crate::chaos::workload::{short, was_cut_short};
+use crate::chaos::workload::{PAUSE, short, was_cut_short};
 
 /// Number of commands that each client sends to a session.
 const COMMANDS: usize = 8;
@@ -31,8 +31,10 @@ const COMMANDS: usize = 8;
 const ATTEMPTS: usize = 3;
 /// Time after a fault in which it can still keep a run from being saved.
 const AFTER_FAULT: Duration = Duration::from_secs(15);
-/// Time that a node takes to remove content once it may.
-const SWEEP_LAG: Duration = Duration::from_secs(8);
+/// Time that a busy node takes to end a cancelled run, and to remove content once it may.
+const SWEEP_LAG: Duration = Duration::from_secs(10);
+/// Answer of a command that is under way.
+const NO_ANSWER: &str = "none";
 
 /// Way in which a command is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -188,12 +190,11 @@ pub(super) async fn outlast_sweeps(caller: Caller<'_>, sweep: Duration) -> Optio
         round += 1;
         let path = caller.session(&format!("sweep-{round}"), &[]).await?;
         let session = Session::new(caller, path, Setting::Sweep);
-        let moment = Duration::from_secs(2);
-        let long = moment + sweep + SWEEP_LAG;
+        let long = sweep + SWEEP_LAG;
         tokio::join!(
             // Only the end of the faults cancels it.
             session.append(caller, Way::Cancelled(100 * long), long),
-            session.append(caller, Way::Cancelled(moment), long),
+            session.append(caller, Way::Cancelled(Duration::ZERO), long),
         );
         session.check(caller).await;
         caller.delete(&session.path).await?;
@@ -226,6 +227,13 @@ impl Session {
             before: self.sent().clone(),
             ..self.clone()
         }
+    }
+
+    /// Returns whether a command is under way although a later one was saved.
+    pub(super) fn is_half_saved(&self) -> bool {
+        let sent = self.sent();
+        let mut later = sent.iter().skip_while(|sent| sent.answer != NO_ANSWER);
+        later.any(|sent| *sent.times.start() > 0)
     }
 
     async fn client(
@@ -263,7 +271,7 @@ impl Session {
             sent.push(Sent {
                 way,
                 times: way.unanswered(),
-                answer: "none".to_owned(),
+                answer: NO_ANSWER.to_owned(),
             });
             sent.len() - 1
         };
@@ -318,9 +326,24 @@ impl Session {
             let path = format!("{}/runs?wait=0", self.path);
             let request = Request::new(Method::POST, &path, &[200, 202]);
             let job = job_of(&caller.send(request.key(&key).body(&body)).await?.json());
+            let due = async {
+                let file = format!("{}/files/numbers", self.path);
+                // The cancellation must find something to save.
+                while self.setting == Setting::Sweep && !caller.is_over() {
+                    let found = caller
+                        .send(Request::new(Method::GET, &file, &[200, 404]))
+                        .await?;
+                    if found.text().lines().any(|line| line == key) {
+                        break;
+                    }
+                    tokio::time::sleep(PAUSE).await;
+                }
+                caller.pause(delay).await;
+                Some(())
+            };
             tokio::select! {
                 ended = caller.run(&self.path, &key, &body) => drop(ended?),
-                () = caller.pause(delay) => drop(caller.send(Request::new(Method::DELETE, &job, &[200, 409])).await?),
+                Some(()) = due => drop(caller.send(Request::new(Method::DELETE, &job, &[200, 409])).await?),
             }
         }
         let shown = caller.run(&self.path, &key, &body).await?;

@@ -1,7 +1,7 @@
 //! Faults that aim at the node of a session: it is killed, stopped in order, or drained. In the last two
 //! cases the session's server must get SIGTERM, and what it writes then must be saved.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -20,14 +20,21 @@ const OUTAGES: [&str; 2] = [
     "scheduler: node lost",
     "the others were not told that this node drains",
 ];
+/// Time for which a kill waits for the worst moment of the numbers. It then hits the writers.
+const HALF_SAVED_TIMEOUT: Duration = Duration::from_secs(4);
 const NO_ANSWER: &str = "a request has failed";
 
 impl ActiveFault<'_> {
     pub(super) async fn kill_host(&mut self) -> FaultResult {
         let cluster = self.cluster();
-        let deadline = Instant::now() + TRIGGER_TIMEOUT;
-        while Instant::now() < deadline {
-            if let Some(session) = self.context.disks.session(self.random.bool()).await
+        let began = Instant::now();
+        let prefers_numbers = self.random.u8(..3) > 0;
+        while began.elapsed() < TRIGGER_TIMEOUT {
+            let session = match prefers_numbers && began.elapsed() < HALF_SAVED_TIMEOUT {
+                true => self.context.disks.half_saved().await,
+                false => self.context.disks.with_writers().await,
+            };
+            if let Some(session) = session
                 && let Some(id) = host_of(Caller::of_fault(&cluster), &session).await
             {
                 let reserved = self.reserve_one(id)?;
