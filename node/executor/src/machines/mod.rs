@@ -19,7 +19,7 @@ mod supply;
 
 pub use quorun_warden::checkpoint;
 pub use quorun_warden::protocol::machine as protocol;
-pub use quorun_warden::protocol::{Decoder, VERSION, channels};
+pub use quorun_warden::protocol::{Decoder, channels};
 
 pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
-use quorun_executor::machines::VERSION;
 use quorun_executor::machines::channels::{Channel, Connection, PIECE, Side};
 use quorun_executor::machines::protocol::Call;
 use quorun_ledger::{JobId, NodeId};
@@ -23,6 +22,9 @@ use super::{Host, InUse};
 use crate::jobs::DEADLINE;
 use crate::streams::input_channel::InputEvent;
 
+/// Version of these calls and of the warden's messages that they carry. Nodes with different ones refuse
+/// each other's calls, so it stays that of the previous release while the types only gain variants.
+const VERSION: u32 = 15;
 /// Time for which a call waits for a machine that a run is about to start.
 const START_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time in which a node must say whether it has a machine.

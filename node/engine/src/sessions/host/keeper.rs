@@ -235,7 +235,13 @@ impl Host {
     /// That run would find its own writes in it.
     async fn save_between_runs(&self, hosted: &Hosted, session: &Session) -> Result<()> {
         let id = hosted.id;
-        let checkpoint = hosted.save().await;
+        let checkpoint = match hosted.machine.save().await {
+            // Its processes did not stand still. Parking would end them, and the next check tries again.
+            Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => {
+                return Err(error.into());
+            }
+            saved => hosted.note(saved),
+        };
         let current = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let current = current.await?.map(|current| current.version);
         let is_new = checkpoint.as_ref().ok().map(|new| new.version) != current;
@@ -403,8 +409,12 @@ impl Host {
 
 impl Hosted {
     pub(super) async fn save(&self) -> Result<Checkpoint, String> {
-        let checkpoint = self.machine.save().await;
-        let checkpoint = checkpoint.map_err(|error| error.to_string())?;
+        self.note(self.machine.save().await)
+    }
+
+    /// Notes what parking would lose after a checkpoint.
+    fn note(&self, saved: std::io::Result<Checkpoint>) -> Result<Checkpoint, String> {
+        let checkpoint = saved.map_err(|error| error.to_string())?;
         self.activity().loses = Losses::of(&checkpoint);
         Ok(checkpoint)
     }
