@@ -81,6 +81,8 @@ pub(super) struct State {
     /// True once its processes are told to end, and these processes.
     pub(super) is_stopping: bool,
     pub(super) stopped_processes: Vec<Process>,
+    /// True once the checkpoint after that is committed.
+    pub(super) is_stop_saved: bool,
     pub(super) inexact: bool,
     /// Highest number of a run that has begun here.
     pub(super) last_run: Option<u32>,

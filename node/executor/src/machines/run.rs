@@ -39,6 +39,9 @@ const VARIABLES: [(&str, &str); 6] = [
     ("NO_PROXY", "localhost,127.0.0.1,::1,0.0.0.0,sandbox"),
 ];
 
+const WITHOUT_VARIABLES: &str =
+    "the run was ended before it could save its variables; its files are saved";
+
 /// A run with its place in the session.
 #[derive(Clone, Copy, Debug)]
 pub struct Work<'a> {
@@ -135,10 +138,14 @@ impl Machine {
                 (Err(_), Some(reason)) if is_awaited && reason == Self::NODE_LEAVES => {
                     return Err(io::Error::other(reason));
                 }
-                (Err(_), Some(reason)) => (
-                    Outcome::without_run(Verdict::Cancelled, &reason),
-                    Err(reason),
-                ),
+                (Err(_), Some(reason)) => {
+                    let outcome = Outcome::without_run(Verdict::Cancelled, &reason);
+                    let last = self.saved_at_stop();
+                    if last.is_some() && matches!(work.spec.action, Action::Code(_)) {
+                        run.report.not_saved = Some(WITHOUT_VARIABLES.to_owned());
+                    }
+                    (outcome, last.ok_or(reason))
+                }
                 (Err(error), None) => return Err(cause(error, &self.container.closing)),
             };
             let output = run.supervision.printed.finish(&work.task.files).await;
@@ -409,9 +416,7 @@ impl Run<'_> {
             .follow(&mut kernel, input, Input::Control, None)
             .await?;
         let Some(report) = report else {
-            let reason =
-                "the run was ended before it could save its variables; its files are saved";
-            self.report.not_saved = Some(reason.to_owned());
+            self.report.not_saved = Some(WITHOUT_VARIABLES.to_owned());
             return Ok(outcome);
         };
         machine.state().inexact = report.get("unsaved") == Some(&Value::Bool(true));

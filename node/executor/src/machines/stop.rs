@@ -3,6 +3,7 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use quorun_ledger::checkpoint::Checkpoint;
 use quorun_warden::protocol::machine::{Call, Process};
 
 use super::machine::{CALL_TIMEOUT, Machine, within};
@@ -30,6 +31,18 @@ impl Machine {
             left = self.status().await?.processes;
         }
         self.signal_all(&left, SIGKILL).await
+    }
+
+    /// Notes that the checkpoint after the stop is committed. It is the state of the runs that end with it.
+    pub fn confirm_stop(&self) {
+        self.state().is_stop_saved = true;
+    }
+
+    /// Returns that checkpoint, if it is committed.
+    #[must_use]
+    pub fn saved_at_stop(&self) -> Option<Checkpoint> {
+        let is_saved = self.state().is_stop_saved;
+        is_saved.then(|| self.last_checkpoint())
     }
 
     async fn signal_all(&self, processes: &[Process], signal: i32) -> io::Result<()> {

@@ -107,6 +107,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "a node ended while it executed",
     ),
     (
+        "reason=\"the session's node is drained\"",
+        "a run came to a node whose machines were leaving",
+    ),
+    (
+        "reason=\"the session's machine was being stopped\"",
+        "a run came to a machine that was leaving",
+    ),
+    (
         "giving back what is still running",
         "a node was stopped while it executed",
     ),

@@ -521,9 +521,9 @@ impl Builder {
             let code = outcome
                 .exit_code
                 .filter(|_| outcome.verdict == Verdict::RuntimeError);
-            // Unlike a client, a node that ends a machine gives the same reason for both.
-            let is_evicted =
-                outcome.verdict == Verdict::Cancelled && outcome.message == saved.failure;
+            // Unlike a client, a node that ends a machine saves it, or gives the same reason for both.
+            let is_evicted = outcome.verdict == Verdict::Cancelled
+                && (saved.failure.is_none() || outcome.message == saved.failure);
             reason = code
                 .map(|code| format!("exit code {code}"))
                 .or(outcome.message)

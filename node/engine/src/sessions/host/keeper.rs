@@ -95,6 +95,9 @@ impl Host {
     /// Returns the state of a machine that has ended, if nothing can have changed it since its last
     /// checkpoint was committed.
     async fn last_state(&self, hosted: &Hosted) -> Result<Checkpoint, String> {
+        if let Some(last) = hosted.machine.saved_at_stop() {
+            return Ok(last);
+        }
         let last = hosted.machine.last_checkpoint();
         let id = hosted.id;
         let committed = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
@@ -319,6 +322,10 @@ impl Host {
         // If the machine does not answer, the checkpoint says so.
         let _ = hosted.machine.stop_processes(grace).await;
         let parked = self.park(hosted).await;
+        // Under its runs, only a checkpoint that is refused parks the session and ends the machine.
+        if parked.is_ok() && !hosted.machine.ended().is_cancelled() {
+            hosted.machine.confirm_stop();
+        }
         hosted.machine.end(reason);
         parked
     }

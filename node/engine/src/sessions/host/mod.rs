@@ -325,7 +325,8 @@ impl Host {
         let loses = checkpoint.as_ref().map(Losses::of).unwrap_or_default();
         hosted.activity().loses = loses;
         let is_unwanted = settings.idle_s == 0 || node.max_machines == 0;
-        let parks = is_unwanted && !loses.processes && spec.action != Action::Wake;
+        let parks = machine.ended().is_cancelled()
+            || is_unwanted && !loses.processes && spec.action != Action::Wake;
         let prepared = self.to_commit(hosted, checkpoint, parks).await;
         let (saved, new) = prepared.map_err(not_run)?;
         output.files.extend(new);
