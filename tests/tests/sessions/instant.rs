@@ -90,7 +90,12 @@ async fn programs_notice_no_pause() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
     let session = start(client, "mmap", "python3 writer.py mmap").await;
-    add(client, &session, "bystander", "python3 bystander.py").await;
+    // In gVisor, a pause cuts transfers short, and an orphaned group with a stopped process is hung up.
+    let bystander = match quorun_harness::is_gvisor() {
+        true => "bash -c 'set -m; python3 bystander.py read write & set +m; wait'",
+        false => "python3 bystander.py",
+    };
+    add(client, &session, "bystander", bystander).await;
     // A shell with job control goes on if its job is stopped, and reports that.
     let shell = "bash -c 'set -m; touch shell.ready; (until [ -e end ]; do sleep 0.01 || echo woken; done); echo $?; jobs'";
     add(client, &session, "shell", shell).await;

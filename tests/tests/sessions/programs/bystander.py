@@ -1,6 +1,6 @@
 """Makes calls that a stop can disturb until the file `end` exists, and then prints what it has noticed.
 
-It calls the C library itself, because Python would repeat what was interrupted.
+It calls the C library itself, because Python would repeat what was interrupted. Its arguments name what it overlooks.
 """
 
 import ctypes
@@ -8,6 +8,7 @@ import os
 import select
 import signal
 import socket
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -91,4 +92,4 @@ for thread in threads:
 expect("waitpid", os.waitpid(-1, os.WNOHANG | os.WUNTRACED | os.WCONTINUED), (0, 0))
 for child, states in (running, "RSDt"), (stopped, "T"):
     expect(f"state {states}", Path(f"/proc/{child}/stat").read_text().rpartition(") ")[2][0] in states, True)
-os.write(1, f"{sorted(noticed)}\n".encode())
+os.write(1, f"{sorted(noticed - set(sys.argv))}\n".encode())

@@ -67,20 +67,25 @@ def is_one_sweep() -> bool:
 
 
 def pass_on() -> None:
-    """Moves one file from folder to folder, each time in a new process."""
+    """Moves one file from folder to folder, each time in a new process that first notes where it goes."""
     for n in range(FOLDERS):
         os.makedirs(f"{KIND}/{n}")
-    Path(f"{KIND}/0/token").write_bytes(bytes(1 << 20))
+    Path(f"{KIND}/0/token").touch()
+    # It takes a while to read, and sorts before the folders.
+    Path(f"{KIND}.note").write_bytes(bytes(16 << 20))
+    note = os.open(f"{KIND}.note", os.O_WRONLY)
     ready()
     for n in itertools.count():
         if os.fork() == 0:
+            os.pwrite(note, bytes([(n + 1) % FOLDERS]), 0)
             os.rename(f"{KIND}/{n % FOLDERS}/token", f"{KIND}/{(n + 1) % FOLDERS}/token")
             os._exit(0)
         os.wait()
 
 
 def has_one_token() -> bool:
-    return [path.stat().st_size for path in Path(KIND).glob("*/token")] == [1 << 20]
+    noted = Path(f"{KIND}.note").read_bytes()[0]
+    return [int(path.parent.name) for path in Path(KIND).glob("*/token")] in ([noted], [(noted - 1) % FOLDERS])
 
 
 write, check = {"mmap": (sweep, is_one_sweep), "forks": (pass_on, has_one_token)}.get(KIND, (transfer, is_balanced))
