@@ -5,8 +5,8 @@
 //!
 //! - the inline segment, so that small changes collect there and need no stored file;
 //! - segments of which less than half is in use;
-//! - small segments, when there are [`MERGED`] of about the same size. So a checkpoint has few segments,
-//!   and a byte is written again at most a few times.
+//! - small segments, when a review finds [`MERGED`] of about the same size. So a checkpoint has few
+//!   segments, and a byte is written again at most a few times.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;
@@ -303,8 +303,11 @@ impl Journal {
         if let Some((recent, bytes)) = self.recent.take().filter(|_| self.replaced < REVIEW_AFTER) {
             paths.extend(recent);
             at_hand = bytes;
-        } else if has_inline || self.replaced >= REVIEW_AFTER || self.crowded_class().is_some() {
-            // This looks at all records.
+        } else if has_inline
+            || self.replaced >= REVIEW_AFTER
+            || self.crowded_class(2 * MERGED).is_some()
+        {
+            // This looks at all records, so it waits until several segments have been added.
             self.review();
             let stays = |held: &Held| {
                 self.has(held.segment)
@@ -366,16 +369,16 @@ impl Journal {
         }
         self.segments
             .retain(|id, segment| used.get(id).is_some_and(|used| 2 * used >= segment.size));
-        while let Some(crowded) = self.crowded_class() {
+        while let Some(crowded) = self.crowded_class(MERGED) {
             self.segments.retain(|_, segment| class(segment) != crowded);
         }
     }
 
-    /// Returns a class of small segments that has too many.
-    fn crowded_class(&self) -> Option<u32> {
+    /// Returns a class of small segments that has at least this many.
+    fn crowded_class(&self, count: usize) -> Option<u32> {
         (0..3).find(|small| {
             let segments = self.segments.values();
-            segments.filter(|segment| class(segment) == *small).count() >= MERGED
+            segments.filter(|segment| class(segment) == *small).count() >= count
         })
     }
 
