@@ -402,8 +402,10 @@ mod tests {
             path: b"../out".to_vec(),
         })
         .unwrap();
-        assert!(out.restore(to.path()).is_err());
-        assert!(!to.path().join("../out").exists());
+        let inner = to.path().join("inner");
+        std::fs::create_dir(&inner).unwrap();
+        assert!(out.restore(&inner).is_err());
+        assert!(!to.path().join("out").exists());
         // Writing below a link fails, wherever the link leads.
         let mut through = Archive::new().unwrap();
         let (path, target) = (
