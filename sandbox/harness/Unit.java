@@ -5,7 +5,9 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.util.*;
 import java.util.regex.Pattern;
+import org.junit.platform.engine.FilterResult;
 import org.junit.platform.engine.TestExecutionResult;
+import org.junit.platform.engine.UniqueId;
 import org.junit.platform.engine.discovery.*;
 import org.junit.platform.engine.support.descriptor.MethodSource;
 import org.junit.platform.launcher.*;
@@ -17,7 +19,9 @@ import org.junit.platform.launcher.core.*;
  */
 public class Unit implements TestExecutionListener {
     private final PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
-    private final Map<TestIdentifier, String> pending = new LinkedHashMap<>();
+    private final Map<UniqueId, String> pending = new LinkedHashMap<>();
+    /** Failures of classes that belong to none of their tests, as after `@AfterAll`. */
+    private final Map<String, String> late = new LinkedHashMap<>();
     private TestPlan plan;
     private String failure;
 
@@ -26,54 +30,84 @@ public class Unit implements TestExecutionListener {
         System.setOut(System.err);
         StringJoiner names = new StringJoiner("|", "(.*\\.)?(", ")(\\$.*)?");
         for (String file : files) names.add(Pattern.quote(file.replaceAll(".*/|\\.java$", "")));
-        LauncherDiscoveryRequest request = LauncherDiscoveryRequestBuilder.request()
+        LauncherDiscoveryRequestBuilder request = LauncherDiscoveryRequestBuilder.request()
                 .selectors(DiscoverySelectors.selectClasspathRoots(Set.of(Path.of("").toAbsolutePath())))
                 .filters(ClassNameFilter.includeClassNamePatterns(names.toString()))
-                .configurationParameter("junit.jupiter.execution.parallel.enabled", "false")
-                .build();
-        LauncherFactory.create().execute(request, listener);
+                .configurationParameter("junit.jupiter.execution.parallel.enabled", "false");
+        Launcher launcher = LauncherFactory.create();
+        listener.collect(launcher.discover(request.build()));
+        int begun = Integer.parseInt(System.getenv("QUORUN_BEGUN"));
+        if (begun == 0) {
+            listener.pending.values().forEach(name -> listener.out.println("# test: " + name));
+        } else {
+            Set<UniqueId> over = new HashSet<>(listener.pending.keySet().stream().limit(begun).toList());
+            PostDiscoveryFilter rest = test -> FilterResult.includedIf(!over.contains(test.getUniqueId()));
+            listener.collect(launcher.discover(request.filters(rest).build()));
+            listener.pending.keySet().removeAll(over);
+        }
+        listener.beginNext();
+        launcher.execute(listener.plan, listener);
+        listener.late.forEach(listener::print);
+        if (listener.pending.isEmpty()) listener.out.println("# end");
         System.exit(0);
     }
 
-    @Override
-    public void testPlanExecutionStarted(TestPlan plan) {
+    private void collect(TestPlan plan) {
         this.plan = plan;
-        plan.getRoots().forEach(this::announce);
+        pending.clear();
+        plan.getRoots().forEach(this::collect);
     }
 
-    private void announce(TestIdentifier test) {
+    private void collect(TestIdentifier test) {
         if (test.getSource().orElse(null) instanceof MethodSource method) {
-            pending.put(test, method.getClassName() + "." + method.getMethodName());
-            out.println("# test: " + pending.get(test));
+            pending.put(test.getUniqueIdObject(), method.getClassName() + "." + method.getMethodName());
         } else {
-            plan.getChildren(test).forEach(this::announce);
+            plan.getChildren(test).forEach(this::collect);
         }
     }
 
-    @Override
-    public void executionStarted(TestIdentifier test) {
-        if (pending.containsKey(test)) failure = null;
+    /** The hooks before a test count as a part of it. */
+    private void beginNext() {
+        pending.values().stream().findFirst().ifPresent(name -> out.println("# begin: " + name));
     }
 
     @Override
     public void executionSkipped(TestIdentifier test, String reason) {
-        report(test, "skipped");
+        // The method that `@EnabledIf` or `@DisabledIf` names can ask the submission.
+        boolean isMarked = !String.valueOf(reason).contains(" evaluated to ");
+        report(test, isMarked ? " # TODO" : "", "skipped");
     }
 
     @Override
     public void executionFinished(TestIdentifier test, TestExecutionResult result) {
         result.getThrowable().ifPresent(error -> failure = error.toString());
-        report(test, failure);
+        if (isCall(test)) return;
+        if (failure != null && !pending.containsKey(test.getUniqueIdObject())
+                && plan.getDescendants(test).stream().noneMatch(own -> pending.containsKey(own.getUniqueIdObject()))) {
+            late.put(test.getLegacyReportingName(), failure);
+        }
+        report(test, "", failure);
+        failure = null;
+    }
+
+    /** Returns whether this is one of the calls of a method that is a test. */
+    private boolean isCall(TestIdentifier test) {
+        return plan.getParent(test).filter(own -> pending.containsKey(own.getUniqueIdObject()) || isCall(own)).isPresent();
     }
 
     /** Reports a test, or those of a class that have not run. */
-    private void report(TestIdentifier test, String reason) {
-        String name = pending.remove(test);
+    private void report(TestIdentifier test, String directive, String reason) {
+        String name = pending.remove(test.getUniqueIdObject());
         if (name != null) {
-            out.println((reason == null ? "ok - " : "not ok - ") + name);
-            if (reason != null) reason.lines().limit(30).forEach(line -> out.println("# | " + line));
+            print(name + directive, reason);
+            beginNext();
         } else if (reason != null) {
-            plan.getChildren(test).forEach(child -> report(child, reason));
+            plan.getChildren(test).forEach(child -> report(child, directive, reason));
         }
+    }
+
+    private void print(String name, String reason) {
+        out.println((reason == null ? "ok - " : "not ok - ") + name);
+        if (reason != null) reason.lines().limit(30).forEach(line -> out.println("# | " + line));
     }
 }

@@ -1,7 +1,22 @@
-// Loads the test files that are its arguments for Node's runner. It is also a reporter for Jest, which writes TAP to descriptor 3.
-const { execFileSync } = require("node:child_process");
-const { writeFileSync } = require("node:fs");
-const { pathToFileURL } = require("node:url");
+// Loads the test files that are its arguments for Node's runner, and is its reporter, which writes TAP to descriptor 3.
+// A test with subtests is one test, because their number can depend on the submission.
+const { execFileSync, spawnSync } = require("node:child_process");
+const { readFileSync, writeFileSync } = require("node:fs");
+const { beforeEach } = require("node:test");
+const { setImmediate } = require("node:timers/promises");
+const { fileURLToPath, pathToFileURL } = require("node:url");
+
+/** A skip or a todo that does not depend on a condition. */
+const MARK = /\.(skip|todo)\b|\b(skip|todo)\s*:\s*(true|["'`])/;
+/** Number of the results that an earlier process has reported. */
+const earlier = Number(process.env.QUORUN_BEGUN);
+/** Number of the results so far. */
+let count = 0;
+/** Full name of the test that runs, and the first failure of its subtests. */
+let running, inner;
+
+const print = (line) => writeFileSync(3, `${line}\n`);
+const escaped = (name) => name.replace(/[\\#]/g, "\\$&").replaceAll("\n", " ");
 
 async function load(files) {
     for (const file of files) {
@@ -9,25 +24,61 @@ async function load(files) {
         if (script !== file) {
             execFileSync("esbuild", [file, "--bundle", "--platform=node", "--log-level=error", `--outfile=${script}`]);
         }
-        await import(pathToFileURL(script));
+        await import(pathToFileURL(script)).catch((error) => {
+            if (spawnSync(process.execPath, ["--check", script]).status === 1) print(`# broken: ${file} has a syntax error`);
+            throw error;
+        });
     }
 }
 
+async function begin({ fullName }) {
+    // The reporter gets the results before this test.
+    for (let turn = 0; turn < 2; turn++) await setImmediate();
+    if (running !== undefined && fullName.startsWith(`${running} > `)) return;
+    running = fullName;
+    if (count < earlier) throw new Error("it has run already");
+    print(`# begin: ${escaped(fullName.replaceAll(" > ", "."))}`);
+}
+
+function isMarked({ file, line }) {
+    const text = readFileSync(file.startsWith("file:") ? fileURLToPath(file) : file, "utf8");
+    return MARK.test(text.split("\n")[line - 1]);
+}
+
+/** Prints the result of a test, or of a suite that has failed by itself or is skipped. */
+function report(names, data) {
+    const { error, type } = data.details;
+    const name = names.join(" > ");
+    const cause = error?.cause ?? error;
+    const isSkipped = Boolean(data.skip || data.todo);
+    if (running !== undefined && name.startsWith(`${running} > `)) {
+        if (error && !isSkipped) inner ??= `${data.name}: ${cause.message ?? cause}`;
+        return;
+    }
+    if (type === "suite" && !isSkipped && (!error || error.failureType === "subtestsFailed")) return;
+    const title = escaped(names.join("."));
+    if (count++ >= earlier) {
+        if (running !== name) print(`# begin: ${title}`);
+        print(`${error ? "not " : ""}ok - ${title}${isSkipped ? (isMarked(data) ? " # TODO" : " # SKIP") : ""}`);
+        if (error) print(String(inner ?? cause.message ?? cause).slice(0, 2000).replace(/^/gm, "# | "));
+    }
+    running = inner = undefined;
+}
+
+// eslint-disable-next-line require-yield
+module.exports = async function* (events) {
+    const names = [];
+    for await (const { type, data } of events) {
+        if (type === "test:start") names.splice(data.nesting, Infinity, data.name);
+        if (type === "test:pass" || type === "test:fail") report([...names.slice(0, data.nesting), data.name], data);
+    }
+    print("# end");
+};
+
 if (require.main === module) {
+    beforeEach(begin);
     load(process.argv.splice(2)).catch((error) => {
         console.error(error);
         process.exit(1);
     });
 }
-
-module.exports = class {
-    onRunComplete(_, { testResults: files, numTotalTests, numRuntimeErrorTestSuites }) {
-        const lines = numRuntimeErrorTestSuites ? [] : [`1..${numTotalTests}`];
-        for (const { fullName, status, failureMessages } of files.flatMap((file) => file.testResults)) {
-            const name = fullName.replace(/[\\#]/g, "\\$&").replaceAll("\n", " ");
-            lines.push(status === "failed" ? `not ok - ${name}` : `ok - ${name}${status === "passed" ? "" : " # SKIP"}`);
-            lines.push(...failureMessages.map((text) => text.split(/\n +at /)[0].replace(/^/gm, "# | ")));
-        }
-        writeFileSync(3, `${lines.join("\n")}\n`);
-    }
-};

@@ -8,13 +8,30 @@ $stdout.reopen($stderr)
 def Minitest.autorun; end
 Minitest.seed = 1
 $LOAD_PATH.push(Dir.pwd, File.expand_path("lib"))
-ARGV.slice!(0..).each { |file| require File.expand_path(file) }
+files = ARGV.slice!(0..).map { |file| File.expand_path(file) }
+files.each do |file|
+  RubyVM::InstructionSequence.compile_file(file)
+rescue SyntaxError => e
+  out.puts "# broken: #{e.message.lines.first}"
+  abort e.message
+end
+files.each { |file| require file }
+
+# Returns whether a test's first statement skips it, whatever the submission does.
+def marked?(suite, name)
+  file, line = suite.instance_method(name).source_location
+  File.readlines(file).drop(line).grep_v(/^\s*(#|$)/).first.to_s.match?(/^\s*skip\b(?!.*\b(if|unless)\b)/)
+end
 
 tests = Minitest::Runnable.runnables.flat_map { |suite| suite.runnable_methods.sort.map { |name| [suite, name] } }
 title = ->(suite, name) { "#{suite}.#{name}".tr("\n", " ").gsub(/[\\#]/) { |sign| "\\#{sign}" } }
-tests.each { |test| out.puts "# test: #{title.call(*test)}" }
-tests.each do |suite, name|
+begun = ENV.fetch("QUORUN_BEGUN").to_i
+tests.each { |test| out.puts "# test: #{title.call(*test)}" } if begun.zero?
+tests.drop(begun).each do |suite, name|
+  out.puts "# begin: #{title.call(suite, name)}"
   result = suite.new(name).run
-  out.puts "#{'not ' unless result.passed?}ok - #{title.call(suite, name)}#{' # SKIP' if result.skipped?}"
+  directive = (marked?(suite, name) ? " # TODO" : " # SKIP") if result.skipped?
+  out.puts "#{'not ' unless result.passed?}ok - #{title.call(suite, name)}#{directive}"
   result.failures.map(&:message).join("\n")[0, 2000].each_line { |line| out.puts "# | #{line}" }
 end
+out.puts "# end"

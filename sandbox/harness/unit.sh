@@ -1,39 +1,136 @@
 #!/bin/bash
 # Builds and runs unit tests. The first argument names a function below. Reports go to stdout, and all else to stderr.
 exec 3>&1 >&2
-programs=() names=()
+programs=() names=() marked=''
 
 escaped() {
     local name=${1//\\/\\\\}
     printf %s "${name//#/\\#}"
 }
 
+# Sets `tree` to a process and its descendants, `cpu_ms` to their CPU time, and `is_busy` if one of them can run.
+inspect() { # PID
+    local file line fields pid at=0 children=() times=()
+    for file in /proc/[0-9]*/stat; do
+        read -r line 2> /dev/null < "$file" || continue
+        read -ra fields <<< "${line##*) }"
+        children[fields[1]]+=" ${line%% *}"
+        times[${line%% *}]=$((10 * (fields[11] + fields[12] + fields[13] + fields[14])))
+    done
+    tree=("$1") cpu_ms=0 is_busy=0
+    while ((at < ${#tree[@]})); do
+        pid=${tree[at++]}
+        read -ra fields <<< "${children[pid]}"
+        tree+=("${fields[@]}")
+        ((cpu_ms += times[pid]))
+        for file in "/proc/$pid"/task/*/stat; do
+            read -r line 2> /dev/null < "$file" && [[ ${line##*) } == [RD]* ]] && is_busy=1
+        done
+    done
+}
+
+# Passes on the report of a harness until that ends, or until a test has used its time. A test's time is what it computes
+# and what it sleeps, but not what it waits for a processor.
+follow() { # PID LIMIT_MS
+    local line='' piece used_ms=0 before_ms=''
+    while true; do
+        if IFS= read -r -t 0.1 -u 4 piece; then
+            line+=$piece
+            case $line in
+                '# begin: '*) current=${line#'# begin: '} is_running=1 used_ms=0 before_ms='' begun=$((begun + 1)) ;;
+                '# end') is_complete=1 ;;
+                'ok '* | 'not ok '*) is_running=0 results=$((results + 1)) ;;&
+                *) printf '%s\n' "$line" >&3 ;;
+            esac
+            line=''
+        elif (($? > 128)) && kill -0 "$1" 2> /dev/null; then
+            line+=$piece
+            ((is_running)) || continue
+            inspect "$1"
+            used_ms=$((used_ms + (cpu_ms > ${before_ms:-cpu_ms} ? cpu_ms - before_ms : is_busy ? 0 : 100)))
+            before_ms=$cpu_ms
+            ((used_ms > $2)) || continue
+            kill -KILL "${tree[@]}" 2> /dev/null
+            return 1
+        else
+            return 0
+        fi
+    done
+}
+
+# Runs a harness, and again after each test that has ended it or used its time. The harness prints `# begin: NAME` before a
+# test and `# end` after the last one, and passes over the first $QUORUN_BEGUN tests.
+supervise() { # LIMIT_MS LIMIT_MS_AFTER_A_TIMEOUT COMMAND...
+    local limit_ms=$1 pid is_late code
+    begun=0 results=0 is_complete=0
+    while true; do
+        is_running=0
+        exec 4< <(QUORUN_BEGUN=$begun exec "${@:3}" 3>&- 4<&-)
+        pid=$!
+        follow $pid "$limit_ms"
+        is_late=$?
+        wait $pid 2> /dev/null
+        code=$?
+        ((is_running)) || break
+        echo "not ok - $current"
+        if ((is_late)); then
+            printf '# timeout\n# | it took more than %s ms\n' "$limit_ms"
+            limit_ms=$2
+        elif ((code > 128)); then
+            printf '# crash\n# | ended by signal %s\n' $((code - 128))
+        else
+            printf '# crash\n# | the program exited with code %s\n' $code
+        fi
+        results=$((results + 1))
+    done >&3
+    ((! is_complete)) || echo "1..$results" >&3
+    exit $code
+}
+
 # Adds the tests of a program, whose names are the lines of stdin.
 announce() { # PROGRAM
     while IFS= read -r name; do
         programs+=("$1") names+=("$name")
-        echo "# test: $(escaped "$name")" >&3
+        ((QUORUN_BEGUN)) || echo "# test: $(escaped "$name")" >&3
     done
 }
 
-# Runs each test in a process of its own. It must print its success, because a submission can exit with 0.
+# Prints the functions in these sources whose first statement matches a pattern.
+beginning_with() { # PATTERN FILE...
+    cat -- "${@:2}" | tr -d '\r\n' | grep -aoE "\\w+\\s*\\([^(){}]*\\)\\s*\\{\\s*($1)" | grep -aoE '^\w+'
+}
+
+# Runs each test in a process of its own. It must print its success, because a submission can exit with 0. The lines of
+# `marked` are the tests that their own files skip.
 each() { # FUNCTION SUCCESS NOISE
-    for n in "${!names[@]}"; do
+    for ((n = QUORUN_BEGUN; n < ${#names[@]}; n++)); do
+        name=$(escaped "${names[n]}")
+        echo "# begin: $name"
         output=$("$1" "${programs[n]}" "${names[n]}" $((n + 1)) 2>&1 3>&-)
         code=$?
         if ((code == 0)) && grep -qE -e "$2" <<< "$output"; then
-            echo "ok - $(escaped "${names[n]}")"
+            echo "ok - $name"
+        elif ((code == 0)) && [[ $'\n'$marked$'\n' == *$'\n'"${names[n]}"$'\n'* || $output == *$'\ntest cases: 1 | 1 failed as expected'* ]]; then
+            echo "ok - $name # TODO"
         else
-            echo "not ok - $(escaped "${names[n]}")"
+            echo "not ok - $name"
             ((code != 0)) || echo "# | skipped, or ended early"
             ((code <= 128)) || echo "# | ended by signal $((code - 128))"
             grep -avE -e "^\s*$|$3" <<< "$output" | sed -n '1,30s/^/# | /p' | cut -c -1000
-        fi >&3
-    done
+        fi
+    done >&3
+    echo '# end' >&3
 }
 
 build_go() { # FILE...
     [[ -e go.mod ]] || go mod init solution 2> /dev/null
+    # Debian's testify has no version, so only a GOPATH finds it.
+    if [[ ! -e vendor ]] && grep -q '"github.com/stretchr/testify/' "$@"; then
+        place=$PWD/__quorun__/src/$(sed -nE 's/^module\s+"?([^"[:space:]]+).*/\1/p' go.mod)
+        mkdir -p "${place%/*}" && ln -s "$PWD" "$place"
+        GOFLAGS=-gcflags=-lang=$(go env GOVERSION | grep -oE '^go[0-9]+\.[0-9]+')
+        export GOFLAGS GO111MODULE=off GOPATH=/usr/share/gocode:$PWD/__quorun__
+    fi
     for file; do
         [[ $file != *_test.go || -e ${file%/*}/quorun.test ]] || go test -c -vet=off -ldflags='-s -w' -o "${file%/*}/quorun.test" "${file%/*}" || exit
     done
@@ -41,12 +138,13 @@ build_go() { # FILE...
 
 one_of_go() { cd "${1%/*}" && ./quorun.test -test.v -test.run "^$2\$"; }
 
-run_go() {
+run_go() { # FILE...
     shopt -s globstar
     for program in ./**/quorun.test; do
         listed=$("$program" -test.list . | grep -E '^(Test|Example|Fuzz)\S*$') || stop
         announce "$program" <<< "$listed"
     done
+    marked=$(beginning_with '\w+\.Skip(f|Now)?\(' "$@")
     each one_of_go '--- PASS: [^/ ]+ \(' '^=== |--- PASS|^FAIL$'
 }
 
@@ -74,6 +172,7 @@ run_cargo() {
     mapfile -t built_programs < quorun.test
     for program in "${built_programs[@]}"; do
         announce "$program" < <("$program" --list | sed -n 's/: test$//p')
+        marked+=$'\n'$("$program" --list --ignored | sed -n 's/: test$//p')
     done
     each one_of_cargo '^test result: ok\. 1 passed' '^(running |test |failures:|---- |note: run)'
 }
@@ -89,30 +188,40 @@ run_catch2() {
     each one_of_catch2 '^All tests passed|^test cases: 1 \| 1 passed' '^([-~=.]{20}|Filters:|Random|Run with|main is a|test cases:|assertions:)'
 }
 
-one_of_doctest() { "$1" --no-skip --first="$3" --last="$3"; }
+one_of_doctest() { [[ $'\n'$marked$'\n' == *$'\n'"$2"$'\n'* ]] || "$1" --no-skip --first="$3" --last="$3"; }
+
+list_doctest() { ./main "$@" --list-test-cases | sed -n '/^=====/,/^=====/{//!p}'; }
 
 run_doctest() {
-    announce ./main < <(./main --no-skip --list-test-cases | sed -n '/^=====/,/^=====/{//!p}')
+    announce ./main < <(list_doctest --no-skip)
+    marked=$(list_doctest --no-skip | grep -vxFf <(list_doctest))
     each one_of_doctest '^\[doctest\] Status: SUCCESS' '^(\[doctest\]|=====)'
 }
 
 run_unity() { # FILE...
     announce ./main < <(sed -nE 's/^\s*RUN_TEST\s*\(\s*(\w+).*/\1/p' "$@")
+    marked=$(beginning_with TEST_IGNORE "$@")
     set -o pipefail
     stdbuf -oL ./main 3>&- | while IFS= read -r line; do
         if [[ $line =~ :[0-9]+:([^:]+):(PASS|FAIL|IGNORE):?(.*) ]]; then
+            name=${BASH_REMATCH[1]}
             case ${BASH_REMATCH[2]} in
-                PASS) echo "ok - ${BASH_REMATCH[1]}" ;;
-                IGNORE) echo "ok - ${BASH_REMATCH[1]} # SKIP" ;;
-                FAIL) printf 'not ok - %s\n# | %s\n' "${BASH_REMATCH[1]}" "${BASH_REMATCH[3]}" ;;
+                PASS) echo "ok - $name" ;;
+                IGNORE) grep -qxF -e "$name" <<< "$marked" && echo "ok - $name # TODO" || echo "ok - $name # SKIP" ;;
+                FAIL) printf 'not ok - %s\n# | %s\n' "$name" "${BASH_REMATCH[3]}" ;;
             esac >&3
-        elif [[ $line =~ ^([0-9]+)\ Tests\ [0-9]+\ Failures ]]; then
-            echo "1..${BASH_REMATCH[1]}" >&3
+        elif [[ $line =~ \#\ begin:\ .* ]]; then
+            echo "${BASH_REMATCH[0]}" >&3
+        elif [[ $line =~ ^[0-9]+\ Tests\ [0-9]+\ Failures ]]; then
+            echo '# end' >&3
         else
             echo "$line"
         fi
     done
 }
+
+# Runs a harness that writes its report to descriptor 3, so that the submission's output stays out of it.
+apart() { exec "$@"; }
 
 # Runs a command that writes its report to the files that match a pattern.
 # shellcheck disable=SC2086

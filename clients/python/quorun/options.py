@@ -97,6 +97,8 @@ class Submission(JobOptions, total=False):
 class ProblemOptions(_Judging, total=False):
     title: str
     time_factors: Mapping[str, float]
+    compile_args: Sequence[str]
+    solution: Mapping[str, Any]
     source_kb: int
     languages: Sequence[str]
     included: Mapping[str, Any]

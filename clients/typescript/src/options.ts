@@ -94,6 +94,8 @@ export interface Submission extends JobOptions {
 export interface ProblemOptions extends Judging {
   title?: string;
   time_factors?: Record<string, number>;
+  compile_args?: string[];
+  solution?: Record<string, unknown>;
   source_kb?: number;
   languages?: string[];
   included?: Record<string, unknown>;

@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 use super::bounded::{BoundedMap, BoundedVec};
 use super::judging::{GroupRequest, GroupsRequest, InteractorRequest};
+use super::program::MAX_ARGS;
 use super::rejudging::Judgement;
 use super::submission::{
     CheckerRequest, FileRequest, FilesRequest, LimitsRequest, RequirementsRequest, TestRequest,
@@ -116,6 +117,40 @@ pub struct ProblemRequest {
     /// whose name begins with the last argument of the case.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers: bool,
+    /// Further arguments of the compiler, for each of the `languages`.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<String>, max_items = 256)]
+    pub compile_args: BoundedVec<String, MAX_ARGS>,
+    /// A model solution. The problem is stored only if it passes and an empty submission fails. It is
+    /// not stored itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub solution: Option<Box<SolutionRequest>>,
+}
+
+/// A model solution, with these fields of a submission.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = Solution)]
+pub struct SolutionRequest {
+    pub language: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<FileRequest>)]
+    pub files: FilesRequest,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entrypoint: Option<String>,
+}
+
+/// The jobs with which a problem was tried before it was stored.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct Trial {
+    /// Job of an empty submission.
+    #[schema(format = Uuid)]
+    pub empty: String,
+    /// Job of the model solution, if there is one.
+    #[schema(required = true, format = Uuid)]
+    pub solution: Option<String>,
 }
 
 fn is_empty<V, const MOST: usize>(map: &BoundedMap<V, MOST>) -> bool {
@@ -148,6 +183,10 @@ pub struct Problem {
     pub tests: u32,
     #[schema(required = true)]
     pub title: Option<String>,
+    /// Only in the answer to `PUT`, with a solution or unit tests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub trial: Option<Trial>,
     /// Number of changes, from 1.
     pub version: u64,
 }

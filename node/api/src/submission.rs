@@ -402,6 +402,10 @@ pub struct UnitTestsRequest {
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, u32>)]
     pub weights: BoundedMap<u32, 256>,
+    /// Time limit of each test. The tests after it still run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1)]
+    pub test_ms: Option<u64>,
 }
 
 impl PartialSchema for CheckerRequest {

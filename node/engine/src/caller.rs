@@ -107,6 +107,13 @@ impl Principal {
         self.reaches(job.owner.as_deref().unwrap_or_default()) || self.reaches(job.owner_of_tests())
     }
 
+    /// Returns whether the caller may remove a job that it sees. A submission to a shared problem
+    /// counts as an attempt, so its submitter may not.
+    #[must_use]
+    pub fn may_remove(&self, job: &Job) -> bool {
+        self.reaches(job.owner_of_tests())
+    }
+
     /// Returns the highest priority that the caller's jobs can have.
     #[must_use]
     pub const fn max_priority(&self) -> Priority {

@@ -96,7 +96,6 @@ unchanged_since! { RULES_FILES:
 
 unchanged_since! { RULES_KEEPING:
     Calls { function, setup, tolerance, any_order, share_process }
-    UnitTests { files, hidden, framework, command, report, weights }
     Recorded { id, max_bytes }
     Checkpoint { version, base, run, image, segments, processes, inexact, stopped }
     InMachine { ordered, awaited_ms, from, rewinds, instant }
@@ -356,6 +355,21 @@ impl Gated for Checker {
             Self::Contains | Self::Regex => RULES_KEEPING,
             Self::UnitTests(tests) => tests.rules(),
         }
+    }
+}
+
+impl Gated for UnitTests {
+    fn rules(&self) -> u32 {
+        let Self {
+            files: _,
+            hidden: _,
+            framework: _,
+            command: _,
+            report: _,
+            weights: _,
+            test_ms,
+        } = self;
+        if_used(test_ms.is_some(), crate::RULES_RECORDS).max(RULES_KEEPING)
     }
 }
 

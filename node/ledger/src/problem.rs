@@ -134,8 +134,8 @@ impl Manifest {
         }
     }
 
-    /// Adds to a job what the problem has: the judging part, and the included files unless the job
-    /// takes only the tests.
+    /// Adds to a job what the problem has: the judging part, and the compiler's arguments and the
+    /// included files unless the job takes only the tests.
     pub fn complete(&self, spec: &mut JobSpec) {
         let judging = &self.judging;
         spec.tests.clone_from(&judging.tests);
@@ -148,6 +148,8 @@ impl Manifest {
         if spec.problem.as_ref().is_some_and(|own| own.tests_only) {
             return;
         }
+        spec.compile_args
+            .splice(..0, judging.compile_args.iter().cloned());
         let own = self.included.get(&spec.language);
         for file in own.or_else(|| self.included.get("")).into_iter().flatten() {
             spec.files.retain(|submitted| submitted.name != file.name);

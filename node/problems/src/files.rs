@@ -20,6 +20,7 @@ use crate::layout::{
     root, top,
 };
 use crate::lines::UnixLines;
+use crate::utf8::Utf8;
 
 /// Maximum number of files in a package.
 const MAX_FILES: usize = 100_000;
@@ -274,13 +275,18 @@ impl Files {
     }
 
     /// Writes the content of a file to `to`, piece by piece. Text with Windows line ends gets those
-    /// that the format requires, and loses its byte-order mark. Returns the number of bytes written.
+    /// that the format requires, and loses its byte-order mark. UTF-16 in a plain folder becomes UTF-8.
+    /// Returns the number of bytes written.
     ///
     /// # Errors
     /// Returns an error that names the file if it cannot be read, or is longer than it was.
     pub fn copy(&self, file: &PackageFile, to: &mut dyn Write) -> anyhow::Result<u64> {
         let mut lines = UnixLines::new(to);
-        let copied = self.raw(&file.path, &mut lines);
+        // Other formats prescribe UTF-8.
+        let mut narrow = Utf8::new(&mut lines, self.layout == Layout::Plain);
+        let copied = self
+            .raw(&file.path, &mut narrow)
+            .and_then(|()| narrow.finish());
         let written = copied.and_then(|()| lines.finish());
         written.with_context(|| file.path.clone())
     }

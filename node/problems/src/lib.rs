@@ -30,6 +30,7 @@ mod settings;
 mod solutions;
 mod statement;
 mod timing;
+mod utf8;
 mod xml;
 mod yaml;
 
@@ -314,6 +315,11 @@ impl Package {
         if file.path.ends_with("/testlib.h") {
             // Older versions count on a header that GCC 14 does not include by itself.
             text = text.map(|text| format!("#include <stdint.h>\n#line 1\n{text}"));
+        }
+        let is_validator = layout::OUTPUT_VALIDATORS.contains(&layout::top(&file.path));
+        if is_validator && !self.settings.scoring && self.plan.is_none() {
+            // Judges ignore the score in a pass-fail problem, but a cluster takes any that it finds.
+            text = text.map(|text| text.replace("score.txt", "score.off"));
         }
         let expand = |text| self.settings.expand(&self.files, &file.path, text);
         text.map(expand).transpose()

@@ -1,15 +1,22 @@
 //! Test cases that are only pairs of files: a plain folder, or DOMjudge's flat layout.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{bail, ensure};
 
 use crate::files::{Files, PackageFile};
 use crate::group::{Group, Test};
 use crate::settings::ProblemSettings;
 
-/// Extensions of an answer, by precedence.
-const ANSWERS: [&str; 6] = ["ans", "out", "a", "ok", "sol", "expected"];
+/// Words for an input in the name of a file or a folder.
+const INPUTS: [&str; 5] = ["in", "inp", "input", "inputs", "stdin"];
+/// Words for an answer, by precedence. A program's last run may have left the `out`.
+const ANSWERS: [&str; 12] = [
+    "ans", "expected", "answer", "answers", "exp", "out", "output", "outputs", "stdout", "a", "ok",
+    "sol",
+];
+/// Extensions of inputs.
+const DATA: [&str; 7] = ["", "dat", "in", "inp", "input", "stdin", "txt"];
 
 /// Returns the groups `sample` and `secret`, as far as they have cases.
 pub fn groups(
@@ -19,10 +26,8 @@ pub fn groups(
 ) -> anyhow::Result<Vec<Group>> {
     let mut groups = vec![Group::new("sample"), Group::new("secret")];
     let mut folders = BTreeSet::new();
-    for input in files.all() {
-        let Some((name, answer)) = pair(files, &input.path)? else {
-            continue;
-        };
+    for (input, answer) in cases(files, warnings)? {
+        let name = split(&input.path).0.to_owned();
         files
             .budget
             .spend_on_texts(&name, &settings.validator_args)?;
@@ -59,38 +64,147 @@ pub fn groups(
     Ok(groups)
 }
 
-/// Returns the name and the answer of the case that has this input, or nothing if it is no input.
-fn pair(files: &Files, path: &str) -> anyhow::Result<Option<(String, PackageFile)>> {
-    let beside = |stem: &str, end: &str| {
-        let ends = [end.to_owned(), end.to_uppercase()];
-        ends.iter()
-            .find_map(|end| files.get(&format!("{stem}.{end}")))
-    };
+/// Finder of the answer that belongs to an input.
+struct Pairs<'a> {
+    files: &'a Files,
+    /// Paths by their lower case.
+    paths: BTreeMap<String, String>,
+}
+
+impl<'a> Pairs<'a> {
+    fn new(files: &'a Files) -> Self {
+        let paths = files
+            .all()
+            .map(|file| (file.path.to_lowercase(), file.path));
+        Self {
+            files,
+            paths: paths.collect(),
+        }
+    }
+
+    /// Returns the files that can be the answer of an input, by precedence.
+    fn answers(&self, path: &str) -> Vec<PackageFile> {
+        let (stem, extension) = split(path);
+        let beside = |ends: &[&str]| Vec::from_iter(ends.iter().map(|end| format!("{stem}.{end}")));
+        let mut names = match extension.to_lowercase().as_str() {
+            "in" | "inp" | "input" => beside(&ANSWERS),
+            "txt" | "dat"
+                if !self
+                    .paths
+                    .contains_key(&format!("{stem}.in").to_lowercase()) =>
+            {
+                beside(&["ans", "out", "expected"])
+            }
+            "" => beside(&["a"]),
+            _ => Vec::new(),
+        };
+        if DATA.contains(&extension.to_lowercase().as_str()) && has_word(path, &INPUTS) {
+            // Folder and file can have different words, as in `expected/output1.txt`.
+            let (folder, name) = path.split_at(path.rfind('/').map_or(0, |at| at + 1));
+            for word in ANSWERS {
+                let name = with_word(name, word);
+                let folders = ANSWERS.iter().map(|word| with_word(folder, word));
+                let folders = std::iter::once(folder.to_owned()).chain(folders);
+                names.extend(folders.map(|folder| folder + &name));
+            }
+        }
+        let mut seen = BTreeSet::from([path.to_owned()]);
+        let found = names.iter().filter_map(|name| {
+            let in_any_case = || self.files.get(self.paths.get(&name.to_lowercase())?);
+            self.files.get(name).or_else(in_any_case)
+        });
+        found
+            .filter(|file| seen.insert(file.path.clone()))
+            .collect()
+    }
+}
+
+/// Returns a path without its extension, and that extension.
+fn split(path: &str) -> (&str, &str) {
     let split = path.rsplit_once('.').filter(|(_, end)| !end.contains('/'));
-    let (stem, extension) = split.unwrap_or((path, ""));
-    let name = path.rsplit('/').next().unwrap_or_default();
-    let answer = match extension.to_lowercase().as_str() {
-        "in" => {
-            let answer = ANSWERS.iter().find_map(|end| beside(stem, end));
-            Some(answer.with_context(|| {
-                format!("{path} has no answer: {stem}.ans or {stem}.out is missing")
-            })?)
+    split.unwrap_or((path, ""))
+}
+
+/// Cuts a path into words and what is between them. A capital after a small letter begins a word.
+fn pieces(path: &str) -> impl Iterator<Item = &[u8]> {
+    path.as_bytes().chunk_by(|one, next| {
+        one.is_ascii_alphabetic() == next.is_ascii_alphabetic()
+            && !(one.is_ascii_lowercase() && next.is_ascii_uppercase())
+    })
+}
+
+fn is_one_of(piece: &[u8], words: &[&str]) -> bool {
+    words
+        .iter()
+        .any(|word| piece.eq_ignore_ascii_case(word.as_bytes()))
+}
+
+fn has_word(path: &str, words: &[&str]) -> bool {
+    pieces(path).any(|piece| is_one_of(piece, words))
+}
+
+/// Replaces each word for an input.
+fn with_word(path: &str, word: &str) -> String {
+    let replaced = pieces(path).map(|piece| {
+        if is_one_of(piece, &INPUTS) {
+            word.as_bytes()
+        } else {
+            piece
         }
-        "txt" | "" if name.starts_with("input") => {
-            let output = path.replace("input", "output");
-            Some(
-                files
-                    .get(&output)
-                    .with_context(|| format!("{path} has no answer: {output} is missing"))?,
-            )
+    });
+    String::from_utf8_lossy(&Vec::from_iter(replaced).concat()).into_owned()
+}
+
+/// Returns each input with its answer. An input without one is an error, because a case would be lost.
+fn cases(
+    files: &Files,
+    warnings: &mut Vec<String>,
+) -> anyhow::Result<Vec<(PackageFile, PackageFile)>> {
+    let pairs = Pairs::new(files);
+    let mut cases = Vec::new();
+    let mut used = BTreeSet::new();
+    let mut lacking = Vec::new();
+    for input in files.all() {
+        let answers = pairs.answers(&input.path);
+        let Some((answer, others)) = answers.split_first() else {
+            lacking.push(input.path);
+            continue;
+        };
+        for other in others {
+            warnings.push(format!(
+                "{} is not used: the answer is {}",
+                other.path, answer.path
+            ));
         }
-        "" => beside(stem, "a"),
-        "ans" | "out" if name != "a.out" && beside(stem, "in").is_none() => {
-            bail!("{path} has no input: {stem}.in is missing")
+        used.extend(answers.iter().map(|answer| answer.path.clone()));
+        cases.push((input, answer.clone()));
+    }
+    // Names that differ only in their numbers are of the same kind.
+    let kind = |path: &str| path.replace(|sign: char| sign.is_ascii_digit(), "");
+    let inputs = BTreeMap::from_iter(
+        cases
+            .iter()
+            .map(|(input, answer)| (kind(&input.path), &answer.path)),
+    );
+    let answers = BTreeSet::from_iter(cases.iter().map(|(_, answer)| kind(&answer.path)));
+    for path in lacking.iter().filter(|path| !used.contains(*path)) {
+        let (stem, extension) = split(path);
+        let extension = extension.to_lowercase();
+        if extension == "in" {
+            bail!("{path} has no answer: {stem}.ans or {stem}.out is missing");
+        } else if let Some(example) = inputs.get(&kind(path)) {
+            bail!("{path} has no answer, with a name such as {example}");
+        } else if answers.contains(&kind(path)) {
+            bail!("{path} has no input");
+        } else if extension == "ans" || extension == "out" {
+            ensure!(
+                !cases.is_empty(),
+                "{path} has no input: {stem}.in is missing"
+            );
+            warnings.push(format!("{path} is not used: it has no input"));
         }
-        _ => None,
-    };
-    Ok(answer.map(|answer| (stem.to_owned(), answer)))
+    }
+    Ok(cases)
 }
 
 /// Returns a key by which `2` comes before `10`.

@@ -128,7 +128,14 @@ impl ProblemSettings {
         let mut settings = Self {
             title: title(&mut keys)?,
             uuid: keys.text("uuid")?,
-            validator_args: keys.flags("validator_flags")?.unwrap_or_default(),
+            validator_args: [
+                keys.flags("validator_flags")?,
+                keys.flags("output_validator_flags")?,
+            ]
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect(),
             languages: keys.words("languages")?.unwrap_or_default(),
             constants: constants(&mut keys)?,
             ..Self::new(is_legacy)

@@ -849,6 +849,15 @@ fn plain_folder_needs_pairs() {
         Draft::of("1.out").error(),
         "1.out has no input: 1.in is missing"
     );
+    for (files, reason) in [
+        ("1.in 1.out 2.out", "2.out has no input"),
+        (
+            "in1.txt out1.txt in2.txt",
+            "in2.txt has no answer, with a name such as out1.txt",
+        ),
+    ] {
+        assert_eq!(Draft::of(files).error(), reason);
+    }
     assert!(
         Draft::of("notes.txt")
             .error()
@@ -856,6 +865,35 @@ fn plain_folder_needs_pairs() {
     );
     let (_folder, path) = Draft::of("1.in 1.out output_validators/v.py").archive("sum/");
     assert_eq!(Package::read(&path).unwrap().validators.len(), 1);
+}
+
+#[test]
+fn usual_names_of_cases_are_paired() {
+    for (input, answer, others) in [
+        ("in1.txt", "out1.txt", "main.c"),
+        ("input/1.txt", "output/1.txt", ""),
+        ("in/1.in", "out/1.out", ""),
+        ("inputs/input1.txt", "expected/output1.txt", ""),
+        ("1.in.txt", "1.out.txt", ""),
+        ("test1.input", "test1.output", ""),
+        ("Input1.txt", "Output1.txt", ""),
+        ("test1_input.txt", "test1_expected.txt", "test1_output.txt"),
+        ("testInput1.txt", "testOutput1.txt", ""),
+        ("1.txt", "1.out", "README.txt"),
+        ("1/input", "1/output", "2.sh"),
+        (
+            "1.in",
+            "1.out",
+            "1.mine.out main.out a.out 1.txt input.py output.py",
+        ),
+        ("1.in", "1.expected", "1.out"),
+    ] {
+        let package = Draft::of(format!("{input} {answer} {others}").trim()).read();
+        let pairs = package
+            .tests()
+            .map(|test| (&*test.input.path, &*test.answer.path));
+        assert_eq!(Vec::from_iter(pairs), [(input, answer)]);
+    }
 }
 
 #[test]

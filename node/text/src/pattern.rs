@@ -31,6 +31,15 @@ pub fn matches(printed: &[u8], expression: &[u8]) -> Result<bool, String> {
     Ok(compile(expression)?.is_match(&trimmed(printed)))
 }
 
+/// Compiles an expression that stands in the source.
+///
+/// # Panics
+/// Panics if it is invalid, which any test of its user shows.
+#[must_use]
+pub fn fixed(expression: &'static str) -> Regex {
+    Regex::new(expression).expect("a valid expression")
+}
+
 fn compile(expression: &[u8]) -> Result<Regex, String> {
     if expression.len() > 4096 {
         return Err("it has more than 4096 bytes".to_owned());

@@ -1,7 +1,12 @@
 //! Reports of unit tests, in JUnit's XML or in TAP.
 //!
-//! Quorun's own harnesses write TAP with two additions. `# test: NAME` announces a test before any has run,
-//! and `# | ` begins a line of a message.
+//! Quorun's own harnesses write TAP with further lines:
+//!
+//! - `# test: NAME` announces a test before any has run. `# weight: NUMBER` and `# hidden` can follow it.
+//! - `# timeout`, `# crash`, `# score: SHARE` and `# | LINE OF A MESSAGE` follow a result.
+//! - `# broken: REASON` says that the tests themselves cannot run.
+
+use std::collections::BTreeSet;
 
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
@@ -12,7 +17,7 @@ pub const MAX_TESTS: usize = 2000;
 const SKIPPED: &str = "skipped";
 
 /// A test of a report.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ReportedTest {
     /// Its name, which can be empty.
     pub name: String,
@@ -20,26 +25,84 @@ pub struct ReportedTest {
     pub end: End,
     /// Reason of a failure.
     pub message: String,
+    /// Weight that its own file gives it.
+    pub weight: Option<f64>,
+    /// Share of its weight that it has earned, if the test says so itself.
+    pub score: Option<f64>,
+    /// True if its own file hides it.
+    pub is_hidden: bool,
+}
+
+impl ReportedTest {
+    /// Reads a line of TAP that follows the result.
+    fn read_detail(&mut self, line: &str) {
+        if let Some(share) = line.strip_prefix("# score: ") {
+            self.score = share.parse().ok();
+        } else if self.end.is_failure() && self.message != SKIPPED {
+            let text = ["# | ", "#", "  "]
+                .iter()
+                .find_map(|mark| line.strip_prefix(mark));
+            match (line, text) {
+                ("# timeout", _) => self.end = End::TimedOut,
+                ("# crash", _) => self.end = End::Crashed,
+                (_, None | Some("---" | "...")) => {}
+                (_, Some(text)) => self.message.extend([text, "\n"]),
+            }
+        }
+    }
 }
 
 /// End of a test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum End {
     /// It has passed.
     Passed,
     /// It has failed or was skipped. A submission can make a test skip itself, so that earns nothing either.
     Failed,
+    /// It has used its time.
+    TimedOut,
+    /// It has ended the process.
+    Crashed,
+    /// Its own file skips it, or expects its failure. It does not count.
+    LeftOut,
     /// The run has ended first.
+    #[default]
     NotReached,
 }
 
+impl End {
+    /// Returns whether the test has run and failed.
+    #[must_use]
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::TimedOut | Self::Crashed)
+    }
+}
+
+/// Returns whether the name of a test has the key of a weight as whole words.
+#[must_use]
+pub fn is_named(name: &str, key: &str) -> bool {
+    let is_word = |sign: char| sign.is_alphanumeric() || sign == '_';
+    name.match_indices(key).any(|(at, _)| {
+        !name[..at].ends_with(is_word) && !name[at + key.len()..].starts_with(is_word)
+    })
+}
+
+/// Returns whether the path of a source suggests that it has tests.
+#[must_use]
+pub fn is_test_file(path: &str) -> bool {
+    let path = path.to_lowercase();
+    path.contains("test") || path.contains("spec")
+}
+
 /// The tests of a run.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq)]
 pub struct Report {
     /// The tests, in the order of their ends. There is one more than [`MAX_TESTS`] at most.
     pub tests: Vec<ReportedTest>,
     /// True if the report shows that there are no other tests.
     pub is_whole: bool,
+    /// Reason why the tests cannot run with any submission.
+    pub fault: Option<String>,
 }
 
 impl Report {
@@ -61,12 +124,15 @@ impl Report {
             name,
             end,
             message: message.to_owned(),
+            ..ReportedTest::default()
         });
         (self.tests.len() <= MAX_TESTS).then_some(())
     }
 
     fn read_tap(&mut self, text: &str) -> Option<bool> {
-        let (mut planned, mut announced) = (None, Vec::new());
+        let mut planned = None;
+        let mut announced = Vec::<ReportedTest>::new();
+        let mut numbers = BTreeSet::new();
         for line in text.lines() {
             let (end, result) = line
                 .strip_prefix("not ")
@@ -75,47 +141,64 @@ impl Report {
                 .strip_prefix("ok")
                 .filter(|rest| rest.is_empty() || rest.starts_with(' '))
             {
-                let rest = rest
-                    .trim_start()
-                    .trim_start_matches(|sign: char| sign.is_ascii_digit())
-                    .trim_start();
+                let rest = rest.trim_start();
+                let (number, rest) =
+                    rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+                if planned == Some(self.tests.len()) {
+                    // The next program begins.
+                    numbers.clear();
+                }
+                // A repeated number stands for a test that has never run.
+                let end = if number.is_empty() || numbers.insert(number) {
+                    end
+                } else {
+                    End::NotReached
+                };
+                let rest = rest.trim_start();
                 match description(rest.strip_prefix("- ").unwrap_or(rest)) {
-                    (name, true) => self.add(name, End::Failed, SKIPPED)?,
-                    (name, false) => self.add(name, end, "")?,
+                    (name, Some(End::Failed)) => self.add(name, End::Failed, SKIPPED)?,
+                    (name, directive) => self.add(name, directive.unwrap_or(end), "")?,
                 }
             } else if let Some(rest) = line.strip_prefix("1..") {
                 // A command can run several programs, each with its plan.
                 let more: usize = rest.split([' ', '#']).next()?.parse().ok()?;
                 planned = Some(more.saturating_add(planned.unwrap_or(0)));
+                numbers.clear();
             } else if let Some(name) = line.strip_prefix("# test: ") {
-                announced.extend((announced.len() <= MAX_TESTS).then(|| description(name).0));
+                announced.extend((announced.len() <= MAX_TESTS).then(|| ReportedTest {
+                    name: description(name).0,
+                    ..ReportedTest::default()
+                }));
+            } else if let Some(reason) = line.strip_prefix("# broken: ") {
+                self.fault = Some(reason.to_owned());
+                return None;
             } else if line.starts_with("Bail out!") {
                 announced.clear();
                 break;
-            } else if let Some(test) = self
-                .tests
-                .last_mut()
-                .filter(|test| test.end == End::Failed && test.message != SKIPPED)
-                && let Some(text) = ["# | ", "#", "  "]
-                    .iter()
-                    .find_map(|mark| line.strip_prefix(mark))
-                && !matches!(text, "---" | "...")
-            {
-                test.message.extend([text, "\n"]);
+            } else if let Some(test) = self.tests.last_mut() {
+                test.read_detail(line);
+            } else if let Some(test) = announced.last_mut() {
+                test.is_hidden |= line == "# hidden";
+                test.weight = test
+                    .weight
+                    .or_else(|| line.strip_prefix("# weight: ")?.parse().ok());
             }
         }
-        let missing = planned
-            .unwrap_or(announced.len())
-            .checked_sub(self.tests.len())?;
-        for test in &self.tests {
-            if let Some(at) = announced.iter().position(|name| *name == test.name) {
-                announced.remove(at);
+        let total = planned.unwrap_or(announced.len());
+        for test in &mut self.tests {
+            if let Some(at) = announced.iter().position(|own| own.name == test.name) {
+                let own = announced.remove(at);
+                test.weight = own.weight;
+                test.is_hidden = own.is_hidden;
             }
         }
-        let mut names = announced.into_iter();
-        (0..missing)
-            .try_for_each(|_| self.add(names.next().unwrap_or_default(), End::NotReached, ""))?;
-        Some(true)
+        let missing = total.checked_sub(self.tests.len())?;
+        let room = MAX_TESTS + 1 - self.tests.len();
+        let rest = announced
+            .into_iter()
+            .chain(std::iter::repeat_with(ReportedTest::default));
+        self.tests.extend(rest.take(missing.min(room)));
+        Some(total <= MAX_TESTS)
     }
 
     fn read_xml(&mut self, text: &str) -> Option<bool> {
@@ -141,7 +224,12 @@ impl Report {
                                     || name.clone(),
                                     |outer| format!("{outer:.200}.{name}"),
                                 ),
-                                End::Passed,
+                                // GoogleTest marks a disabled test like this.
+                                if attribute(&tag, "status") == "notrun" {
+                                    End::LeftOut
+                                } else {
+                                    End::Passed
+                                },
                                 "",
                             )?;
                             in_case = true;
@@ -149,7 +237,15 @@ impl Report {
                         b"failure" | b"error" if !in_case => return None,
                         kind @ (b"failure" | b"error" | b"skipped") if in_case => {
                             let test = self.tests.last_mut()?;
-                            test.end = End::Failed;
+                            let is_known =
+                                matches!(&*attribute(&tag, "type"), "pytest.xfail" | "todo");
+                            let is_left_out =
+                                test.end == End::LeftOut || kind == b"skipped" && is_known;
+                            test.end = if is_left_out {
+                                End::LeftOut
+                            } else {
+                                End::Failed
+                            };
                             test.message = if kind == b"skipped" {
                                 SKIPPED.to_owned()
                             } else {
@@ -178,24 +274,25 @@ impl Report {
     }
 }
 
-/// Returns the name in a line of TAP, and whether its directive skips the test.
-fn description(text: &str) -> (String, bool) {
-    let (mut name, mut signs) = (String::new(), text.chars());
+/// Returns the name in a line of TAP, and the end that its directive stands for.
+fn description(text: &str) -> (String, Option<End>) {
+    let mut name = String::new();
+    let mut signs = text.chars();
     while let Some(sign) = signs.next() {
         let rest = signs.as_str();
+        let is = |directive: &str| {
+            rest.trim_start()
+                .get(..4)
+                .is_some_and(|word| word.eq_ignore_ascii_case(directive))
+        };
         match sign {
             '\\' if rest.starts_with(['\\', '#']) => name.extend(signs.next()),
-            '#' if rest
-                .trim_start()
-                .get(..4)
-                .is_some_and(|word| word.eq_ignore_ascii_case("skip")) =>
-            {
-                return (name.trim().to_owned(), true);
-            }
+            '#' if is("skip") => return (name.trim().to_owned(), Some(End::Failed)),
+            '#' if is("todo") => return (name.trim().to_owned(), Some(End::LeftOut)),
             sign => name.push(sign),
         }
     }
-    (name.trim().to_owned(), false)
+    (name.trim().to_owned(), None)
 }
 
 fn unescaped(bytes: &[u8]) -> String {
@@ -242,6 +339,12 @@ mod tests {
             ("ok - a", "a Passed ; false"),
             ("1..1\nok - a\nok - b", "a Passed ; b Passed ; false"),
             ("1..0", "false"),
+            ("1..2\nok 1\nok 1", " Passed ;  NotReached ; true"),
+            ("ok 1\n1..1\n1..1\nok 1", " Passed ;  Passed ; true"),
+            (
+                "1..2\nnot ok 1 # TODO x\nnot ok 2\n# timeout",
+                " LeftOut ;  TimedOut ; true",
+            ),
         ] {
             assert_eq!(read(text), expected);
         }
@@ -255,6 +358,10 @@ mod tests {
         assert_eq!(
             read(text),
             "s.a Passed ; C.b Failed 1 < 2; s.c Failed skipped; true"
+        );
+        assert_eq!(
+            read("<testcase name='a' status='notrun'/>"),
+            "a LeftOut ; true"
         );
         assert!((0..text.len()).all(|end| !Report::parse(&text[..end]).is_whole));
     }

@@ -62,6 +62,19 @@ async fn short_ids_of_canvas_differ_from_numbered_files() {
 }
 
 #[test]
+async fn archives_within_archives_are_unpacked() {
+    let script = r#"mkdir x; put a.py "$right"; python3 -m zipfile -c inner.zip a.py; tar czf x/a.tar.gz inner.zip
+        put x/b.rar x; put x/c/a.py "$right"; put x/c/notes.sh '# Longer than the program beside it, and no program.'
+        put x/d/a.py "$right"; put a.py 'print(0)'; tar cf x/d/old.tar a.py
+        python3 -c 'open("cases/1.in", "w", encoding="utf-16").write("4\r\n")'
+        grade x; "$0" run --each --tests cases x/b.rar | grep -o 'rar archive'"#;
+    assert_eq!(
+        graded(script).await,
+        "a.tar.gz,accepted\nb.rar,not judged\nc,accepted\nd,accepted\nrar archive\n"
+    );
+}
+
+#[test]
 async fn bad_weight_blames_no_student() {
     let script = r#"put student.py "$right"
         for weight in many 99999999999; do

@@ -1,5 +1,7 @@
 //! A class: shared problems, unit tests, and the files that teachers have.
 
 mod exports;
+mod frameworks;
 mod sharing;
+mod trial;
 mod unit_tests;

@@ -149,6 +149,7 @@ async fn students_never_see_what_is_hidden() {
         ("limits", json!({ "cpu_ms": 9000 })),
         ("env", json!({ "A": "b" })),
         ("args", json!(["-k"])),
+        ("retention_s", json!(30)),
         ("test_set", json!("teacher/cases")),
     ] {
         let mut request = submission("cases", "cat");
@@ -222,6 +223,21 @@ async fn teacher_sees_and_rejudges_submissions() {
     );
     // A student who owned the new job could cancel it.
     assert_eq!(count("owner=teacher").await, 3);
+}
+
+#[test]
+async fn only_the_teacher_removes_an_attempt() {
+    let (_cluster, [teacher, student, _]) = class().await;
+    put(
+        &teacher,
+        "p",
+        &json!({ "shared_with": ["*"], "tests": [{}] }),
+    )
+    .await;
+    let job = student.run(&submission("p", "false")).await;
+    let path = format!("/v1/jobs/{}?purge=true", job["id"].as_str().unwrap());
+    student.delete(&path).await.problem(403, "not-allowed");
+    assert_eq!(teacher.delete(&path).await.status, 204);
 }
 
 #[test]

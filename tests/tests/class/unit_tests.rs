@@ -169,7 +169,7 @@ async fn output_of_unity_is_read() {
         "c",
         (
             "own.c",
-            "#include <stdlib.h>\nint f(int n) { BODY; return n; }",
+            "#include <stdlib.h>\nint f(int n) { BODY; return n; }\nint main(void) {}",
         ),
         "exit(0)",
         ("test/test_own.c", test),
@@ -178,7 +178,7 @@ async fn output_of_unity_is_read() {
 }
 
 #[test]
-async fn early_end_fails_the_tests_after_it() {
+async fn skip_and_crash_of_the_submission_cost_their_tests() {
     let cluster = SharedCluster::with_containers().await;
     let tests = json!({ "files": files(&[("test_own.py", "import pytest, own\n@pytest.mark.parametrize('n', range(4))\ndef test_f(n): own.f(n)")]) });
     let own = "import os, pytest\ndef f(n):\n if n == 1: pytest.skip()\n if n == 2: os.abort()";
@@ -197,8 +197,8 @@ async fn early_end_fails_the_tests_after_it() {
     assert_eq!(
         json!([verdicts, job["score"], job["tests"][3]["name"]]),
         json!([
-            ["accepted", "wrong_answer", "runtime_error", "runtime_error"],
-            0.25,
+            ["accepted", "wrong_answer", "runtime_error", "accepted"],
+            0.5,
             "test_own.py::test_f[3]"
         ]),
         "{job:#}"
@@ -208,6 +208,61 @@ async fn early_end_fails_the_tests_after_it() {
         job["score"] == 0.0 && job["stderr"].to_string().contains("SyntaxError"),
         "{job:#}"
     );
+}
+
+#[test]
+async fn unfinished_part_costs_all_its_tests() {
+    let cluster = SharedCluster::with_containers().await;
+    let tests = files(&[
+        ("test_a.py", "from own import f\ndef test_f(): f()"),
+        (
+            "test_b.py",
+            "import pytest\nfrom own import g\n@pytest.mark.parametrize('n', [1, 2])\ndef test_g(n): pass",
+        ),
+        (
+            "test_c.py",
+            "import own, pytest\n@pytest.mark.skipif(not hasattr(own, 'h'), reason='')\ndef test_h(): pass",
+        ),
+    ]);
+    let job = judged(
+        cluster.any(),
+        "python",
+        &[("own.py", "def f(): pass")],
+        &json!({ "files": tests }),
+    )
+    .await;
+    assert_eq!(job["score"], 0.25, "{job:#}");
+    assert!(
+        job["tests"][1]["message"]
+            .to_string()
+            .contains("cannot import name 'g'"),
+        "{job:#}"
+    );
+}
+
+#[test]
+async fn decorators_of_gradescope_give_the_points() {
+    let cluster = SharedCluster::with_containers().await;
+    let test = "import os, unittest\nfrom gradescope_utils.autograder_utils.decorators import *\nclass T(unittest.TestCase):
+ @weight(1.5)\n @number('1')\n def test_a(self): self.assertEqual(os.system('gcc own.c && ./a.out'), 0)
+ @partial_credit(2)\n def test_b(self, set_score): set_score(1)
+ @weight(1.5)\n @visibility('hidden')\n def test_c(self): self.fail('SECRET')
+ def test_d(self): self.fail()";
+    let tests = json!({ "files": files(&[("test_own.py", test)]), "framework": "unittest" });
+    let job = judged(
+        cluster.any(),
+        "c",
+        &[("own.c", "int main(void) {}")],
+        &tests,
+    )
+    .await;
+    let points = Value::from_iter((0..4).map(|n| job["tests"][n]["points"].clone()));
+    assert_eq!(
+        json!([points, job["score"]]),
+        json!([[1.5, 1.0, 0.0, 0.0], 0.5]),
+        "{job:#}"
+    );
+    assert!(!job.to_string().contains("SECRET"), "{job:#}");
 }
 
 #[test]
@@ -247,6 +302,7 @@ async fn any_command_can_report() {
     }
     for (tests, field) in [
         (json!({}), "unit_tests.files"),
+        (json!({ "files": files(&[("main.py", "")]) }), "files"),
         (json!({ "files": files(&[("t.java", "")]) }), "language"),
         (
             json!({ "files": files(&[("t.py", "")]), "framework": "x" }),

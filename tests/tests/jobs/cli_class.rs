@@ -101,7 +101,7 @@ async fn each_file_of_a_class_is_judged() {
             .expect("run quorun")
     };
     let done = each(&files, &[]).await;
-    assert_eq!(done.status.code(), Some(1), "{done:?}");
+    assert_eq!(done.status.code(), Some(125), "{done:?}");
     let table = out(&done);
     let rows: Vec<(&str, String)> = table
         .lines()
@@ -137,7 +137,7 @@ async fn each_file_of_a_class_is_judged() {
     assert!(rows[7].1.contains("No such file"), "{table}");
 
     let done = each(&files, &["--json"]).await;
-    assert_eq!(done.status.code(), Some(1), "{done:?}");
+    assert_eq!(done.status.code(), Some(125), "{done:?}");
     let documents: Vec<Value> = out(&done)
         .lines()
         .map(|line| serde_json::from_str(line).expect("JSON"))

@@ -10,8 +10,8 @@ use quorun_client::target::Target;
 use serde_json::{Value, json};
 
 use crate::pages::escaped;
-use crate::run::job;
 use crate::run::test_files::{TestArgs, text_of};
+use crate::run::{job, trial};
 use crate::table::table;
 use crate::uploads::Uploads;
 
@@ -23,6 +23,17 @@ pub struct PutArgs {
     name: String,
     #[command(flatten)]
     tests: TestArgs,
+    /// File or folder of a model solution, which must pass; repeatable
+    #[arg(long, value_name = "PATH")]
+    solution: Vec<PathBuf>,
+    /// Further argument of the compiler, such as -DALL_TESTS; repeatable
+    #[arg(
+        long,
+        value_name = "WORD",
+        allow_hyphen_values = true,
+        requires = "lang"
+    )]
+    compile_arg: Vec<String>,
     /// Title for people
     #[arg(long, value_name = "TEXT")]
     title: Option<String>,
@@ -49,6 +60,10 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     problem["languages"] = json!(args.lang);
     problem["limits"] = job::limits(&args.limit)?.into();
     problem["shared_with"] = json!(args.share);
+    if !args.compile_arg.is_empty() {
+        problem["compile_args"] = json!(args.compile_arg);
+    }
+    trial::add_solution(&client, &mut problem, &args.solution, None).await?;
     Uploads::new(&client).replace_large(&mut problem).await?;
     let stored: Value = client
         .ask(Method::PUT, &super::path(&args.name)?, Some(&problem))
@@ -57,8 +72,12 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
         name,
         version,
         owner,
+        trial,
         ..
     } = parse(&stored)?;
+    if !args.target.json {
+        trial::show(&client, trial).await?;
+    }
     match owner {
         _ if args.target.json => println!("{stored:#}"),
         Some(owner) if !args.share.is_empty() => {

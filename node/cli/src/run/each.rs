@@ -2,12 +2,14 @@
 
 use std::io::IsTerminal as _;
 
+use anyhow::anyhow;
 use futures::{StreamExt, stream};
 use http::Method;
 use quorun_api::job::Job;
 use quorun_client::error::{self as errors, ErrorResponse};
 use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse};
-use quorun_problems::handins::{self, HandIn, Tree};
+use quorun_problems::handins::{Export, HandIn, Reader, Tree};
+use quorun_text::report::{is_named, is_test_file};
 use serde_json::{Value, json};
 
 use super::super::outcome::{self, SIGNALLED, narrow};
@@ -15,7 +17,7 @@ use super::super::table::{cell, score, table};
 use super::super::{NOT_RUN, out, printable};
 use super::job::{LANGUAGES, Languages};
 use super::unfinished_jobs::UnfinishedJobs;
-use super::{RunArgs, RunExit, cases, handin, job};
+use super::{RunArgs, RunExit, cases, handin, job, trial};
 use crate::retry::{ask, finished};
 use crate::system::Signals;
 use crate::uploads::Uploads;
@@ -26,6 +28,14 @@ const AT_ONCE: usize = 16;
 const FAILURE: usize = 100;
 /// Terminal sequence that clears the current line.
 const CLEAR: &str = "\r\u{1b}[K";
+/// Values of `--export`.
+pub const EXPORTS: [(&str, Export); 5] = [
+    ("blackboard", Export::Blackboard),
+    ("brightspace", Export::Brightspace),
+    ("canvas", Export::Canvas),
+    ("moodle", Export::Moodle),
+    ("none", Export::None),
+];
 
 /// Judges each file. Prints a table. With `--json`, prints a line for each file as soon as that
 /// file and all files before it are judged.
@@ -94,7 +104,7 @@ struct JudgedFile {
 
 impl JudgedFile {
     fn code(&self) -> u8 {
-        self.result.as_ref().map_or(1, outcome::code)
+        self.result.as_ref().map_or(NOT_RUN, outcome::code)
     }
 }
 
@@ -111,8 +121,83 @@ struct Batch<'a> {
 }
 
 impl Batch<'_> {
+    /// Reads the hand-ins, and says which exports they are from.
+    fn read(&self) -> anyhow::Result<Vec<HandIn>> {
+        let args = self.args;
+        let mut task = format!("{} {:?}", self.judging, args.entrypoint);
+        for (_, content) in job::beside(&args.with)? {
+            task += &String::from_utf8_lossy(&content);
+        }
+        let export = EXPORTS
+            .into_iter()
+            .find(|(name, _)| args.export.as_deref() == Some(name));
+        let reader = Reader {
+            export: export.map(|(_, export)| export),
+            task: &task,
+        };
+        let class = reader
+            .read(&args.files)
+            .map_err(|error| errors::usage(&error))?;
+        for (export, students) in class.exports {
+            eprintln!("quorun: export of {export:?}; students: {students}");
+        }
+        Ok(class.handins)
+    }
+
+    /// Lets the cluster try the tests as those of a problem.
+    async fn try_tests(&self) -> anyhow::Result<()> {
+        let args = self.args;
+        if args.solution.is_empty() && self.judging["unit_tests"].is_null() {
+            return Ok(());
+        }
+        let mut problem = self.sent.clone();
+        problem["limits"] = job::limits(&args.limit)?.into();
+        problem["requires"] = json!(args.require);
+        problem["languages"] = args.lang.iter().map(String::as_str).collect();
+        let with = job::beside(&args.with)?;
+        let with = with
+            .iter()
+            .map(|(name, content)| job::file(name, content, None));
+        problem["included"]["default"] = with.collect();
+        let mut solution = args.solution.clone();
+        if !solution.is_empty() && args.entrypoint.is_some() {
+            // One of them can be the file that is run.
+            solution.extend_from_slice(&args.with);
+        }
+        trial::add_solution(
+            self.client,
+            &mut problem,
+            &solution,
+            args.entrypoint.as_deref(),
+        )
+        .await?;
+        if !args.compile_arg.is_empty() {
+            let language = problem["solution"]["language"]
+                .as_str()
+                .or(args.lang.as_deref());
+            let language = language.ok_or_else(|| {
+                errors::usage(&anyhow!("--compile-arg needs --lang or --solution"))
+            })?;
+            problem["languages"] = json!([language]);
+            problem["compile_args"] = json!(args.compile_arg);
+        }
+        trial::without_storing(self.client, &problem).await
+    }
+
+    /// Returns a weight that names none of the tests that have run. Hidden tests have no names here.
+    fn unused_weight(&self, done: &[JudgedFile]) -> Option<&String> {
+        let jobs = done.iter().flat_map(|file| &file.result);
+        let tests = jobs.flat_map(|job| job.tests.iter().flatten());
+        let names = tests
+            .map(|test| test.name.as_deref())
+            .collect::<Option<Vec<_>>>()?;
+        let mut keys = self.judging["unit_tests"]["weights"].as_object()?.keys();
+        keys.find(|key| !names.is_empty() && !names.iter().any(|name| is_named(name, key)))
+    }
+
     async fn judge(&self) -> anyhow::Result<RunExit> {
-        let files = handins::read(&self.args.files);
+        let files = self.read()?;
+        self.try_tests().await?;
         let count = files.len();
         let json = self.args.target.json;
         let mut judged =
@@ -143,9 +228,16 @@ impl Batch<'_> {
             let accepted = done.iter().filter(|job| job.code() == 0).count();
             eprintln!("{accepted} of {} files accepted", done.len());
         }
-        let has = |wanted: u8| done.iter().any(|job| job.code() == wanted);
-        let code = [1, NOT_RUN].into_iter().find(|code| has(*code));
-        Ok(code.unwrap_or(0).into())
+        if let Some(key) = self.unused_weight(&done) {
+            return Err(errors::usage(&anyhow!(
+                "the weight of {key} names no test, so these scores lack it"
+            )));
+        }
+        let not_judged = done.iter().filter(|job| job.code() == NOT_RUN).count();
+        if not_judged > 0 && !json {
+            eprintln!("{not_judged} not judged");
+        }
+        Ok(done.iter().map(JudgedFile::code).max().unwrap_or(0).into())
     }
 
     async fn one(
@@ -154,9 +246,9 @@ impl Batch<'_> {
             name,
             number,
             files,
+            mut notes,
         }: HandIn,
     ) -> anyhow::Result<JudgedFile> {
-        let mut notes = Vec::new();
         let (mut json, result) = match self.job(files, &mut notes).await {
             Ok((body, job)) => (body, Ok(job)),
             Err(error) if self.is_of_file(&error) => {
@@ -191,6 +283,15 @@ impl Batch<'_> {
         );
         let files = handin::program(files, self.args, languages, notes)
             .map_err(|error| errors::usage(&error))?;
+        let tests = &self.judging["unit_tests"];
+        let given = ["files", "hidden_files"]
+            .into_iter()
+            .filter_map(|list| tests[list].as_array());
+        for name in given.flatten().filter_map(|file| file["name"].as_str()) {
+            if !is_test_file(name) && files.iter().any(|(path, _)| path.as_os_str() == name) {
+                notes.push(format!("{name} is replaced by that of the tests"));
+            }
+        }
         let request = job::request(
             self.client,
             uploads,
@@ -266,9 +367,14 @@ fn sheet(judged: &[JudgedFile], judging: &Value) -> String {
             Ok(job) => (cell(job.verdict), cases::first_failure(job, judging)),
             Err(problem) => ("not judged".to_owned(), problem.clone()),
         };
+        // A failure of the cluster or of the tests is no score of 0.
+        let is_judged = result
+            .as_ref()
+            .is_ok_and(|job| outcome::code(job) != NOT_RUN);
         let [score, passed, total] = ["score", "tests_passed", "tests_total"].map(|member| {
             json[member]
                 .as_f64()
+                .filter(|_| is_judged)
                 .map(|number| number.to_string())
                 .unwrap_or_default()
         });
@@ -293,7 +399,7 @@ fn report(judged: &[JudgedFile], judging: &Value) -> String {
         let (verdict, points, passed, failure) = match result {
             Ok(job) => (
                 cell(job.verdict),
-                score(job.score),
+                score(job.score.filter(|_| outcome::code(job) != NOT_RUN)),
                 format!("{}/{}", cell(job.tests_passed), cell(job.tests_total)),
                 printable::beginning(&cases::first_failure(job, judging), FAILURE),
             ),
@@ -389,6 +495,6 @@ mod tests {
             ]
         );
         let codes: Vec<_> = judged.iter().map(JudgedFile::code).collect();
-        assert_eq!(codes, [0, 1, 1, 1, 1, 1]);
+        assert_eq!(codes, [0, 1, 1, 1, 1, NOT_RUN]);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use quorun_api::language::Language;
 use quorun_problems::handins::Tree;
 
@@ -19,24 +19,28 @@ pub fn program(
     handed_in: Tree,
     args: &RunArgs,
     languages: &[Language],
-
     notes: &mut Vec<String>,
 ) -> anyhow::Result<ProgramFiles> {
-    let (is_alone, mut files) = (handed_in.len() == 1, Vec::new());
+    let is_alone = handed_in.len() == 1;
+    let mut files = Vec::new();
+    let mut causes = Vec::new();
     for (path, content) in handed_in {
-        match content {
+        let is = |extension: &str| quorun_text::document::is(Path::new(&path), extension);
+        let cause = match content {
             Err(reason) if is_alone => bail!("{reason}"),
-            Err(reason) => notes.push(format!("{path} is left out: {reason}")),
-            Ok(_)
-                if UNNEEDED
-                    .iter()
-                    .any(|extension| quorun_text::document::is(Path::new(&path), extension)) =>
-            {
-                notes.push(format!("{path} is left out"));
+            Err(reason) => format!("{path} is left out: {reason}"),
+            Ok(_) if is("ipynb") => {
+                format!("{path} is left out: a notebook cannot be run; export it as a script")
             }
-            Ok(content) => files.push((PathBuf::from(path), content)),
-        }
+            Ok(_) if UNNEEDED.into_iter().any(is) => format!("{path} is left out"),
+            Ok(content) => {
+                files.push((PathBuf::from(path), content));
+                continue;
+            }
+        };
+        causes.push(cause);
     }
+    notes.extend_from_slice(&causes);
     let language_of = |path: &Path| {
         find(languages, None, path)
             .ok()
@@ -49,6 +53,7 @@ pub fn program(
         .as_deref()
         .and_then(|name| find(languages, Some(name), Path::new("")).ok()?)
         .and_then(|language| language_of(Path::new(&language.source)));
+    let of_entrypoint = args.entrypoint.as_deref().and_then(language_of);
     let size = |name: &&String| {
         files
             .iter()
@@ -59,7 +64,22 @@ pub fn program(
     let language = files
         .iter()
         .filter_map(|(path, _)| language_of(path))
-        .max_by_key(|name| (Some(*name) == asked, size(name)));
+        // A script beside a program usually builds or starts it.
+        .max_by_key(|name| {
+            (
+                Some(*name) == asked,
+                Some(*name) == of_entrypoint,
+                *name != "bash",
+                size(name),
+            )
+        });
+    let others = files
+        .iter()
+        .filter(|(path, _)| language_of(path).is_some_and(|own| Some(own) != language));
+    notes.extend(
+        others
+            .map(|(path, _)| format!("{} is in another language, and is not run", path.display())),
+    );
     let is_source = |path: &Path| is_alone || language.is_some() && language_of(path) == language;
     let sources = Vec::from_iter(files.iter().filter(|(path, _)| is_source(path)).map(
         |(path, content)| {
@@ -69,25 +89,43 @@ pub fn program(
             )
         },
     ));
-    let first = sources
-        .first()
-        .context("no file has the extension of a language")?
-        .0;
-    let given = sources.iter().find(|(path, _)| {
+    let Some((first, _)) = sources.first() else {
+        causes.insert(
+            0,
+            "there is no file with the extension of a language".to_owned(),
+        );
+        bail!("{}", causes.join(". "));
+    };
+    let is_given = |path: &&Path| {
         args.entrypoint
             .as_ref()
             .is_some_and(|name| path.ends_with(name))
-    });
-    let start = match given {
-        Some((path, _)) => path,
-        None if args.is_library
+    };
+    let mut given = Vec::from_iter(sources.iter().map(|(path, _)| *path).filter(is_given));
+    let least = given.iter().map(|path| path.components().count()).min();
+    given.retain(|path| Some(path.components().count()) == least);
+    let start = match given[..] {
+        [one] => one,
+        [one, other, ..] => bail!(
+            "both {} and {} can be the program",
+            one.display(),
+            other.display()
+        ),
+        [] if args.is_library
             || beside(&args.with)?
                 .iter()
                 .any(|(name, _)| args.starts_with(Path::new(name))) =>
         {
-            first
+            *first
         }
-        None => start(&sources)?,
+        [] => {
+            let found = start(&sources)?;
+            let asked = args.entrypoint.iter().map(|name| name.display());
+            notes.extend(
+                asked.map(|name| format!("there is no {name}, so {} is run", found.display())),
+            );
+            found
+        }
     };
     // The program runs in the folder that has all its sources, and headers, unless its name is part of their paths.
     let is_root = |folder: &&Path| {

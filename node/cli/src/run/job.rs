@@ -99,6 +99,9 @@ pub async fn request(
             find(&languages.languages, asked.as_deref(), first).map_err(|error| usage(&error))?
         }
     };
+    if judging.is_null() {
+        check_go_program(&files)?;
+    }
     let mut request = options(args)?;
     let name = language.map(|language| language.name.as_str());
     request["language"] = args.lang.as_deref().or(name).into();
@@ -107,7 +110,8 @@ pub async fn request(
         let own_name = language.and_then(|own| file_name::of(path, text.as_deref()?, own));
         // Unit tests find the program by its name.
         let is_imported = !from_stdin && args.is_library;
-        let own_name = own_name
+        let own_name = place_in_project(path, judging)
+            .or(own_name)
             .or_else(|| Some(path.file_name()?.to_str()?.to_owned()).filter(|_| is_imported));
         match (own_name, text) {
             (None, Some(text)) => match language {
@@ -162,6 +166,36 @@ pub async fn request(
     Ok(request)
 }
 
+/// Returns the path of a single source with its folder, if the unit tests name it like that.
+pub fn place_in_project(path: &Path, judging: &Value) -> Option<String> {
+    let folder = path.parent()?.file_name()?.to_str()?;
+    let imported = format!("../{folder}/{}", path.file_stem()?.to_str()?);
+    let name = path.file_name()?.to_str()?;
+    let is_named = judging["unit_tests"].to_string().contains(&imported);
+    is_named.then(|| format!("{folder}/{name}"))
+}
+
+/// Rejects sources in Go that are a library or its tests. The compiler would make no program of them.
+fn check_go_program(files: &ProgramFiles) -> anyhow::Result<()> {
+    let Some((path, FileContent::Read(content))) = files
+        .first()
+        .filter(|(path, _)| text::document::is(path, "go"))
+    else {
+        return Ok(());
+    };
+    let source = String::from_utf8_lossy(content);
+    let is_test = path.to_string_lossy().ends_with("_test.go");
+    if is_test && source.contains("\"testing\"")
+        || source.contains("package ") && !source.contains("main")
+    {
+        return Err(usage(&anyhow!(
+            "{} is no program of the package main; to run tests, name their file with --unit-tests",
+            path.display()
+        )));
+    }
+    Ok(())
+}
+
 /// Decodes the text of a program from any encoding. Returns `None` for a file that must be
 /// sent unchanged: binary data, or a source that declares its own encoding.
 pub fn program<'a>(
@@ -199,6 +233,9 @@ pub fn options(args: &RunArgs) -> anyhow::Result<Value> {
     let env = variables(&args.env)?;
     let mut options =
         json!({ "args": args.args, "env": env, "limits": limits, "labels": args.label });
+    if !args.compile_arg.is_empty() {
+        options["compile_args"] = json!(args.compile_arg);
+    }
     if !args.require.is_empty() {
         options["requires"] = json!(args.require);
     }

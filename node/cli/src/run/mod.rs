@@ -12,7 +12,9 @@ pub(crate) mod input;
 pub(crate) mod job;
 pub(crate) mod outputs;
 pub mod test_files;
+pub(crate) mod trial;
 mod unfinished_jobs;
+mod unit_files;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -71,6 +73,9 @@ pub struct RunArgs {
     /// Limit of the program, such as wall_ms=10000; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
+    /// Further argument of the compiler, such as -DALL_TESTS; repeatable
+    #[arg(long, value_name = "WORD", allow_hyphen_values = true)]
+    compile_arg: Vec<String>,
     /// Label of the job, for `quorun jobs --label`; repeatable
     #[arg(long, value_name = "TEXT")]
     label: Vec<String>,
@@ -88,13 +93,20 @@ pub struct RunArgs {
     /// Judge the program by a stored problem; OWNER/NAME for one that is shared with you
     #[arg(long, value_name = "NAME", conflicts_with = "test_files")]
     problem: Option<String>,
-    /// Judge each file, folder or ZIP archive as a separate program, or each student of an export of
-    /// Moodle or Canvas; exit with 1 if one fails
+    /// Judge each file, folder or archive as a separate program, or each student of an export; exit
+    /// with 1 if one fails, and with 125 if one was not judged
     #[arg(long, requires = "judged", conflicts_with = "watch")]
     each: bool,
     /// With --each: print CSV for a spreadsheet
     #[arg(long, requires = "each", conflicts_with = "json")]
     csv: bool,
+    /// With --each: platform that has made the export [default: found by the names]
+    #[arg(long, value_name = "NAME", requires = "each", value_parser = each::EXPORTS.map(|(name, _)| name))]
+    export: Option<String>,
+    /// With --each: file or folder of a model solution, which must pass before anybody is judged;
+    /// repeatable
+    #[arg(long, value_name = "PATH", requires = "each", conflicts_with_all = ["problem", "env", "args"])]
+    solution: Vec<PathBuf>,
     /// File, or folder whose content, goes beside the program and replaces its files; repeatable
     #[arg(long, value_name = "PATH")]
     with: Vec<PathBuf>,

@@ -10,7 +10,7 @@ use quorun_problems::{Package, ReadOptions, yaml_as_json};
 use quorun_text::{decode, document, sheet};
 use serde_json::{Map, Value, json};
 
-use super::job;
+use super::{job, unit_files};
 
 /// Members of a submission that a file of test cases can have.
 const JUDGING: [&str; 8] = [
@@ -49,7 +49,7 @@ pub struct TestArgs {
     /// Checker of the test cases: lines, exact, tokens, floats, contains or regex [default: lines]
     #[arg(long, value_name = "NAME", requires = "tests")]
     checker: Option<String>,
-    /// File of unit tests, or a folder whose content goes beside the program; repeatable
+    /// File or folder of unit tests; repeatable
     #[arg(long, value_name = "PATH")]
     unit_tests: Vec<PathBuf>,
     /// Like --unit-tests, for tests whose names and messages are hidden
@@ -58,6 +58,15 @@ pub struct TestArgs {
     /// Weight of the unit tests with this name, class or file; repeatable [default: 1]
     #[arg(long, value_name = "NAME=NUMBER")]
     weight: Vec<String>,
+    /// Time limit of each unit test
+    #[arg(long, value_name = "MS")]
+    test_ms: Option<u64>,
+    /// Framework of the unit tests, such as pytest for a program in C [default: that of the language]
+    #[arg(long, value_name = "NAME")]
+    framework: Option<String>,
+    /// Remove the marks by which the files of unit tests skip some, as those of Exercism do
+    #[arg(long)]
+    run_skipped: bool,
 }
 
 impl TestArgs {
@@ -92,15 +101,23 @@ impl TestArgs {
                 .as_array()
                 .cloned()
                 .unwrap_or_default();
-            for (name, content) in job::beside(paths)? {
-                files.push(job::file(
-                    &name,
-                    &content,
-                    decode(&content, None).ok().as_deref(),
-                ));
+            for (name, content) in unit_files::read(paths)? {
+                let mut text = decode(&content, None).ok();
+                if self.run_skipped {
+                    text = text.map(|text| unit_files::without_skips(&name, &text).into());
+                }
+                files.push(job::file(&name, &content, text.as_deref()));
             }
             if !paths.is_empty() {
                 members["unit_tests"][member] = files.into();
+            }
+        }
+        for (member, value) in [
+            ("test_ms", json!(self.test_ms)),
+            ("framework", json!(self.framework)),
+        ] {
+            if !value.is_null() {
+                members["unit_tests"][member] = value;
             }
         }
         for text in &self.weight {

@@ -56,20 +56,14 @@ impl Problems {
         Self { files, manifests }
     }
 
-    /// Stores a problem, or replaces the owner's problem with this name. Returns its record, and
-    /// whether it is new.
-    ///
-    /// # Errors
-    /// Returns an error if the owner does not have a file that the manifest refers to, or has too many
-    /// problems or bytes, or if the cluster did not confirm.
-    pub fn store<'a>(
+    /// Stores the manifest of a problem as a file, and returns what the problem's record will have.
+    pub(crate) fn upload<'a>(
         &'a self,
         owner: &'a str,
-        name: &'a str,
         title: Option<String>,
         shared_with: BTreeSet<String>,
         manifest: &'a Manifest,
-    ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
+    ) -> BoxFuture<'a, Result<ProblemContent, Error>> {
         Box::pin(async move {
             let (mut upload, quota) = self.files.upload(owner, None).await?;
             let encoded = manifest.to_record();
@@ -80,13 +74,31 @@ impl Problems {
             let mut files: Vec<FileHash> = manifest.stored_files().map(|file| file.hash).collect();
             files.sort_unstable();
             files.dedup();
-            let content = ProblemContent {
+            Ok(ProblemContent {
                 shared_with,
                 title,
                 tests: u32::try_from(manifest.judging.tests.len()).unwrap_or(u32::MAX),
                 manifest: StoredContent { hash, size },
                 files,
-            };
+            })
+        })
+    }
+
+    /// Stores a problem, or replaces the owner's problem with this name. Returns its record, and
+    /// whether it is new.
+    ///
+    /// # Errors
+    /// Returns an error if the owner does not have a file that the manifest refers to, or has too many
+    /// problems, or if the cluster did not confirm.
+    pub fn store<'a>(
+        &'a self,
+        owner: &'a str,
+        name: &'a str,
+        content: ProblemContent,
+    ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
+        Box::pin(async move {
+            let hash = content.manifest.hash;
+            let needed = content.files.clone().into_iter();
             let command = Command::StoreProblem {
                 owner: owner.to_owned(),
                 name: name.to_owned(),
@@ -98,12 +110,9 @@ impl Problems {
                 Reply::Rejected(Rejection::TooManyProblems { limit }) => {
                     Err(Error::TooManyProblems(limit))
                 }
-                Reply::Rejected(Rejection::UnknownFile) => {
-                    let needed = manifest.stored_files().map(|file| file.hash);
-                    Err(Error::NotFound(
-                        self.missing(owner, needed).await?.unwrap_or(hash),
-                    ))
-                }
+                Reply::Rejected(Rejection::UnknownFile) => Err(Error::NotFound(
+                    self.missing(owner, needed).await?.unwrap_or(hash),
+                )),
                 _ => Err(Error::Unconfirmed),
             }
         })
@@ -262,10 +271,12 @@ impl Problems {
             let manifest = self.manifest(content.manifest).await?;
             self.files.share_with(owner, content.files).await?;
             match self.get(owner, name).await {
-                Err(Error::NoProblem(_)) => Ok(self
-                    .store(owner, name, content.title, BTreeSet::new(), &manifest)
-                    .await?
-                    .0),
+                Err(Error::NoProblem(_)) => {
+                    let own = self
+                        .upload(owner, content.title, BTreeSet::new(), &manifest)
+                        .await?;
+                    Ok(self.store(owner, name, own).await?.0)
+                }
                 // The owner has stored one while the files were copied.
                 own => own,
             }

@@ -182,6 +182,7 @@ pub struct DraftUnitTests {
     pub command: Vec<String>,
     pub report: Option<String>,
     pub weights: BTreeMap<String, u32>,
+    pub test_ms: Option<u64>,
 }
 
 /// Options of test cases that call a function or are assertions.
@@ -295,4 +296,8 @@ pub struct ProblemDraft {
     pub included: BTreeMap<String, Vec<DraftFile>>,
     /// Accept answers in place of a program.
     pub answers: bool,
+    /// Further arguments of the compiler.
+    pub compile_args: Vec<String>,
+    /// A model solution.
+    pub solution: Option<Box<Draft>>,
 }

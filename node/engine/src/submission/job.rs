@@ -91,6 +91,15 @@ impl Rules<'_> {
             quorun_executor::check_framework(language, tests).map_err(|detail| {
                 Invalid::new("language", detail).with_value(language.name.as_str())
             })?;
+            if files
+                .iter()
+                .all(|own| tests.files.iter().any(|file| file.name == own.name))
+            {
+                let detail = format!(
+                    "the unit tests have their own {entrypoint}, so that nothing of the submission would be tested"
+                );
+                return Err(Invalid::new("files", detail));
+            }
         }
         let grader = named
             .as_ref()
@@ -228,7 +237,7 @@ fn check_calls(calls: &Calls, language: &Language, has_commands: bool) -> Result
 }
 
 /// Validates the arguments of the compiler, which only a job with a compile step can have.
-fn compile_args(
+pub(super) fn compile_args(
     args: &[String],
     commands: Option<&Commands>,
     language: &Language,

@@ -47,7 +47,8 @@
 //!    [callback](crate::callbacks). The job expires after its retention time.
 //!
 //! A problem takes steps 2 and 3 as a [`ProblemDraft`], and becomes a manifest in the file store.
-//! Jobs refer to that manifest by its hash, so a later version does not change them.
+//! Jobs refer to that manifest by its hash, so a later version does not change them. Before it is
+//! stored, `trial` judges its model solution and an empty submission.
 //!
 //! A run of a session needs no draft of this kind: its handler builds the typed action, and `run`
 //! validates that.
@@ -79,6 +80,8 @@ pub mod sample;
 mod service;
 mod source_files;
 mod spill;
+mod storing;
+mod trial;
 mod unit_tests;
 
 pub use draft::{
@@ -96,3 +99,5 @@ pub use run::adding;
 pub use service::{Parts, Submissions};
 pub use source_files::empty_source;
 pub(crate) use source_files::file_name;
+pub use storing::{CheckedProblem, StoredProblem};
+pub use trial::Trial;

@@ -9,9 +9,10 @@ use quorun_ledger::{JobProblem, JobSpec, Limits, Manifest, ProblemLimits};
 
 use super::draft::{Data, Draft, DraftFile, ProblemDraft};
 use super::error::{Invalid, InvalidKind};
+use super::job::compile_args;
 use super::judging::Judging;
 use super::requirements;
-use super::rules::{Rules, not_printable};
+use super::rules::{Rules, not_printable, words};
 use super::source_files::data_files;
 use crate::limits::LEAST;
 use crate::wording::quoted;
@@ -101,6 +102,20 @@ impl Rules<'_> {
             };
             added.insert(key, files);
         }
+        if !draft.compile_args.is_empty() && draft.languages.is_empty() {
+            return Err(Invalid::new(
+                "compile_args",
+                "compile_args needs the languages whose compilers take them",
+            ));
+        }
+        words("compile_args", &draft.compile_args)?;
+        for known in draft
+            .languages
+            .iter()
+            .filter_map(|name| self.languages.find(name))
+        {
+            compile_args(&draft.compile_args, None, &known.language)?;
+        }
         let asked = draft.limits;
         Ok(Manifest {
             judging: JobSpec {
@@ -114,6 +129,7 @@ impl Rules<'_> {
                 passes,
                 parallel,
                 stop_on_failure,
+                compile_args: draft.compile_args,
                 requires: requirements::parse(&draft.requires)?.into_iter().collect(),
                 ..JobSpec::default()
             },
@@ -192,6 +208,12 @@ impl Rules<'_> {
             ("args", !draft.args.is_empty()),
             ("compile_args", !draft.compile_args.is_empty()),
             ("env", !draft.env.is_empty()),
+            (
+                "retention_s",
+                draft
+                    .retention_s
+                    .is_some_and(|own| own < self.retention.as_secs()),
+            ),
         ] {
             if there && name.contains('/') {
                 return Err(Invalid::new(

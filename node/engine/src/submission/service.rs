@@ -7,11 +7,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
 use quorun_ledger::{
-    Content, FileHash, IdempotencyKey, JobSpec, Problem, RULES_FILES, RULES_KEEPING, StoredContent,
-    View,
+    Content, FileHash, IdempotencyKey, JobSpec, RULES_FILES, RULES_KEEPING, StoredContent, View,
 };
 
-use super::draft::{Data, Draft, ProblemDraft};
+use super::draft::{Data, Draft};
 use super::error::{Error, Invalid, InvalidKind};
 use super::rules::{NamedProblems, Rules, SOURCE_SETTING};
 use super::spill;
@@ -57,7 +56,7 @@ pub struct Parts {
 /// Turns drafts into jobs and problems. Cheap to clone.
 #[derive(Clone)]
 pub struct Submissions {
-    inner: Arc<Parts>,
+    pub(super) inner: Arc<Parts>,
 }
 
 impl Submissions {
@@ -291,7 +290,7 @@ impl Submissions {
 
     /// Sets the sizes of stored files, which must belong to the caller. Each comes with the field
     /// that refers to it. Every use extends their retention.
-    async fn find_files(
+    pub(super) async fn find_files(
         &self,
         caller: &Principal,
         stored: Vec<(String, &mut StoredContent)>,
@@ -324,51 +323,5 @@ impl Submissions {
     ) -> BoxFuture<'a, Result<FileHash, Error>> {
         let written = self.inner.files.write(caller.owner_name(), content, None);
         Box::pin(async move { Ok(written.await?) })
-    }
-
-    /// Validates a problem and stores it, or replaces the caller's problem with this name. Returns
-    /// its record, and whether it is new.
-    ///
-    /// # Errors
-    /// Returns an error if the draft is invalid, and the errors of [`Problems::store`].
-    pub fn store_problem<'a>(
-        &'a self,
-        caller: &'a Principal,
-        name: &'a str,
-        mut draft: ProblemDraft,
-    ) -> BoxFuture<'a, Result<(Problem, bool), Error>> {
-        Box::pin(async move {
-            let (title, shared_with) = (draft.title.clone(), draft.shared_with.clone());
-            if !shared_with.is_empty() && caller.owner().is_none() {
-                return Err(Invalid::new("shared_with", "shared_with needs a cluster with tokens; without them, all clients have all problems").into());
-            }
-            // Clients send an empty title for none.
-            draft.title.take_if(|title| title.is_empty());
-            // Its checker also runs in the jobs of others.
-            draft.requires.extend_from_slice(caller.requires());
-            let mut manifest = self.rules().problem(draft)?;
-            // An older node could not read the manifest.
-            let is_known = ledger::has_rules(
-                &self.inner.consensus,
-                manifest
-                    .judging
-                    .needed_rules()
-                    .max(if shared_with.is_empty() {
-                        RULES_FILES
-                    } else {
-                        RULES_KEEPING
-                    }),
-            );
-            if !is_known.await.map_err(jobs::Error::from)? {
-                return Err(jobs::Error::OlderNodes.into());
-            }
-            let counters = ledger::read_few(&self.inner.consensus, View::counters).await;
-            manifest.restrict_to(counters.map_err(jobs::Error::from)?.rules);
-            self.find_files(caller, manifest.stored_files_mut()).await?;
-            let problems = &self.inner.problems;
-            Ok(problems
-                .store(caller.owner_name(), name, title, shared_with, &manifest)
-                .await?)
-        })
     }
 }

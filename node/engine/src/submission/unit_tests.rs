@@ -3,11 +3,25 @@
 use quorun_executor::framework_names;
 use quorun_ledger::{Language, Limits, UnitTests};
 
-use super::draft::{DraftFile, DraftUnitTests};
+use super::draft::{Data, DraftFile, DraftUnitTests};
 use super::error::Invalid;
 use super::judging::MAX_WEIGHT;
 use super::rules::{Rules, word, words};
 use super::source_files::data_files;
+
+/// Extensions of the files that get Unix line ends. Others are data, and stay as they are.
+const CODE: [&str; 18] = [
+    "c", "cc", "cjs", "cpp", "cxx", "go", "h", "hpp", "java", "js", "jsx", "mjs", "mod", "py",
+    "rb", "rs", "sh", "ts",
+];
+
+fn is_code(file: &DraftFile, command: &[String]) -> bool {
+    let end = file.name.rsplit(['.', '/']).next().unwrap_or_default();
+    CODE.contains(&end)
+        || end.eq_ignore_ascii_case("makefile")
+        || command.contains(&file.name)
+        || matches!(&file.data, Data::Text(text) if text.starts_with("#!"))
+}
 
 impl Rules<'_> {
     pub(super) fn unit_tests(&self, asked: DraftUnitTests) -> Result<UnitTests, Invalid> {
@@ -18,15 +32,16 @@ impl Rules<'_> {
             command,
             report,
             weights,
+            test_ms,
         } = asked;
         let read = |field, files: Vec<DraftFile>| {
-            data_files(
-                field,
-                files
-                    .into_iter()
-                    .map(|file| DraftFile::new(file.name, file.data.with_unix_lines()))
-                    .collect(),
-            )
+            let converted = files
+                .into_iter()
+                .map(|file| match is_code(&file, &command) {
+                    true => DraftFile::new(file.name, file.data.with_unix_lines()),
+                    false => file,
+                });
+            data_files(field, converted.collect())
         };
         let hidden = hidden_files.len();
         let files = [
@@ -64,6 +79,16 @@ impl Rules<'_> {
                 "unit_tests.weights",
                 "has an empty name",
             ),
+            (
+                test_ms == Some(0),
+                "unit_tests.test_ms",
+                "should be at least 1",
+            ),
+            (
+                test_ms.is_some() && (!command.is_empty() || framework.as_deref() == Some("jest")),
+                "unit_tests.test_ms",
+                "has no effect with a command or with Jest",
+            ),
         ] {
             if is_wrong {
                 return Err(Invalid::new(field, format!("{field} {detail}")));
@@ -99,6 +124,7 @@ impl Rules<'_> {
             command,
             report,
             weights,
+            test_ms,
         })
     }
 
@@ -106,8 +132,8 @@ impl Rules<'_> {
     pub(super) fn default_limits(&self, language: &Language, has_unit_tests: bool) -> Limits {
         let (mut own, most) = (language.limits, &self.ceilings.limits);
         if has_unit_tests {
-            own.cpu_ms = own.cpu_ms.max(10_000).min(most.cpu_ms);
-            own.wall_ms = own.wall_ms.max(30_000).min(most.wall_ms);
+            own.cpu_ms = own.cpu_ms.max(20_000).min(most.cpu_ms);
+            own.wall_ms = own.wall_ms.max(60_000).min(most.wall_ms);
             // The compiler needs it for the single header of Catch2.
             if language.source.ends_with(".cpp") {
                 own.memory_kb = own.memory_kb.max(1 << 20).min(most.memory_kb);

@@ -54,6 +54,7 @@ pub fn request(spec: &JobSpec) -> JobRequest {
         *field = Some(problem.name.clone());
         if problem.sharer().is_some() {
             request.limits = LimitsRequest::default();
+            request.retention_s = None;
         }
     } else if let Some(tests) = spec.checker.unit_tests() {
         let (visible, hidden) = tests.by_visibility();
@@ -64,6 +65,7 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             command: BoundedVec(tests.command.clone()),
             report: tests.report.clone(),
             weights: BoundedMap(tests.weights.clone()),
+            test_ms: tests.test_ms,
         }));
     } else if spec.tests.is_empty() {
         (request.stdin, request.stdin_base64, request.stdin_sha256) = text(&spec.stdin);

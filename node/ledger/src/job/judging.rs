@@ -215,6 +215,9 @@ pub struct UnitTests {
     pub report: Option<String>,
     /// Weights of tests, by parts of their names.
     pub weights: BTreeMap<String, u32>,
+    /// Time limit of each test, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub test_ms: Option<u64>,
 }
 
 impl UnitTests {

@@ -5,6 +5,7 @@ use std::path::Path;
 use quorun_ledger::job::{Checker, UnitTests};
 use quorun_ledger::language::{COMPILE_ARGS_PLACEHOLDER, SOURCE_PLACEHOLDER, SOURCES_PLACEHOLDER};
 use quorun_ledger::{Language, SourceFile};
+use quorun_text::report::is_test_file;
 
 use crate::java;
 use crate::judging::calls::file;
@@ -12,8 +13,9 @@ use crate::judging::calls::harness::harness;
 use crate::task::Task;
 
 const SCRIPT: (&str, &str) = harness!("unit.sh");
-const CLASSPATH: &str =
-    "/usr/share/java/junit-platform-console-standalone.jar:/usr/share/java/assertj-core.jar:.:*";
+const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:/usr/share/java/assertj-core.jar:.:*:lib/*:libs/*";
+/// Least time of a test without `test_ms`, in milliseconds.
+const TEST_MS: u64 = 10_000;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Framework {
@@ -90,9 +92,11 @@ impl Framework {
             .as_deref()
             .or(has_jest.then_some("jest"))
             .or(is_doctest.then_some("doctest"));
-        let mut fitting = FRAMEWORKS
-            .iter()
-            .filter(|(_, _, extensions)| has_extension(&language.source, extensions));
+        // Tests in Python can build and start a program in any language.
+        let is_python = |own: &Self| *own == Self::Pytest && asked.is_some();
+        let mut fitting = FRAMEWORKS.iter().filter(|(_, own, extensions)| {
+            has_extension(&language.source, extensions) || is_python(own)
+        });
         match fitting.find(|(own, ..)| asked.is_none_or(|asked| asked == *own)) {
             Some((_, Self::Jest, _)) if !has_jest => {
                 Err(format!("tests for Jest need the language jest, not {name}"))
@@ -119,7 +123,9 @@ impl Framework {
         own == "quorun.test"
             || match self {
                 Self::Pytest => own == "conftest.py",
-                Self::Junit => is_copy() || has_extension(name, &["class"]),
+                Self::Junit => {
+                    is_copy() || own == "module-info.java" || has_extension(name, &["class"])
+                }
                 Self::Go => own.ends_with("_test.go"),
                 Self::Cargo => matches!(
                     name.split('/').next(),
@@ -175,14 +181,19 @@ pub(super) fn reporting(
             || files.iter().any(|file| collides(&file.name))
             || framework.would_use(&own.name, files)
     }));
+    if matches!(
+        framework,
+        Framework::Catch2 | Framework::Doctest | Framework::Unity
+    ) {
+        spec.files
+            .iter_mut()
+            .filter(|own| has_extension(&own.name, extensions))
+            .for_each(rename_main);
+    }
     spec.files.extend_from_slice(files);
     // Scripts without one of these words are helpers, which the tests load themselves.
     let mut named = sources(files);
-    let is_test = |name: &String| {
-        ["test", "spec"]
-            .iter()
-            .any(|word| name.to_lowercase().contains(word))
-    };
+    let is_test = |name: &String| is_test_file(name);
     if framework != Framework::Junit && named.iter().any(is_test) {
         named.retain(is_test);
     }
@@ -192,7 +203,9 @@ pub(super) fn reporting(
         Framework::Pytest => harness!("unit.py"),
         Framework::Minitest => harness!("unit.rb"),
         Framework::Junit => harness!("Unit.java"),
-        Framework::Node | Framework::Jest => harness!("unit.cjs"),
+        Framework::Node => harness!("unit.cjs"),
+        Framework::Jest => harness!("unit_jest.cjs"),
+        Framework::Unity => harness!("unit.c"),
         _ => SCRIPT,
     };
     spec.files.push(file(SCRIPT.0, SCRIPT.1));
@@ -200,17 +213,20 @@ pub(super) fn reporting(
         .extend((harness != SCRIPT).then(|| file(harness.0, harness.1)));
     spec.args.extend_from_slice(&named);
     match framework {
-        Framework::Pytest | Framework::Minitest => language.run = words(&[&interpreter, harness.0]),
+        Framework::Pytest => {
+            let (name, source) = harness!("unit_gradescope.py");
+            spec.files.push(file(name, source));
+            language.run = words(&[&interpreter, harness.0]);
+            if !has_extension(&language.source, extensions) {
+                language.compile = None;
+                language.run = words(&["python3", harness.0]);
+            }
+        }
+        Framework::Minitest => language.run = words(&[&interpreter, harness.0]),
         Framework::Node => {
             language.compile = None;
-            language.run = script(&[
-                "with_report",
-                "quorun.test",
-                "node",
-                "--test-reporter=junit",
-                "--test-reporter-destination=quorun.test",
-                harness.0,
-            ]);
+            let reporter = format!("--test-reporter=./{}", harness.0);
+            language.run = script(&["apart", "node", &reporter, harness.0]);
         }
         Framework::Jest => {
             let reporter = format!("--reporters=./{}", harness.0);
@@ -265,6 +281,10 @@ pub(super) fn reporting(
                 spec.compile_args
                     .extend(words(&["-lCatch2Main", "-lCatch2"]));
             }
+            if framework == Framework::Unity {
+                spec.compile_args
+                    .push("-Wl,--wrap=UnityDefaultTestRun".to_owned());
+            }
             language.run = script(&[match framework {
                 Framework::Catch2 => "run_catch2",
                 Framework::Doctest => "run_doctest",
@@ -296,5 +316,26 @@ pub(super) fn reporting(
             language.run.extend_from_slice(&tests.command);
         }
     }
+    if !matches!(framework, Framework::Jest | Framework::Command) {
+        // Without a limit of their own, tests get less after the first timeout, so that the run's time lasts.
+        let first_ms = tests
+            .test_ms
+            .unwrap_or(TEST_MS.max(task.spec.limits.cpu_ms / 2));
+        let later_ms = tests.test_ms.unwrap_or(first_ms / 10);
+        let supervisor = script(&["supervise", &first_ms.to_string(), &later_ms.to_string()]);
+        task.language.run.splice(..0, supervisor);
+    }
     Ok((task, left_out))
+}
+
+/// Gives the `main` of a submitted source in C or C++ another name, because the tests have their own.
+fn rename_main(source: &mut SourceFile) {
+    if mentions(std::slice::from_ref(source), "main") && source.content.stored().is_none() {
+        let parts: [&[u8]; 3] = [
+            b"#define main submitted_main\n#line 1\n",
+            source.content.inline(),
+            b"\n#undef main\n",
+        ];
+        *source = file(&source.name, parts.concat());
+    }
 }

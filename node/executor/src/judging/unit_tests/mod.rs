@@ -8,10 +8,10 @@ pub(crate) mod framework;
 use bytes::Bytes;
 use quorun_ledger::SourceFile;
 use quorun_ledger::job::{
-    JobResult, Judged, Outcome, Output, Party, Reason, Score, TestCase, TestResult, UnitTests,
-    Verdict,
+    JobResult, Judged, Outcome, Output, Party, Points, Reason, Score, TestCase, TestResult,
+    UnitTests, Verdict,
 };
-use quorun_text::report::{End, MAX_TESTS, Report, ReportedTest};
+use quorun_text::report::{End, MAX_TESTS, Report, ReportedTest, is_named, is_test_file};
 
 use super::cases::{MAX_CASE_OUTPUT, beginning};
 use crate::task::Task;
@@ -19,6 +19,10 @@ use crate::task::Task;
 /// Maximum length of the name of a test, and of its message, in bytes.
 const MAX_NAME: usize = 256;
 const MAX_MESSAGE: usize = 1000;
+/// Weight of a case whose test has the weight 1. Test files can give fractions.
+const UNIT: u32 = 1000;
+/// Maximum number of tests or files that a note names.
+const MAX_NAMED: usize = 5;
 
 /// Results of the runs so far.
 pub(crate) struct Grading<'a> {
@@ -28,7 +32,8 @@ pub(crate) struct Grading<'a> {
     result: JobResult,
     /// True if the number of the tests is known. Otherwise there is no share of them.
     is_whole: bool,
-    notes: String,
+    /// Submitted files that have given way to the tests.
+    replaced: Vec<String>,
 }
 
 impl<'a> Grading<'a> {
@@ -42,7 +47,7 @@ impl<'a> Grading<'a> {
             cases: Vec::new(),
             result,
             is_whole: true,
-            notes: String::new(),
+            replaced: Vec::new(),
         }
     }
 
@@ -66,13 +71,9 @@ impl<'a> Grading<'a> {
                 (self.result.outcome, self.is_whole) = (failed(Reason::NotStarted, &reason), false);
             })
             .ok()?;
-        if self.cases.is_empty() && self.notes.is_empty() {
-            self.notes.extend(left_out.iter().map(|file| {
-                format!(
-                    "quorun: the submitted {} gives way to the unit tests\n",
-                    file.name
-                )
-            }));
+        if self.cases.is_empty() && self.replaced.is_empty() {
+            self.replaced
+                .extend(left_out.into_iter().map(|file| file.name));
         }
         Some(task)
     }
@@ -89,12 +90,24 @@ impl<'a> Grading<'a> {
         let report = Report::parse(&String::from_utf8_lossy(&output.stdout));
         if self.cases.is_empty() && report.is_whole {
             *self = Self {
-                notes: std::mem::take(&mut self.notes),
+                replaced: std::mem::take(&mut self.replaced),
                 ..Self::new(self.tests)
             };
         }
         let has = |end| report.tests.iter().any(|test| test.end == end);
-        if report.tests.len() > MAX_TESTS || output.stdout_truncated {
+        let has_failure = report.tests.iter().any(|test| test.end.is_failure());
+        if let Some(fault) = &report.fault {
+            // The reason can quote a hidden file.
+            let reason = if hidden {
+                "a syntax error".to_owned()
+            } else {
+                cut(fault, MAX_MESSAGE)
+            };
+            outcome.fail(
+                Party::Checker.failed(Reason::NotCompiled),
+                format!("the unit tests cannot run: {reason}"),
+            );
+        } else if report.tests.len() > MAX_TESTS || output.stdout_truncated {
             outcome.fail(
                 Party::Program.failed(Reason::Output),
                 format!("the report has more than {MAX_TESTS} tests, or more than output_kb"),
@@ -109,14 +122,14 @@ impl<'a> Grading<'a> {
                 outcome.fail(Party::Program.failed(Reason::EndedEarly), reason);
             }
             outcome.message.get_or_insert_with(|| reason.to_owned());
-        } else if has(End::Failed) && outcome.verdict == Verdict::RuntimeError {
+        } else if has_failure && outcome.verdict == Verdict::RuntimeError {
             // Frameworks end like this after a failed test.
             (outcome.verdict, outcome.recorded_cause, outcome.message) =
                 (Verdict::Accepted, None, None);
         }
         // A failure that no test explains must not leave the full score.
         self.is_whole &= report.is_whole
-            && (outcome.verdict == Verdict::Accepted || has(End::Failed) || has(End::NotReached));
+            && (outcome.verdict == Verdict::Accepted || has_failure || has(End::NotReached));
         let mut repeated = Vec::from_iter(0..self.cases.len());
         for test in &report.tests {
             let name = Some(cut(&test.name, MAX_NAME).replace(char::is_control, " "));
@@ -125,8 +138,8 @@ impl<'a> Grading<'a> {
                 None => self.record(
                     TestCase {
                         name,
-                        hidden,
-                        weight: self.weight(&test.name),
+                        hidden: hidden || test.is_hidden,
+                        weight: self.weight(test),
                         ..TestCase::default()
                     },
                     test,
@@ -187,9 +200,10 @@ impl<'a> Grading<'a> {
 
     /// Fails a visible test that has passed only without the hidden files.
     fn repeat(&mut self, index: usize, test: &ReportedTest) {
-        let first = &mut self.result.output.tests[index].outcome;
-        if test.end != End::Passed && first.verdict == Verdict::Accepted {
-            *first = failed(
+        let first = &mut self.result.output.tests[index];
+        if test.end != End::Passed && first.outcome.verdict == Verdict::Accepted {
+            first.score = None;
+            first.outcome = failed(
                 Reason::WrongAnswer,
                 "it has not passed with the hidden files",
             );
@@ -199,16 +213,18 @@ impl<'a> Grading<'a> {
     fn record(&mut self, case: TestCase, test: &ReportedTest, run: &Outcome) {
         let outcome = match test.end {
             End::Passed => accepted(),
-            End::Failed => Outcome {
-                message: None,
-                ..failed(Reason::WrongAnswer, "")
-            },
+            End::Failed => unexplained(Reason::WrongAnswer),
+            End::TimedOut => unexplained(Reason::CpuTime),
+            End::Crashed => unexplained(Reason::EndedEarly),
+            End::LeftOut => TestResult::skipped(&case).outcome,
             End::NotReached => Outcome {
                 recorded_cause: run.recorded_cause,
                 ..Outcome::without_run(run.verdict, "the run ended before this test did")
             },
         };
         let mut result = TestResult::new(&case, outcome);
+        result.skipped = test.end == End::LeftOut;
+        result.score = test.score.and_then(Score::new);
         let texts = result
             .name
             .take_if(|name| case.hidden || name.is_empty())
@@ -221,46 +237,104 @@ impl<'a> Grading<'a> {
         self.cases.push(case);
     }
 
-    fn weight(&self, name: &str) -> u32 {
+    fn weight(&self, test: &ReportedTest) -> u32 {
+        if test.end == End::LeftOut {
+            return 0;
+        }
+        let name = &test.name;
         let fitting = self
             .tests
             .weights
             .iter()
-            .filter(|(key, _)| names(key, name));
+            .filter(|(key, _)| is_named(name, key));
         // The last part of a name is the most specific.
-        fitting
-            .max_by_key(|(key, _)| (name.rfind(*key).map(|at| at + key.len()), key.len()))
-            .map_or(1, |(_, weight)| *weight)
+        let given =
+            fitting.max_by_key(|(key, _)| (name.rfind(*key).map(|at| at + key.len()), key.len()));
+        let weight = given.map(|(_, weight)| f64::from(*weight)).or(test.weight);
+        (weight.unwrap_or(1.0) * f64::from(UNIT)).round() as u32
     }
 
-    pub(crate) fn finish(mut self) -> JobResult {
-        let JobResult { outcome, output } = &mut self.result;
-        let is_used = |key: &&String| {
+    /// Returns what matters to the grade, although no test's verdict shows it.
+    fn notes(&self) -> Vec<String> {
+        let list = |names: &[&str]| {
+            let more = if names.len() > MAX_NAMED { ", …" } else { "" };
+            names[..names.len().min(MAX_NAMED)].join(", ") + more
+        };
+        let mut notes = Vec::new();
+        let skipped = self.result.output.tests.iter().filter(|test| test.skipped);
+        let skipped =
+            Vec::from_iter(skipped.map(|test| test.name.as_deref().unwrap_or("a hidden one")));
+        if !skipped.is_empty() {
+            notes.push(format!(
+                "the test files skip {} of their tests: {}",
+                skipped.len(),
+                list(&skipped)
+            ));
+        }
+        let is_used = |key: &str| {
             self.cases
                 .iter()
                 .flat_map(|case| &case.name)
-                .any(|name| names(key, name))
+                .any(|name| is_named(name, key))
         };
-        let unused = self
-            .tests
-            .weights
-            .keys()
-            .filter(|key| !is_used(key))
-            .count();
-        if self.is_whole && unused > 0 {
-            self.notes += &format!("quorun: weights that name no test: {unused}\n");
+        let unused = Vec::from_iter(
+            self.tests
+                .weights
+                .keys()
+                .map(String::as_str)
+                .filter(|key| !is_used(key)),
+        );
+        if self.is_whole && !unused.is_empty() {
+            // A key can be almost the name of a hidden test.
+            let keys = if self.tests.hidden == 0 {
+                list(&unused)
+            } else {
+                unused.len().to_string()
+            };
+            notes.push(format!("weights that name no test: {keys}"));
         }
-        output.stderr = Bytes::from([self.notes.as_bytes(), &output.stderr].concat());
+        let replaced = Vec::from_iter(
+            self.replaced
+                .iter()
+                .map(String::as_str)
+                .filter(|name| !is_test_file(name)),
+        );
+        if !replaced.is_empty() {
+            notes.push(format!(
+                "submitted files that are not used: {}",
+                list(&replaced)
+            ));
+        }
+        notes
+    }
+
+    pub(crate) fn finish(mut self) -> JobResult {
+        let notes = self.notes();
+        let JobResult { outcome, output } = &mut self.result;
+        let replaced = self
+            .replaced
+            .iter()
+            .map(|name| format!("quorun: the submitted {name} gives way to the unit tests\n"));
+        output.stderr =
+            Bytes::from([String::from_iter(replaced).as_bytes(), &output.stderr].concat());
         let mut results = output.tests.iter().zip(&self.cases);
         let first = results.position(|(result, case)| {
             result.outcome.verdict != Verdict::Accepted && case.weight > 0
         });
-        if let (Verdict::Accepted, Some(index)) = (outcome.verdict, first) {
-            outcome.fail(
-                Party::Program.failed(Reason::WrongAnswer),
-                format!("test {} of {}", index + 1, self.cases.len()),
-            );
+        if outcome.verdict == Verdict::Accepted {
+            if let Some(index) = first {
+                let cause = output.tests[index].outcome.recorded_cause;
+                outcome.fail(
+                    cause.unwrap_or(Party::Program.failed(Reason::WrongAnswer)),
+                    format!("test {} of {}", index + 1, self.cases.len()),
+                );
+            } else if self.cases.iter().all(|case| case.weight == 0) {
+                let reason = "no test counts: each is skipped, or has the weight 0";
+                outcome.fail(Party::Checker.failed(Reason::InvalidResult), reason);
+            }
         }
+        let message = outcome.message.take().into_iter().chain(notes);
+        outcome.message = message.reduce(|all, note| format!("{all}; {note}"));
         let (judged, _) = Judged::of(&self.cases, &[], &output.tests);
         outcome.judged = Some(Judged {
             score: if self.is_whole {
@@ -270,16 +344,28 @@ impl<'a> Grading<'a> {
             },
             ..judged
         });
+        let counted = output
+            .tests
+            .iter_mut()
+            .zip(&self.cases)
+            .filter(|(test, _)| !test.skipped);
+        let counted = Vec::from_iter(counted);
+        if counted.iter().any(|(_, case)| case.weight != UNIT) {
+            for (test, case) in counted {
+                let share = f64::from(test.score().millionths()) / 1e6;
+                test.points = Points::new(share * f64::from(case.weight) / f64::from(UNIT));
+            }
+        }
         self.result
     }
 }
 
-/// Returns whether the name of a test has a key as whole words.
-fn names(key: &str, name: &str) -> bool {
-    let is_word = |sign: char| sign.is_alphanumeric() || sign == '_';
-    name.match_indices(key).any(|(at, _)| {
-        !name[..at].ends_with(is_word) && !name[at + key.len()..].starts_with(is_word)
-    })
+/// Returns the failure of a test, whose own message says the rest.
+fn unexplained(reason: Reason) -> Outcome {
+    Outcome {
+        message: None,
+        ..failed(reason, "")
+    }
 }
 
 fn accepted() -> Outcome {

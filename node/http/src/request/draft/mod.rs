@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorun_api::bounded::BoundedVec;
 use quorun_api::judging::InteractorRequest;
-use quorun_api::problems::ProblemRequest;
+use quorun_api::problems::{ProblemRequest, SolutionRequest};
 use quorun_api::submission::{
     CallbackRequest, CheckerObject, CheckerRequest, FilesRequest, JobRequest, TestRequest,
     TestsRequest, UnitTestsRequest,
@@ -124,7 +124,19 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
         requires: request.requires.0,
         included: included.collect::<Result<_, Invalid>>()?,
         answers: request.answers,
+        compile_args: request.compile_args.0,
+        solution: request.solution.map(|own| solution(*own)).transpose()?,
     })
+}
+
+fn solution(request: SolutionRequest) -> Result<Box<Draft>, Invalid> {
+    Ok(Box::new(Draft {
+        language: request.language,
+        source: request.source,
+        files: files_in("solution.files", request.files)?,
+        entrypoint: request.entrypoint,
+        ..Draft::default()
+    }))
 }
 
 /// Converts the field `files` of a request.
@@ -240,6 +252,7 @@ fn unit_tests(request: UnitTestsRequest) -> Result<Box<DraftUnitTests>, Invalid>
         command: request.command.0,
         report: request.report,
         weights: request.weights.0,
+        test_ms: request.test_ms,
     }))
 }
 

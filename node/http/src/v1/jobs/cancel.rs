@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 use super::ids::{self, MAX_BODY, MAX_IDS};
 use super::list::{filter, limit};
 use crate::access::Caller;
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorType};
 use crate::render;
 use crate::render::json::Json;
 use crate::request::path_parameters::{job_id, path};
@@ -104,11 +104,21 @@ pub struct CancelledByFilter {
 pub async fn one(
     State(jobs): State<Jobs>,
     client: SessionClient,
+    Extension(caller): Extension<Caller>,
     id: Result<Path<String>, PathRejection>,
     query: RawQuery,
 ) -> Result<Response, ApiError> {
     let id = job_id(&path(id)?)?;
     if purges(query)? {
+        if !caller
+            .principal()
+            .may_remove(&jobs.get(id, false).await?.job)
+        {
+            let detail =
+                "only the owner of a shared problem, or an admin, can remove a submission to it";
+            let error = ApiError::new(ErrorType::NotAllowed, detail.to_owned());
+            return Err(error.with("needed", "admin").with("role", "submit"));
+        }
         client.sessions.purge(&client.user, id).await?;
         return Ok(StatusCode::NO_CONTENT.into_response());
     }

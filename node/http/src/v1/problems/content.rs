@@ -26,6 +26,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         unit_tests,
         requires,
         stop_on_failure,
+        compile_args,
         ..
     } = resubmission::request(&manifest.judging);
     let ProblemLimits {
@@ -85,6 +86,8 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         requires,
         included: BoundedMap(included.collect::<BTreeMap<_, _>>()),
         answers: manifest.answers,
+        compile_args,
+        solution: None,
         statement: manifest.statement.clone(),
         shared_with: BoundedVec::default(),
     }

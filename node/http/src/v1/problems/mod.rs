@@ -37,7 +37,7 @@ const MAX_NAME: usize = 128;
 /// Store a problem
 #[utoipa::path(
     put, path = "/v1/problems/{name}", operation_id = "put_problem", tag = "problems",
-    description = "Submissions name it in `problem`. Jobs that were accepted before are judged by the version of that time.",
+    description = "Submissions name it in `problem`. Jobs that were accepted before are judged by the version of that time. With a `solution` or with unit tests, the answer waits until the problem has been tried.",
     params(("name" = String, Path, min_length = 1, max_length = 128, pattern = "^[A-Za-z0-9][A-Za-z0-9_.-]*$", description = "Name of the problem")),
     request_body(content = ProblemRequest, example = json!({
         "title": "Sum", "tests": [{ "name": "1", "stdin": "1 2\n", "expected": "3\n" }],
@@ -48,7 +48,9 @@ const MAX_NAME: usize = 128;
         (status = 200, description = "The owner's problem with this name was replaced, or is the same", body = api::Problem, example = json!(example())),
     ),
     extensions(("x-problems" = json!([
-        "unknown-language", "unknown-file", "file-quota", "file-not-stored", "too-many-problems", "older-nodes", "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "unknown-language", "unknown-file", "file-quota", "file-not-stored", "too-many-problems", "older-nodes",
+        "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "owner-busy", "queue-full", "cluster-unreachable",
+        "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn put(
@@ -63,14 +65,28 @@ pub async fn put(
     let draft = draft::problem(body::json(&bytes)?)?;
     drop(bytes);
     let caller = requester.principal();
-    let (problem, created) = submissions.store_problem(&caller, &name, draft).await?;
+    let checked = submissions.check_problem(&caller, draft).await?;
+    let mut permits = Vec::new();
+    for _ in 0..checked.trials() {
+        permits.push(requester.admit_without_body(false).await?.place);
+    }
+    let stored = submissions
+        .store_problem(&caller, &name, checked, permits)
+        .await?;
     let owner = caller.owner_name().to_owned();
-    let status = if created {
+    let status = if stored.is_new {
         StatusCode::CREATED
     } else {
         StatusCode::OK
     };
-    Ok((status, Json(render(&caller, owner, name, problem))).into_response())
+    let problem = api::Problem {
+        trial: stored.trial.map(|trial| api::Trial {
+            empty: trial.empty.to_string(),
+            solution: trial.solution.map(|job| job.to_string()),
+        }),
+        ..render(&caller, owner, name, stored.problem)
+    };
+    Ok((status, Json(problem)).into_response())
 }
 
 /// Get a problem
@@ -260,6 +276,7 @@ fn render(
         owner: Some(owner).filter(|owner| !owner.is_empty()),
         tests: problem.content.tests,
         title: problem.content.title,
+        trial: None,
         version: problem.version,
     }
 }
@@ -274,6 +291,7 @@ fn example() -> api::Problem {
         shared_with: Vec::new(),
         tests: 12,
         title: Some("Sum".to_owned()),
+        trial: None,
         version: 2,
     }
 }

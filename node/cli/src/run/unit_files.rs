@@ -1,0 +1,182 @@
+//! Files of unit tests: their places in the project, and the marks by which they skip tests.
+
+use std::path::{Path, PathBuf};
+
+use quorun_text::pattern::fixed;
+use quorun_text::report::is_test_file;
+
+use super::job;
+
+/// Marks that skip a test whatever the submission does, by the extensions of their sources. Each has
+/// two groups, which stay.
+const MARKS: [(&[&str], &str); 8] = [
+    (&["c"], r"(?m)^([ \t]*)TEST_IGNORE(?:_MESSAGE)?\(.*\);(.*)$"),
+    (
+        &["cc", "cpp", "cxx"],
+        r"()\*\s*doctest::skip\((?:true)?\)()",
+    ),
+    (
+        &["go"],
+        r"(?m)^(func .*\{\r?\n)[ \t]*\w+\.Skip(?:f|Now)?\(.*\)(.*)$",
+    ),
+    (
+        &["java"],
+        r#"(?m)^([ \t]*)@(?:Disabled|Ignore)\b(?:\(".*"\))?([^(\n]*)$"#,
+    ),
+    (
+        &["cjs", "js", "jsx", "mjs", "ts", "tsx"],
+        r"(?m)^([ \t]*)(?:x(test|it|describe)\b|(test|it|describe)\.skip\b)",
+    ),
+    (
+        &["py"],
+        r"(?m)^([ \t]*)@(?:pytest\.mark|unittest)\.skip(?:\(.*\))?(\r?)$",
+    ),
+    (
+        &["rb"],
+        r#"(?m)^([ \t]*)skip(?:[ (]+(?:"[^"\n]*"|'[^'\n]*')\)?)?([ \t]*(?:#.*)?\r?)$"#,
+    ),
+    (&["rs"], r"(?m)^([ \t]*)#\[ignore\b.*\](\r?)$"),
+];
+
+/// Returns the files at these paths, with their names in the job's folder.
+pub fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
+    let mut all = Vec::new();
+    for path in paths {
+        let files = job::beside(std::slice::from_ref(path))?;
+        let whole = std::path::absolute(path)?;
+        let folder = if path.is_dir() {
+            Some(&*whole)
+        } else {
+            whole.parent()
+        };
+        let folder = folder
+            .and_then(Path::file_name)
+            .unwrap_or_default()
+            .to_string_lossy();
+        let prefix = place(&folder, &files)
+            .map(|name| format!("{name}/"))
+            .unwrap_or_default();
+        all.extend(
+            files
+                .into_iter()
+                .map(|(name, content)| (format!("{prefix}{name}"), content)),
+        );
+    }
+    Ok(all)
+}
+
+/// Returns the folder in which the files of this one must be, or nothing if they belong beside the
+/// program. The files at its top show that.
+fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
+    let top = || files.iter().filter(|(name, _)| !name.contains('/'));
+    let has = |name: &str| top().any(|(own, _)| own == name);
+    let mentions =
+        |text: String| top().any(|(_, content)| String::from_utf8_lossy(content).contains(&text));
+    let is_of_cargo =
+        |name: &str| name.ends_with(".rs") && !matches!(name, "build.rs" | "lib.rs" | "main.rs");
+    if top().any(|(name, _)| is_of_cargo(name)) && !has("Cargo.toml") {
+        return Some("tests");
+    }
+    let is_project = files
+        .iter()
+        .any(|(name, _)| name.starts_with(&format!("{folder}/")));
+    let names_itself = || {
+        has("__init__.py")
+            || [
+                format!("from {folder}."),
+                format!("import {folder}."),
+                format!("\"{folder}/"),
+                format!("'{folder}/"),
+            ]
+            .into_iter()
+            .any(mentions)
+    };
+    let is_script =
+        |name: &str| is_test_file(name) && !name.ends_with(".md") && !name.ends_with(".txt");
+    let looks_up = top()
+        .filter(|(name, _)| is_script(name))
+        .any(|(_, content)| {
+            let text = String::from_utf8_lossy(content);
+            text.contains("\"../") || text.contains("'../")
+        });
+    (!folder.is_empty() && !is_project && (looks_up || is_test_file(folder) && names_itself()))
+        .then_some(folder)
+}
+
+/// Removes the marks by which a source skips its tests. All lines keep their numbers.
+pub fn without_skips(name: &str, text: &str) -> String {
+    let extension = name.rsplit('.').next().unwrap_or_default();
+    match MARKS
+        .iter()
+        .find(|(extensions, _)| extensions.contains(&extension))
+    {
+        Some((_, mark)) => fixed(mark).replace_all(text, "$1$2$3").into_owned(),
+        None => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn folder_keeps_its_name_if_the_tests_need_it() {
+        for (folder, name, text, expected) in [
+            ("hidden", "add.rs", "", Some("tests")),
+            ("test", "a.test.js", "require('../calc')", Some("test")),
+            ("tests", "__init__.py", "", Some("tests")),
+            (
+                "tests",
+                "test_a.py",
+                "open('tests/data.txt')",
+                Some("tests"),
+            ),
+            ("tests", "calc_test.go", "package calc", None),
+            ("tests", "a.test.js", "require('./calc')", None),
+            ("task", "test/a.test.js", "require('../calc')", None),
+            ("task", "tests/add.rs", "", None),
+        ] {
+            assert_eq!(
+                place(folder, &[(name.to_owned(), text.into())]),
+                expected,
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_unconditional_skips_are_removed() {
+        for (name, text, expected) in [
+            (
+                "a.c",
+                " TEST_IGNORE(); // x\n if (a) TEST_IGNORE();",
+                "  // x\n if (a) TEST_IGNORE();",
+            ),
+            (
+                "a.cpp",
+                "TEST_CASE(\"a\" * doctest::skip())",
+                "TEST_CASE(\"a\" )",
+            ),
+            (
+                "a.go",
+                "func TestA(t *T) {\n\tt.Skip()\nif a {\nt.Skip()",
+                "func TestA(t *T) {\n\nif a {\nt.Skip()",
+            ),
+            (
+                "A.java",
+                "@Disabled(\"a\")\n@Ignore\n@DisabledOnOs(MAC)",
+                "\n\n@DisabledOnOs(MAC)",
+            ),
+            ("a.js", "xtest(a)\n it.skip(b)", "test(a)\n it(b)"),
+            (
+                "a.py",
+                "@unittest.skip('a')\n@unittest.skipIf(a)",
+                "\n@unittest.skipIf(a)",
+            ),
+            ("a.rb", "skip\nskip 'a'\nskip if a", "\n\nskip if a"),
+            ("a.rs", "#[test]\n#[ignore = \"a\"]\nfn", "#[test]\n\nfn"),
+        ] {
+            assert_eq!(without_skips(name, text), expected);
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! The steps by which a problem is stored: validation, its trial, and its record.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use quorun_ledger::{
+    JobSpec, Problem, ProblemContent, RULES_FILES, RULES_KEEPING, RULES_RECORDS, View,
+};
+
+use super::draft::ProblemDraft;
+use super::error::{Error, Invalid};
+use super::service::Submissions;
+use super::trial::Trial;
+use crate::caller::Principal;
+use crate::jobs::{self, SubmissionPermit};
+use crate::ledger;
+
+/// A valid problem that is not stored yet.
+pub struct CheckedProblem {
+    content: ProblemContent,
+    /// Jobs of its trial: none, or an empty submission and perhaps the solution.
+    trials: Vec<JobSpec>,
+}
+
+impl CheckedProblem {
+    /// Returns the number of jobs that its trial takes.
+    #[must_use]
+    pub const fn trials(&self) -> usize {
+        self.trials.len()
+    }
+}
+
+/// A problem that was just stored.
+pub struct StoredProblem {
+    /// Its record.
+    pub problem: Problem,
+    /// False if the owner had a problem with this name.
+    pub is_new: bool,
+    /// Its trial, if it has had one.
+    pub trial: Option<Trial>,
+}
+
+impl Submissions {
+    /// Validates a problem, and stores its manifest as a file.
+    ///
+    /// # Errors
+    /// Returns an error if the draft is invalid, or the manifest cannot be stored.
+    pub fn check_problem<'a>(
+        &'a self,
+        caller: &'a Principal,
+        mut draft: ProblemDraft,
+    ) -> BoxFuture<'a, Result<CheckedProblem, Error>> {
+        Box::pin(async move {
+            let shared_with = draft.shared_with.clone();
+            if !shared_with.is_empty() && caller.owner().is_none() {
+                return Err(Invalid::new("shared_with", "shared_with needs a cluster with tokens; without them, all clients have all problems").into());
+            }
+            // Clients send an empty title for none.
+            draft.title.take_if(|title| title.is_empty());
+            let title = draft.title.clone();
+            let solution = draft.solution.take();
+            // Its checker also runs in the jobs of others.
+            draft.requires.extend_from_slice(caller.requires());
+            let mut manifest = self.rules().problem(draft)?;
+            // An older node could not read the manifest, or would ignore a part of it.
+            let least = if !manifest.judging.compile_args.is_empty() {
+                RULES_RECORDS
+            } else if !shared_with.is_empty() {
+                RULES_KEEPING
+            } else {
+                RULES_FILES
+            };
+            let consensus = &self.inner.consensus;
+            let is_known = ledger::has_rules(consensus, manifest.judging.needed_rules().max(least));
+            if !is_known.await.map_err(jobs::Error::from)? {
+                return Err(jobs::Error::OlderNodes.into());
+            }
+            let counters = ledger::read_few(consensus, View::counters).await;
+            manifest.restrict_to(counters.map_err(jobs::Error::from)?.rules);
+            self.find_files(caller, manifest.stored_files_mut()).await?;
+            let problems = &self.inner.problems;
+            let content = problems
+                .upload(caller.owner_name(), title, shared_with, &manifest)
+                .await?;
+            let trials = self
+                .trial_jobs(caller, &content, Arc::new(manifest), solution)
+                .await?;
+            Ok(CheckedProblem { content, trials })
+        })
+    }
+
+    /// Tries a problem and stores it, or replaces the caller's problem with this name. Each job of
+    /// its [trial](CheckedProblem::trials) needs a permit.
+    ///
+    /// # Errors
+    /// Returns an error if the trial fails, and the errors of [`Problems::store`](crate::problems::Problems::store).
+    pub fn store_problem<'a>(
+        &'a self,
+        caller: &'a Principal,
+        name: &'a str,
+        checked: CheckedProblem,
+        permits: Vec<SubmissionPermit>,
+    ) -> BoxFuture<'a, Result<StoredProblem, Error>> {
+        Box::pin(async move {
+            let trial = self.try_problem(checked.trials, permits).await?;
+            let stored = self
+                .inner
+                .problems
+                .store(caller.owner_name(), name, checked.content);
+            let (problem, is_new) = stored.await?;
+            Ok(StoredProblem {
+                problem,
+                is_new,
+                trial,
+            })
+        })
+    }
+}

@@ -1,0 +1,243 @@
+//! Files of a folder or an archive, in memory. Nothing is unpacked to disk, and no link is followed.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufReader, Cursor, Read, Seek};
+use std::path::Path;
+
+use anyhow::{Context, bail, ensure};
+use flate2::read::GzDecoder;
+use zip::ZipArchive;
+
+use super::export::is_of_student;
+use crate::files::{is_litter, join};
+
+/// Maximum size of a file, and of the unpacked archives of one student, in bytes.
+const MAX_FILE: u64 = 32 << 20;
+/// Maximum size of all that one path has, in bytes. Each file counts with at least 4 KiB.
+const MAX_TOTAL: u64 = 2 << 30;
+/// Maximum number of archives around a file of a student.
+const MAX_DEPTH: usize = 4;
+/// Folders that tools fill with libraries.
+const LIBRARIES: [&str; 3] = ["node_modules", "site-packages", "venv"];
+/// Extensions of archives. Only the first four can be unpacked.
+const ARCHIVES: [&str; 8] = [
+    "zip", "tar", "tar.gz", "tgz", "7z", "rar", "tar.bz2", "tar.xz",
+];
+
+/// Files by their paths, each with its content or the reason why it has none.
+pub type Tree = BTreeMap<String, Result<Vec<u8>, String>>;
+
+/// Returns the extension of an archive, and nothing for another file.
+fn archive_kind(name: &str) -> Option<&'static str> {
+    let name = name.to_lowercase();
+    ARCHIVES
+        .into_iter()
+        .find(|kind| name.ends_with(&format!(".{kind}")))
+}
+
+/// Returns the files at a path. A file that is no archive, or what cannot be read, has the empty path.
+pub(super) fn read(path: &Path) -> Tree {
+    match tree(path) {
+        Ok(Some(files)) => files,
+        Ok(None) => Tree::from([(String::new(), file(path, &mut { MAX_TOTAL }))]),
+        Err(error) => Tree::from([(String::new(), Err(format!("{error:#}")))]),
+    }
+}
+
+/// Replaces the archives among a student's files by their content. Of two files with the same name,
+/// the one in fewer archives stays.
+pub(super) fn unpack_all(mut files: Tree) -> Tree {
+    let mut room = MAX_FILE;
+    for depth in 0..=MAX_DEPTH {
+        let is_archive = |path: &String, content: &mut Result<_, _>| {
+            content.is_ok() && archive_kind(path).is_some()
+        };
+        for (path, content) in Vec::from_iter(files.extract_if(.., is_archive)) {
+            let bytes = Cursor::new(content.unwrap_or_default());
+            let inside = match archive_kind(&path).filter(|_| depth < MAX_DEPTH) {
+                Some(kind) => unpack(kind, bytes, &mut room).map_err(|error| format!("{error:#}")),
+                None => Err(format!("it is within {MAX_DEPTH} other archives")),
+            };
+            let inside = match inside {
+                Ok(inside) if !inside.is_empty() => inside,
+                other => {
+                    let reason = other
+                        .err()
+                        .unwrap_or_else(|| "the archive is empty".to_owned());
+                    files.insert(path, Err(reason));
+                    continue;
+                }
+            };
+            let folder = &path[..path.rfind('/').map_or(0, |at| at + 1)];
+            for (name, content) in inside {
+                let place = format!("{folder}{name}");
+                match files.get(&place) {
+                    None => drop(files.insert(place, content)),
+                    Some(known) if *known == content => {}
+                    Some(_) => {
+                        let reason = "another file has its name".to_owned();
+                        files.insert(format!("{name} of {path}"), Err(reason));
+                    }
+                }
+            }
+        }
+    }
+    files
+}
+
+/// Returns the files of a folder or an archive, and nothing for another file.
+///
+/// # Errors
+/// Returns an error if it cannot be listed, or is too large.
+pub fn tree(path: &Path) -> anyhow::Result<Option<Tree>> {
+    let mut room = MAX_TOTAL;
+    if !path.is_dir() {
+        return archive_kind(&path.to_string_lossy())
+            .map(|kind| unpack(kind, BufReader::new(File::open(path)?), &mut room))
+            .transpose();
+    }
+    let (mut files, mut pending) = (Tree::new(), vec![(path.to_owned(), String::new())]);
+    while let Some((folder, prefix)) = pending.pop() {
+        let before = files.len() + pending.len();
+        for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
+            let entry = entry?;
+            let (name, kind) = (
+                entry.file_name().to_string_lossy().into_owned(),
+                entry.file_type()?,
+            );
+            match is_passed_over(&name) {
+                true if is_of_student(&name) => {
+                    drop(files.insert(format!("{prefix}{name}"), Err(LITTER.to_owned())));
+                }
+                true => {}
+                false if kind.is_dir() => pending.push((entry.path(), format!("{prefix}{name}/"))),
+                false if kind.is_file() => {
+                    drop(files.insert(format!("{prefix}{name}"), file(&entry.path(), &mut room)));
+                }
+                false => drop(files.insert(
+                    format!("{prefix}{name}"),
+                    Err("it is a link or a special file".to_owned()),
+                )),
+            }
+            ensure!(room > 0, "the folder is too large");
+        }
+        if before == files.len() + pending.len() && !prefix.is_empty() {
+            files.insert(prefix, Err(EMPTY.to_owned()));
+        }
+    }
+    Ok(Some(files))
+}
+
+/// Reason of a folder without files. It is listed, because it can stand for a student.
+const EMPTY: &str = "the folder is empty";
+const LITTER: &str = "there is only a backup or a hidden file";
+
+fn is_passed_over(name: &str) -> bool {
+    is_litter(name) || LIBRARIES.contains(&name)
+}
+
+fn unpack(kind: &str, from: impl Read + Seek, room: &mut u64) -> anyhow::Result<Tree> {
+    let mut files = match kind {
+        "zip" => zip_members(from, room)?,
+        "tar" => tar_members(from, room)?,
+        "tar.gz" | "tgz" => tar_members(GzDecoder::new(from), room)?,
+        _ => bail!("a .{kind} archive cannot be unpacked; ZIP, .tar and .tar.gz can"),
+    };
+    let paths = Vec::from_iter(files.keys().cloned());
+    for pair in paths
+        .windows(2)
+        .filter(|pair| pair[0].ends_with('/') && pair[1].starts_with(&pair[0]))
+    {
+        files.remove(&pair[0]);
+    }
+    Ok(files)
+}
+
+fn zip_members(from: impl Read + Seek, room: &mut u64) -> anyhow::Result<Tree> {
+    let mut archive = ZipArchive::new(from)?;
+    let mut files = Tree::new();
+    for index in 0..archive.len() {
+        let member = archive.by_index_data(index)?;
+        let name = member.name()?.replace('\\', "/");
+        let is_link = member.is_symlink();
+        add_member(&mut files, &name, room, |room| {
+            if is_link {
+                return Err("it is a link".to_owned());
+            }
+            content(
+                archive.by_index(index).map_err(|error| error.to_string())?,
+                room,
+            )
+        })?;
+    }
+    Ok(files)
+}
+
+fn tar_members(from: impl Read, room: &mut u64) -> anyhow::Result<Tree> {
+    // Members that are passed over must be decompressed too.
+    let mut archive = tar::Archive::new(from.take(room.saturating_mul(8)));
+    let mut files = Tree::new();
+    for member in archive.entries()? {
+        let member = member?;
+        let kind = member.header().entry_type();
+        if kind.is_pax_global_extensions() {
+            continue;
+        }
+        let name = String::from_utf8_lossy(&member.path_bytes()).into_owned();
+        let name = if kind.is_dir() { name + "/" } else { name };
+        add_member(&mut files, &name, room, |room| {
+            if !kind.is_file() {
+                return Err("it is a link or a special file".to_owned());
+            }
+            content(member, room)
+        })?;
+    }
+    ensure!(archive.into_inner().limit() > 0, "the archive is too large");
+    Ok(files)
+}
+
+/// Adds a member of an archive, unless it is passed over. The name of a folder ends with a slash.
+fn add_member(
+    files: &mut Tree,
+    name: &str,
+    room: &mut u64,
+    read: impl FnOnce(&mut u64) -> Result<Vec<u8>, String>,
+) -> anyhow::Result<()> {
+    let path = join("", name).with_context(|| format!("{name} leaves the archive"))?;
+    ensure!(
+        path.len() <= 1024 && *room > 0,
+        "the archive is too large, or has too long a path"
+    );
+    if path.is_empty() || path.split('/').any(is_passed_over) {
+        // The student must get a row, even with nothing else.
+        let student = path.split('/').position(is_of_student);
+        if let Some(at) = student.filter(|_| !path.starts_with("__MACOSX")) {
+            let entry = Vec::from_iter(path.split('/').take(at + 1)).join("/");
+            files
+                .entry(entry + "/")
+                .or_insert_with(|| Err(LITTER.to_owned()));
+        }
+    } else if name.ends_with('/') {
+        files.insert(path + "/", Err(EMPTY.to_owned()));
+    } else {
+        files.insert(path, read(room));
+    }
+    Ok(())
+}
+
+fn file(path: &Path, room: &mut u64) -> Result<Vec<u8>, String> {
+    content(File::open(path).map_err(|error| error.to_string())?, room)
+}
+
+fn content(from: impl Read, room: &mut u64) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    let size = from
+        .take(MAX_FILE + 1)
+        .read_to_end(&mut bytes)
+        .map_err(|error| error.to_string())? as u64;
+    *room = room.saturating_sub(size.max(4096));
+    (size <= MAX_FILE)
+        .then_some(bytes)
+        .ok_or_else(|| format!("it has more than {} MiB", MAX_FILE >> 20))
+}

@@ -1,0 +1,76 @@
+//! A problem is tried before it is stored.
+
+use quorun_tests::SharedCluster;
+use reqwest::Method;
+use serde_json::json;
+
+#[test]
+async fn mistakes_in_unit_tests_refuse_the_problem() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let file = |name: &str, content: &str| json!({ "name": name, "content": content });
+    let test = file(
+        "test_own.py",
+        "from own import f\ndef test_one(): assert f() == 1",
+    );
+    let right = file("own.py", "def f(): return 1");
+    let wrong = file("own.py", "def f(): return 2");
+    let path = format!("/v1/problems/{}", fastrand::u64(..));
+    let put = async |tests, solution: Option<&_>| {
+        let solution = solution.map(|file| json!({ "language": "python", "files": [file] }));
+        let problem = json!({ "unit_tests": tests, "solution": solution });
+        client
+            .send(client.request(Method::PUT, &path).json(&problem))
+            .await
+    };
+    for (tests, solution, words) in [
+        (
+            json!({ "files": [test, right] }),
+            None,
+            "an empty submission passes",
+        ),
+        (
+            json!({ "files": [test, right] }),
+            Some(&right),
+            "have their own own.py",
+        ),
+        (json!({ "files": [test] }), Some(&wrong), "assert 2 == 1"),
+        (
+            json!({ "hidden_files": [test], "weights": { "test_once": 2 } }),
+            None,
+            "test_once names no test",
+        ),
+        (
+            json!({ "files": [file("test_own.py", "def test(")] }),
+            None,
+            "the unit tests cannot run",
+        ),
+    ] {
+        let refused = put(tests, solution).await.problem(422, "invalid-request");
+        assert!(refused["detail"].to_string().contains(words), "{refused:#}");
+    }
+    assert_eq!(client.get(&path).await.status, 404);
+    let tests = json!({ "files": [test], "weights": { "test_one": 2 } });
+    let stored = put(tests, Some(&right)).await.expect(201);
+    let job = client
+        .job(stored["trial"]["solution"].as_str().unwrap())
+        .await;
+    assert_eq!(job["tests"][0]["points"], 2.0, "{job:#}");
+    assert_eq!(client.delete(&path).await.status, 204);
+}
+
+#[test]
+async fn solution_is_compiled_with_the_arguments_of_the_problem() {
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let solution = json!({ "language": "c", "source": "int main(void) { return CODE; }" });
+    let path = format!("/v1/problems/{}", fastrand::u64(..));
+    for (argument, status) in [("-DCODE=1", 422), ("-DCODE=0", 201)] {
+        let problem = json!({ "tests": [{}], "languages": ["c"], "compile_args": [argument], "solution": solution });
+        let answer = client
+            .send(client.request(Method::PUT, &path).json(&problem))
+            .await;
+        assert_eq!(answer.status, status, "{}", answer.text());
+    }
+    assert_eq!(client.delete(&path).await.status, 204);
+}
