@@ -219,11 +219,19 @@ pub struct OwnerResults {
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct BestSubmission {
     pub best: Judgement,
+    /// True if it was judged by an older version of the problem.
+    #[serde(default)]
+    pub outdated: bool,
     pub submissions: u32,
+    /// Time of the best submission.
+    #[serde(default)]
+    #[schema(format = DateTime)]
+    pub submitted_at: String,
 }
 
 impl Results {
-    /// Returns a head, and the scores of each owner. A cell without a submission is empty.
+    /// Returns a head, and the scores of each owner. A cell without a submission is empty. If some are
+    /// outdated, a last column names their problems.
     #[must_use]
     pub fn rows(&self) -> Vec<Vec<String>> {
         let cell = |own: &BestSubmission| {
@@ -237,15 +245,24 @@ impl Results {
                 })
                 .map_or_else(|| "not judged".to_owned(), |score| score.to_string())
         };
+        let outdated = |row: &OwnerResults| {
+            let cells = row.problems.iter().filter(|(_, own)| own.outdated);
+            Vec::from_iter(cells.map(|(name, _)| name.as_str())).join(" ")
+        };
+        let has_outdated = self.owners.iter().any(|row| !outdated(row).is_empty());
         let rows = self.owners.iter().map(|row| {
             let scores = self
                 .problems
                 .iter()
                 .map(|name| row.problems.get(name).map(cell).unwrap_or_default());
-            std::iter::once(row.owner.clone()).chain(scores).collect()
+            let last = has_outdated.then(|| outdated(row));
+            std::iter::once(row.owner.clone())
+                .chain(scores)
+                .chain(last)
+                .collect()
         });
-        std::iter::once([&["owner".to_owned()], &self.problems[..]].concat())
-            .chain(rows)
-            .collect()
+        let mut head = [&["owner".to_owned()], &self.problems[..]].concat();
+        head.extend(has_outdated.then(|| "by an older version".to_owned()));
+        std::iter::once(head).chain(rows).collect()
     }
 }

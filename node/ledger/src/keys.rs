@@ -44,6 +44,7 @@
 //! | `y` | 0 | [`FileTotals`] of all owners, with each file counted once |
 //! | `G` | file hash | time; files that are gone, whose content an object storage may still have |
 //! | `I` | – | random identity of the cluster |
+//! | `N` | owner, 0, problem, 0, other owner | [`Grades`](crate::grades::Grades) of that owner's expired submissions |
 //! | `P` | other owner, 0, key of a problem | empty; problems that are shared with that owner |
 //! | `R` | rejudging | [`Rejudging`] |
 //! | `S` | rejudging, job | [`RejudgedJob`] |
@@ -664,6 +665,31 @@ pub fn shared_problems(other: &str) -> Range {
     (
         key(b'P', &[other.as_bytes(), &[0]]),
         key(b'P', &[other.as_bytes(), &[1]]),
+    )
+}
+
+/// Key of the grades that `other` has got for an owner's problem.
+#[must_use]
+pub fn grades(owner: &str, problem: &str, other: &str) -> Vec<u8> {
+    key(
+        b'N',
+        &[
+            owner.as_bytes(),
+            &[0],
+            problem.as_bytes(),
+            &[0],
+            other.as_bytes(),
+        ],
+    )
+}
+
+/// Range of the grades for one problem of an owner, or for all of them.
+#[must_use]
+pub fn grades_of(owner: &str, problem: Option<&str>) -> Range {
+    let path = problem.map_or_else(|| owner.to_owned(), |name| format!("{owner}\0{name}"));
+    (
+        key(b'N', &[path.as_bytes(), &[0]]),
+        key(b'N', &[path.as_bytes(), &[1]]),
     )
 }
 

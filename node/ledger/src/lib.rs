@@ -58,6 +58,7 @@ pub mod event;
 pub mod fair_queue;
 pub mod file;
 mod gate;
+pub mod grades;
 pub mod hash;
 pub mod job;
 pub mod keys;

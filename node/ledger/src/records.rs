@@ -9,6 +9,7 @@ use crate::command::{Batch, Command, Reply};
 use crate::environment::Environment;
 use crate::event::Event;
 use crate::file::{FileHash, FileTotals, StoredFile};
+use crate::grades::Grades;
 use crate::job::{Job, JobId, JobSpec, Output};
 use crate::language::LanguageEntry;
 use crate::node::{Admission, Node};
@@ -49,6 +50,7 @@ records! {
     Event,
     FileHash,
     FileTotals,
+    Grades,
     LanguageEntry,
     Job,
     JobSpec,

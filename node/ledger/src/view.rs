@@ -5,6 +5,7 @@ mod environments;
 mod expired;
 mod file_users;
 mod files;
+mod grades;
 mod identity;
 mod list;
 mod problems;

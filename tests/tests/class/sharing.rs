@@ -201,6 +201,10 @@ async fn teacher_sees_and_rejudges_submissions() {
     assert_eq!(table(&second).await, "\u{feff}owner,teacher/p\nsecond,0\n");
 
     put(&teacher, "p", &problem("2")).await;
+    assert_eq!(
+        table(&teacher).await,
+        "\u{feff}owner,p,by an older version\nfirst,1,p\nsecond,0,p\n"
+    );
     for (client, jobs) in [(&second, 0), (&teacher, 3)] {
         let begun = client
             .post_json("/v1/rejudgings", &json!({ "problems": ["p"] }))

@@ -1,30 +1,61 @@
-//! The best submission of each owner to each problem.
+//! The best submission of each owner to each problem, from the jobs that are kept and the grades of
+//! those that have expired.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use quorun_ledger::grades::{Grade, Grades};
 use quorun_ledger::rejudging::Judgement;
-use quorun_ledger::{JobFilter, JobId, Verdict};
+use quorun_ledger::{Job, JobFilter};
 
 use crate::caller::Principal;
 use crate::jobs::{Error, Jobs};
+use crate::ledger;
 
-/// Number of jobs that are read at once, and the maximum number of such reads.
+/// Number of records that are read at once, and the maximum number of such reads of jobs.
 const PAGE: usize = 1000;
 const PAGES: usize = 200;
 
 /// The submissions of an owner to a problem.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Best {
-    /// The last one with the highest score.
-    pub job: JobId,
-    /// Its result, after all applied rejudgings.
-    pub result: Option<Judgement>,
+    /// The last one with the highest score, after all applied rejudgings.
+    pub grade: Grade,
+    /// True if another version of the problem has judged it.
+    pub is_outdated: bool,
     /// Their number.
     pub submissions: u32,
+    /// Its job, while that is kept.
+    job: Option<Box<Job>>,
 }
 
-/// Returns the best submissions, by owner and problem, to the caller's problems and of the caller itself.
-/// Returns nothing if there are too many jobs to read.
+/// Best submissions by owner and problem.
+pub type Table = BTreeMap<String, BTreeMap<String, Best>>;
+
+/// Counts a submission, and returns its cell.
+fn add<'a>(
+    table: &'a mut Table,
+    owner: &str,
+    problem: &str,
+    grade: Grade,
+    job: Option<&Job>,
+) -> &'a mut Best {
+    let new = |submissions| Best {
+        grade,
+        is_outdated: false,
+        submissions,
+        job: job.cloned().map(Box::new),
+    };
+    let row = table.entry(owner.to_owned()).or_default();
+    let best = row.entry(problem.to_owned()).or_insert_with(|| new(0));
+    best.submissions = best.submissions.saturating_add(1);
+    if (grade.rank(), grade.job) > (best.grade.rank(), best.grade.job) {
+        *best = new(best.submissions);
+    }
+    best
+}
+
+/// Returns the best submissions to the caller's problems and of the caller itself. Returns nothing
+/// if there are too many jobs to read.
 ///
 /// # Errors
 /// Returns an error if the cluster cannot be reached.
@@ -32,46 +63,107 @@ pub async fn best(
     jobs: &Jobs,
     caller: &Principal,
     mut filter: JobFilter,
-) -> Result<Option<BTreeMap<String, BTreeMap<String, Best>>>, Error> {
-    (filter.owner, filter.oldest_first) = (caller.owner().map(|owner| owner.name), true);
-    let rank = |result: Option<Judgement>| {
-        result.map(|result| {
-            (
-                result.judged.map(|judged| judged.score),
-                result.verdict == Verdict::Accepted,
-            )
-        })
-    };
-    let (mut table, mut behind, own) = (
-        BTreeMap::<_, BTreeMap<_, _>>::new(),
-        None,
-        format!("{}/", caller.owner_name()),
-    );
+) -> Result<Option<Table>, Error> {
+    filter.owner = caller.owner().map(|owner| owner.name);
+    filter.oldest_first = true;
+    let own = format!("{}/", caller.owner_name());
+    let mut table = Table::new();
+    let mut counted = BTreeSet::new();
+    let mut behind = None;
     for _ in 0..PAGES {
         let page = jobs
             .list(filter.clone(), behind, PAGE, behind.is_some())
             .await?;
-        for job in page.jobs.into_iter().filter(|job| job.rejudge.is_none()) {
-            let result = Judgement::that_counts(&job);
-            let Some(problem) = job.problem else { continue };
-            let cell = table
-                .entry(job.owner.unwrap_or_default())
-                .or_default()
-                .entry(problem.trim_start_matches(&own).to_owned());
-            let best = cell.or_insert(Best {
+        for job in page.jobs.iter().filter(|job| job.rejudge.is_none()) {
+            let Some(problem) = &job.problem else {
+                continue;
+            };
+            let grade = Grade {
                 job: job.id,
-                result,
-                submissions: 0,
-            });
-            best.submissions += 1;
-            if rank(result) >= rank(best.result) {
-                (best.job, best.result) = (job.id, result);
-            }
+                submitted_ms: job.submitted_ms,
+                result: Judgement::that_counts(job),
+                manifest: None,
+            };
+            let owner = job.owner.as_deref().unwrap_or_default();
+            add(
+                &mut table,
+                owner,
+                problem.trim_start_matches(&own),
+                grade,
+                Some(job),
+            );
+            counted.insert(job.id);
         }
         behind = page.next;
         if behind.is_none() {
-            return Ok(Some(table));
+            break;
         }
     }
-    Ok(None)
+    if behind.is_some() {
+        return Ok(None);
+    }
+    // Grades are read last, so that a job that expires meanwhile is not missed.
+    let mut behind: Option<Grades> = None;
+    loop {
+        let sharer = caller.owner_name().to_owned();
+        let page = ledger::read(jobs.consensus(), move |view| {
+            view.grades(&sharer, behind.as_ref(), PAGE)
+        });
+        let mut page: Vec<Grades> = page.await?;
+        for record in page
+            .iter()
+            .filter(|record| is_wanted(&filter, &own, record))
+        {
+            let mut dropped = record.dropped;
+            let is_in_time = |grade: &&Grade| {
+                (filter.from_ms.unwrap_or(0)..filter.until_ms.unwrap_or(u64::MAX))
+                    .contains(&grade.submitted_ms)
+            };
+            for grade in record
+                .grades
+                .iter()
+                .filter(is_in_time)
+                .filter(|grade| !counted.contains(&grade.job))
+            {
+                let best = add(&mut table, &record.owner, &record.problem, *grade, None);
+                best.submissions = best
+                    .submissions
+                    .saturating_add(std::mem::take(&mut dropped));
+            }
+        }
+        behind = page.pop();
+        if behind.is_none() {
+            return Ok(Some(mark_outdated(jobs, caller, table).await?));
+        }
+    }
+}
+
+/// Returns whether a filter asks for this submitter and problem. `own` is what the problem's full name begins with.
+fn is_wanted(filter: &JobFilter, own: &str, record: &Grades) -> bool {
+    let names = [record.problem.clone(), format!("{own}{}", record.problem)];
+    (filter.submitters.is_empty() || filter.submitters.contains(&record.owner))
+        && (filter.problems.is_empty() || names.iter().any(|name| filter.problems.contains(name)))
+}
+
+async fn mark_outdated(jobs: &Jobs, caller: &Principal, mut table: Table) -> Result<Table, Error> {
+    let caller = caller.owner_name().to_owned();
+    let marked = ledger::read(jobs.consensus(), move |view| {
+        let mut current = BTreeMap::new();
+        for (problem, best) in table.values_mut().flatten() {
+            if !current.contains_key(problem) {
+                let (owner, name) = problem.split_once('/').unwrap_or((&caller, problem));
+                let hash = view
+                    .problem(owner, name)?
+                    .map(|own| own.content.manifest.hash);
+                current.insert(problem.clone(), hash);
+            }
+            if let Some(job) = best.job.take() {
+                best.grade.manifest = view.manifest_that_counts(&job)?;
+            }
+            let versions = best.grade.manifest.zip(current[problem]);
+            best.is_outdated = versions.is_some_and(|(own, current)| own != current);
+        }
+        Ok(table)
+    });
+    Ok(marked.await?)
 }

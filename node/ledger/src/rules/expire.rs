@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{callback, files, owners, purge, released, runs};
+use super::{callback, files, grades, owners, purge, released, runs};
 
 /// Removes finished jobs in the order of their expiry, while they have expired or all finished jobs
 /// together exceed `keep_bytes`.
@@ -28,7 +28,7 @@ pub(super) fn expire<S: Store>(
             break;
         }
         match tx.view().job(id)? {
-            Some(job) => remove(tx, &job)?,
+            Some(job) => retire(tx, &job)?,
             None => purge::forget(tx, id, expires)?,
         }
         jobs += 1;
@@ -63,7 +63,7 @@ pub(super) fn expire_oldest<S: Store>(
             break;
         };
         let job = tx.view().job(id)?.ok_or_else(|| missing(id))?;
-        remove(tx, &job)?;
+        retire(tx, &job)?;
         jobs += 1;
     }
     Ok(Reply::Expired { jobs })
@@ -104,6 +104,12 @@ pub(super) fn postpone<S: Store>(
     job.retention_ms += until_ms - expires_ms;
     tx.put(keys::expiry(until_ms, job.id), &())?;
     tx.put(keys::job(job.id), &job)
+}
+
+/// Removes a job at the end of its retention. Unlike a purge, that leaves its grade.
+fn retire<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    grades::keep(tx, job)?;
+    remove(tx, job)
 }
 
 /// Removes a finished job and everything that belongs to it.

@@ -11,6 +11,7 @@ mod complete;
 mod environments;
 mod expire;
 mod files;
+mod grades;
 mod identity;
 mod jobs;
 mod languages;

@@ -75,6 +75,7 @@ pub(super) fn remove<S: Store>(
     };
     files::release_for_problem(tx, owner, name, &old.content, &BTreeSet::new())?;
     unshare(tx, owner, name, &old.content)?;
+    super::grades::remove(tx, owner, name)?;
     tx.remove(keys::problem(owner, name))?;
     match tx.view().problems_of(owner)? {
         0 | 1 => tx.remove(keys::problem_count(owner))?,

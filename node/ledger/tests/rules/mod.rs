@@ -3,6 +3,7 @@
 mod attempts;
 mod callbacks;
 mod gate;
+mod grades;
 mod identity;
 mod lists;
 mod machines;

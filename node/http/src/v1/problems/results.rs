@@ -15,13 +15,14 @@ use crate::access::Caller;
 use crate::error::ApiError;
 use crate::render::job::judgement;
 use crate::render::json::Json;
+use crate::render::values;
 use crate::request::query::{Parameters, RawQuery};
 use crate::v1::jobs::list::filter;
 
 /// Get the best submission of each owner to each problem
 #[utoipa::path(
     get, path = "/v1/results", operation_id = "get_results", tag = "problems",
-    description = "Of the jobs that are still kept: those to your problems, and your own. Applied rejudgings count.",
+    description = "Of all submissions to the problems that you share, and of your own jobs that are still kept. Applied rejudgings count.",
     params(
         ("problem" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Only these problems"),
         ("submitted_after" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted then or later, in UTC"),
@@ -56,7 +57,9 @@ pub async fn results(
         (
             problem,
             BestSubmission {
-                best: judgement(own.job, own.result.as_ref()),
+                best: judgement(own.grade.job, own.grade.result.as_ref()),
+                outdated: own.is_outdated,
+                submitted_at: values::time(own.grade.submitted_ms),
                 submissions: own.submissions,
             },
         )
