@@ -35,6 +35,7 @@ mod jobs;
 mod keeping;
 mod labels;
 mod languages;
+mod load;
 mod mcp;
 mod membership;
 mod metrics;

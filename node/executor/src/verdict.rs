@@ -188,6 +188,7 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
             ),
         ),
         Some(LimitHit::Cancelled) => Outcome::without_run(Verdict::Cancelled, "cancelled"),
+        Some(LimitHit::Delay) => overloaded("program", report),
         None => match (report.exit_code, report.signal) {
             (Some(0), _) => without_message(Outcome::without_run(Verdict::Accepted, "")),
             (Some(_), _) => without_message(failed(Reason::ExitCode, String::new())),
@@ -202,12 +203,28 @@ fn ran(task: &Task, limits: &Limits, report: &Report) -> Outcome {
         exit_code: report.exit_code,
         signal: report.signal,
         cpu_us: report.cpu_us,
-        wall_us: report.wall_us,
+        wall_us: counted_wall_us(report, limits),
         // The kernel's figure includes pages of files in the image, which do not count towards the
         // limit.
         memory_kb: report.memory_kb.min(limits.memory_kb),
         ..outcome
     }
+}
+
+/// Returns the wall-clock time of a run, in microseconds. Beyond the limit, the time in which it has
+/// waited for a processor is taken off. Below the limit the exact figure is better than that estimate.
+pub(crate) fn counted_wall_us(report: &Report, limits: &Limits) -> u64 {
+    match report.wall_us > limits.wall_ms.saturating_mul(1000) {
+        true => report.wall_us.saturating_sub(report.delayed_us),
+        false => report.wall_us,
+    }
+}
+
+fn overloaded(step: &str, report: &Report) -> Outcome {
+    internal(format!(
+        "its node is overloaded: the {step} has waited {} s for a processor",
+        report.delayed_us / 1_000_000
+    ))
 }
 
 fn not_compiled(task: &Task, report: &Report) -> Outcome {
@@ -219,6 +236,7 @@ fn not_compiled(task: &Task, report: &Report) -> Outcome {
         Some(LimitHit::Cancelled) => {
             return Outcome::without_run(Verdict::Cancelled, "cancelled while it was compiled");
         }
+        Some(LimitHit::Delay) => return overloaded("compiler", report),
         Some(LimitHit::Cpu) => (
             Reason::CpuTime,
             format!("took more than {} ms of CPU time", times.cpu_ms),
@@ -483,6 +501,11 @@ pub(crate) mod tests {
                 Verdict::Cancelled,
                 Some("cancelled"),
             ),
+            (
+                killed(LimitHit::Delay),
+                Verdict::InternalError,
+                Some("overloaded"),
+            ),
             // A limit takes precedence over the exit code, which is still reported.
             (
                 ended(Some(0), None, Some(LimitHit::Memory)),
@@ -588,6 +611,11 @@ pub(crate) mod tests {
                 ended(None, Some(9), Some(LimitHit::Cancelled)),
                 Verdict::Cancelled,
                 "cancelled",
+            ),
+            (
+                ended(None, Some(9), Some(LimitHit::Delay)),
+                Verdict::InternalError,
+                "overloaded",
             ),
             (missing("gcc", 2, true), Verdict::InternalError, "gcc"),
         ];

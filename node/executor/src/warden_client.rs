@@ -276,6 +276,11 @@ impl Link {
                     match event? {
                         Event::Fed { bytes } => input.fed(bytes),
                         Event::Busy { us } => input.was_busy(us),
+                        Event::Delayed if cancelled => {}
+                        Event::Delayed => {
+                            deadline = Instant::now() + timeout;
+                            step.renew();
+                        }
                         Event::StdoutClosed => {
                             output.finish();
                             input.stdout_closed.iter().for_each(CancellationToken::cancel);
@@ -414,6 +419,7 @@ fn unexpected(event: &Event) -> SandboxError {
         Event::Network(_) => "Network",
         Event::Busy { .. } => "Busy",
         Event::StdoutClosed => "StdoutClosed",
+        Event::Delayed => "Delayed",
     };
     SandboxError::Unexpected(format!("{kind} at the wrong time"))
 }

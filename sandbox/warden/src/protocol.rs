@@ -295,6 +295,13 @@ pub fn largest_stdin_file(memory_kb: u64) -> u64 {
     (memory_kb * 1024 / 4).clamp(32 << 20, 256 << 20)
 }
 
+/// Returns the time for which a step with this wall-clock limit may wait for a processor, in
+/// microseconds. That time does not count against the limit.
+#[must_use]
+pub const fn most_delay_us(wall_us: u64) -> u64 {
+    wall_us.saturating_mul(2).saturating_add(60_000_000)
+}
+
 /// A command with its limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
@@ -311,7 +318,7 @@ pub struct Step {
 pub struct Limits {
     /// CPU time of all processes together, in microseconds.
     pub cpu_us: u64,
-    /// Wall-clock time, in microseconds.
+    /// Wall-clock time, in microseconds, without the time in which the step waits for a processor.
     pub wall_us: u64,
     /// Memory, in KiB. In a container the cgroup limits the sum of all processes, with some room for
     /// the warden, which checks the largest one exactly. Otherwise the warden samples the sum.
@@ -415,6 +422,8 @@ pub enum Event {
     },
     /// The program has closed its stdout, and all of it has been sent.
     StdoutClosed,
+    /// The step has waited some more seconds for a processor, and may last that much longer.
+    Delayed,
 }
 
 /// First message of the warden.
@@ -482,8 +491,8 @@ pub struct Report {
     pub cpu_us: u64,
     /// Time from the start to the end of the first process, in microseconds.
     pub wall_us: u64,
-    /// Longest time that a thread had waited for a processor when the wall-clock limit ended the
-    /// step, in microseconds.
+    /// Part of [`Self::wall_us`] in which the step has waited for a processor, in microseconds. It is
+    /// an estimate.
     pub delayed_us: u64,
     /// Peak memory, in KiB: the largest resident set of any single process of the step. If the
     /// warden itself ended the step for its memory, it is the memory of all processes together. What
@@ -521,6 +530,8 @@ pub enum LimitHit {
     Sockets,
     /// Not a limit: the node sent [`Request::Kill`].
     Cancelled,
+    /// Not a limit of the job: the step has waited for a processor for more than [`most_delay_us`].
+    Delay,
 }
 
 /// Reason why a program could not be started.

@@ -4,7 +4,7 @@ use std::os::fd::OwnedFd;
 use std::time::{Duration, Instant};
 
 use quorun_warden::protocol::network::most_sockets;
-use quorun_warden::protocol::{LimitHit, Limits, Report, StepKind, WindowSize};
+use quorun_warden::protocol::{LimitHit, Limits, Report, StepKind, WindowSize, most_delay_us};
 use rustix::process::{Pid, Signal};
 
 use crate::cgroup::Cgroup;
@@ -12,6 +12,7 @@ use crate::files::ActingAs;
 use crate::largest_process::LargestProcess;
 use crate::output_reader::OutputReader;
 use crate::processes::{self, Reaped};
+use crate::scheduling::Delay;
 use crate::spawn::Started;
 use crate::stdin_buffer::StdinBuffer;
 use crate::user::User;
@@ -32,6 +33,9 @@ const KILL_EVERY: Duration = Duration::from_millis(5);
 
 /// Time after which the sandbox is given up if killed processes still exist.
 const KILL_PATIENCE: Duration = Duration::from_secs(10);
+
+/// Delay of a step after which the node is told again that it lasts longer.
+const ANNOUNCE_EVERY: Duration = Duration::from_secs(5);
 
 /// Sources of measurements, and properties of the machine.
 #[derive(Debug)]
@@ -100,7 +104,10 @@ pub(crate) struct RunningStep {
     largest: LargestProcess,
     /// Time that does not count against the wall-clock limit.
     excused: Duration,
-    delayed_us: u64,
+    delay: Delay,
+    /// Value of `delay` at its last sample, and when the node was last told of it.
+    delayed: Duration,
+    announced: Duration,
     /// Time of the last look at whether the step is busy, and its CPU time then, in microseconds.
     observed: (Instant, u64),
     /// Exit status of the first process, and the time from its start to its end.
@@ -144,7 +151,9 @@ impl RunningStep {
                 counters.gvisor_kb,
             ),
             excused: Duration::ZERO,
-            delayed_us: 0,
+            delay: Delay::new(counters.started, Duration::from_micros(limits.wall_us)),
+            delayed: Duration::ZERO,
+            announced: Duration::ZERO,
             observed: (counters.started, 0),
             ended: None,
             limit: None,
@@ -166,7 +175,11 @@ impl RunningStep {
         self.reaped_cpu_us += reaped.cpu_us;
         self.peak_kb = self.peak_kb.max(reaped.memory_kb);
         if self.is_main(reaped.pid) {
-            self.ended = Some((reaped, self.started.elapsed()));
+            let now = Instant::now();
+            self.ended = Some((reaped, now.duration_since(self.started)));
+            if self.killing.is_none() {
+                self.delay.end(now, self.next_check);
+            }
         }
         if !self.template_killed && meters.only_template_left() {
             self.nobody_left();
@@ -201,7 +214,7 @@ impl RunningStep {
         if self.killing.is_none() {
             // The kernel does not always kill a program that has nearly filled its memory. Such a
             // program spends its time on reloading pages that the kernel has reclaimed.
-            let starved = matches!(limit, LimitHit::Cpu | LimitHit::Wall)
+            let starved = matches!(limit, LimitHit::Cpu | LimitHit::Wall | LimitHit::Delay)
                 && meters.cgroup.is_nearly_full() == Some(true);
             self.limit = Some(if starved { LimitHit::Memory } else { limit });
             self.kill(meters);
@@ -263,6 +276,29 @@ impl RunningStep {
         })
     }
 
+    /// Returns whether the node must be told that the step has been delayed further.
+    pub(crate) fn announces_delay(&mut self) -> bool {
+        let is_due = self.delayed >= self.announced + ANNOUNCE_EVERY;
+        if is_due {
+            self.announced = self.delayed;
+        }
+        is_due
+    }
+
+    /// Returns the time at which the wall-clock limit runs out, unless the step is delayed further.
+    fn deadline(&self) -> Instant {
+        self.started + self.excused + self.delayed + Duration::from_micros(self.limits.wall_us)
+    }
+
+    fn sample_delay(&mut self, meters: &Meters, now: Instant) {
+        let is_runnable = scheduling::is_runnable(meters.template);
+        self.delay.sample(now, is_runnable);
+        let cpu_us = self
+            .cgroup_cpu(meters)
+            .unwrap_or_else(|| self.processes_cpu(processes::sample().cpu_us));
+        self.delayed = self.delay.after(cpu_us);
+    }
+
     /// Returns the latest time at which [`check`](Self::check) must be called again.
     pub(crate) fn next_check(&self) -> Instant {
         self.next_check
@@ -283,10 +319,16 @@ impl RunningStep {
             }
             return;
         }
-        let deadline = self.started + self.excused + Duration::from_micros(self.limits.wall_us);
-        if now >= deadline {
-            self.delayed_us = scheduling::delayed_us(meters.template);
-            return self.stop(LimitHit::Wall, meters);
+        // A sample at any other time would favour the moments at which the program prints.
+        let is_sampled = now >= self.next_check && now >= self.delay.next_sample();
+        if is_sampled || now >= self.deadline().max(self.next_check) {
+            self.sample_delay(meters, now);
+            if now >= self.deadline() {
+                return self.stop(LimitHit::Wall, meters);
+            }
+            if microseconds(self.delayed) > most_delay_us(self.limits.wall_us) {
+                return self.stop(LimitHit::Delay, meters);
+            }
         }
         if self.has_printed_too_much() {
             return self.stop(LimitHit::Output, meters);
@@ -339,6 +381,7 @@ impl RunningStep {
         if sampled {
             next = next.min(now + SAMPLE_EVERY);
         }
+        let deadline = self.deadline().max(now + CPU_CHECK_AT_LEAST);
         self.next_check = next.min(deadline).min(now + self.largest.pause());
     }
 
@@ -379,6 +422,11 @@ impl RunningStep {
         // The program may have worked during the time that was excused.
         let worked_us = cpu_us.min(microseconds(wall_us));
         let wall_us = microseconds(wall_us.saturating_sub(self.excused)).max(worked_us);
+        let delayed = match self.limit {
+            Some(_) => self.delayed,
+            None => self.delay.after(cpu_us),
+        };
+        let delayed_us = microseconds(delayed).min(wall_us - worked_us);
         // The final measurements can also show that a limit was exceeded.
         let limit = match self.limit {
             Some(LimitHit::Cancelled) => Some(LimitHit::Cancelled),
@@ -387,7 +435,7 @@ impl RunningStep {
             None if self.largest.was_exceeded(self.peak_kb) => Some(LimitHit::Memory),
             None if self.has_printed_too_much() => Some(LimitHit::Output),
             None if cpu_us > self.limits.cpu_us => Some(LimitHit::Cpu),
-            None if wall_us > self.limits.wall_us => Some(LimitHit::Wall),
+            None if wall_us - delayed_us > self.limits.wall_us => Some(LimitHit::Wall),
             None => None,
         };
         Report {
@@ -395,7 +443,7 @@ impl RunningStep {
             signal,
             cpu_us,
             wall_us,
-            delayed_us: self.delayed_us,
+            delayed_us,
             memory_kb: self.peak_kb.saturating_sub(self.inherited_kb),
             stdout_bytes: self.stdout.total,
             stderr_bytes: self.stderr.total,

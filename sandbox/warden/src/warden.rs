@@ -258,6 +258,7 @@ impl Warden {
             }
             self.advance()?;
             self.report_busy()?;
+            self.report_delay()?;
             self.report_stdout_closed()?;
             self.report_input_taken()?;
             self.send_archive()?;
@@ -493,6 +494,16 @@ impl Warden {
             0 => Ok(()),
             us => self.send(&Event::Busy { us }),
         }
+    }
+
+    fn report_delay(&mut self) -> io::Result<()> {
+        if let Some(job) = &mut self.job
+            && let Some(active) = &mut job.active
+            && active.announces_delay()
+        {
+            return self.send(&Event::Delayed);
+        }
+        Ok(())
     }
 
     fn report_stdout_closed(&mut self) -> io::Result<()> {

@@ -146,7 +146,8 @@ fn warden_runs_job() {
                 step: StepKind::Run,
                 zygote: false,
                 forked: false,
-            } => {}
+            }
+            | Event::Delayed => {}
             Event::Output {
                 stream: Stream::Stdout,
                 data,
@@ -256,6 +257,7 @@ impl Warden {
                 Event::Started { zygote, .. } => waited = Some(zygote),
                 Event::Output { data, .. } => printed.extend(data),
                 Event::Done(End::Ran(report)) => break report,
+                Event::Delayed => {}
                 other => panic!("{other:?}"),
             }
         };

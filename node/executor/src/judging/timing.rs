@@ -1,16 +1,17 @@
 //! Time limits of problems, which must hold up before a jury.
 //!
 //! A program may run past its limits, so that its result says by how much it missed. If it ends
-//! within that margin, or ran out of wall-clock time while it waited for a processor, the case runs a
-//! second time, while no other job's program runs on the node. That run counts.
+//! within that margin, the case runs a second time, while no other job's program runs on the node.
+//! That run counts.
 
 use quorun_ledger::job::{Limits, Outcome, Party, Reason, Verdict};
-use quorun_warden::protocol::{End, LimitHit};
+use quorun_warden::protocol::End;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
 use super::cases::is_over;
 use crate::quiet::Quiet;
+use crate::verdict::counted_wall_us;
 
 /// Number of second runs of a job, and of those among them that fail or are not alone. They hold up the
 /// node.
@@ -88,7 +89,7 @@ impl SecondRuns {
     /// Returns whether a run that has ended so is to be repeated.
     pub(crate) fn repeats(&mut self, end: &End, limits: &Limits) -> bool {
         let End::Ran(report) = end else { return false };
-        let missed = exceeded(report.cpu_us, report.wall_us, limits);
+        let missed = exceeded(report.cpu_us, counted_wall_us(report, limits), limits);
         if let Some(reason) = self.reason.take() {
             self.remark = Some(format!("second run; the first {reason}"));
             self.count += 1;
@@ -98,11 +99,7 @@ impl SecondRuns {
         self.reason = match report.limit {
             _ if self.count >= MOST || self.in_vain >= MOST_IN_VAIN => None,
             None => missed.map(|(_, name, _, took)| format!("took {took} ms of {name} time")),
-            Some(LimitHit::Wall) if report.delayed_us > report.wall_us / 4 => Some(format!(
-                "waited {} ms for a processor",
-                report.delayed_us / 1000
-            )),
-            _ => None,
+            Some(_) => None,
         };
         self.reason.is_some()
     }
@@ -121,7 +118,7 @@ impl SecondRuns {
 
 #[cfg(test)]
 mod tests {
-    use quorun_warden::protocol::Report;
+    use quorun_warden::protocol::{LimitHit, Report};
 
     use super::*;
 
@@ -135,7 +132,7 @@ mod tests {
             limit,
             cpu_us: cpu_ms * 1000,
             delayed_us: delayed_ms * 1000,
-            wall_us: 2_500_000,
+            wall_us: (2500 + delayed_ms) * 1000,
             ..Report::default()
         };
         runs.repeats(
@@ -155,7 +152,7 @@ mod tests {
             (None, 1001, 0, true),
             (Some(LimitHit::Cpu), 2000, 0, false),
             (Some(LimitHit::Wall), 5, 10, false),
-            (Some(LimitHit::Wall), 600, 1900, true),
+            (None, 600, 1900, false),
         ] {
             assert_eq!(
                 repeats(&mut SecondRuns::default(), limit, cpu_ms, delayed_ms),
