@@ -6,7 +6,7 @@ const { resolve } = require("path");
 const { Script } = require("vm");
 
 // The program may replace these, or use their names.
-const { Array, JSON, Map, Number, Object, Promise, Set, String, console, process, setImmediate } = globalThis;
+const { Array, JSON, Map, Number, Object, Promise, Set, String, process } = globalThis;
 Object.defineProperty(globalThis, "eval", { configurable: false, writable: false });
 const runScript = Function.prototype.call.bind(Script.prototype.runInThisContext);
 const run = (code, filename) => runScript(new Script(code, { filename }));
@@ -83,34 +83,6 @@ async function call(evaluate, places, values) {
   return `?the program has no function ${places[0].path}`;
 }
 
-/** Runs an assertion and all that it starts, such as timers, and returns the record. */
-async function check(evaluate, assertion, proof) {
-  try {
-    new Script(assertion);
-  } catch {
-    // It may use await.
-    assertion = `(async () => {${assertion}\n})()`;
-  }
-  try {
-    if ((await evaluate(assertion)) === false) return "!its value is false";
-    await new Promise((idle) => setImmediate(() => process.once("beforeExit", idle)));
-    return process.exitCode ? "!a test or a callback has failed" : "=" + proof;
-  } catch (error) {
-    if (error?.name !== "AssertionError") throw error;
-    return "!" + error.message;
-  } finally {
-    process.exitCode = 0;
-  }
-}
-
-/** Runs the setup in a scope of its own, and returns a function that evaluates code there. */
-function prepare(evaluate, setup, assert) {
-  // Handlers of the program would hide failures.
-  process.removeAllListeners("uncaughtException").removeAllListeners("unhandledRejection");
-  console.assert = (holds, message) => assert(holds, message ?? "console.assert has failed");
-  return evaluate(`(assert, console) => {{${setup}\n;return (__code) => eval(__code);}}`)(assert, console);
-}
-
 function take(name) {
   const text = readFileSync(`__quorun__/${name}`, "utf8");
   unlinkSync(`__quorun__/${name}`);
@@ -123,20 +95,23 @@ async function main() {
   closeSync(0);
   openSync("/dev/null", "r");
   const records = openSync("__quorun__/records", "w");
-  const [proofs, setup] = names ? [] : [take("proofs").split("\n"), take("setup")];
-  const assert = names ? null : Object.freeze(require("assert"));
-  if (assert) Object.freeze(assert.strict);
+  const write = (record) => writeFileSync(records, record.replaceAll("\n", " ") + "\n");
+  const assertions = names ? null : new (require("./check.cjs"))(take("setup"), cases, take("proofs").split("\n"));
+  if (assertions?.broken) return write(assertions.broken);
   const path = resolve(program);
-  Object.assign(globalThis, { require: createRequire(path), __filename: path, __dirname: resolve(path, "..") });
+  const requireBeside = createRequire(path);
+  Object.assign(globalThis, { require: requireBeside, __filename: path, __dirname: resolve(path, "..") });
   const places = names.split(",").map((path) => {
     const [name, method] = path.split(".");
     return { path, name, method, builtIn: globalThis[name] };
   });
-  let evaluate = await load(path);
-  if (assert) evaluate = prepare(evaluate, setup, assert);
-  for (let n = 0; n < cases.length; n++) {
-    const record = await (names ? call(evaluate, places, JSON.parse(cases[n])) : check(evaluate, cases[n], proofs[n]));
-    writeFileSync(records, record.replaceAll("\n", " ") + "\n");
+  const evaluate = await load(path);
+  assertions?.prepare(evaluate, requireBeside, (record) => {
+    write(record);
+    process.exit(0);
+  });
+  for (let n = 0; n < (assertions?.scripts ?? cases).length; n++) {
+    write(await (assertions ? assertions.check(n) : call(evaluate, places, JSON.parse(cases[n]))));
     if (cases.length > 1) for (const stream of [process.stdout, process.stderr]) stream.write("\0\x1e");
   }
   // A write to a full pipe may still be waiting.

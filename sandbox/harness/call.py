@@ -14,7 +14,56 @@ ASSUMED = "string re datetime collections heapq bisect copy math random itertool
 """Modules that problems assume, with all their names. Later ones take precedence."""
 SLOW = {"statistics": {"mean", "median", "mode", "stdev", "variance"}, "sortedcontainers": {"SortedDict", "SortedList", "SortedSet"}}
 """Further modules, which are imported only for one of these names."""
+NODES = {"ListNode": ("next",), "TreeNode": ("left", "right")}
+"""Classes that problems assume, and their links."""
+MAX_ITEMS = 2_000_000
 native_cache = vars(functools)["_lru_cache_wrapper"]
+
+
+class ListNode:
+    def __init__(self, val: Any = 0, next: Any = None) -> None:
+        self.val = val
+        self.next = next
+
+
+class TreeNode:
+    def __init__(self, val: Any = 0, left: Any = None, right: Any = None) -> None:
+        self.val = val
+        self.left = left
+        self.right = right
+
+
+def linked(kind: Any, values: list[Any]) -> Any:
+    """Builds a list from its values, or a tree from its levels, in which null is a missing child."""
+    nodes = [None if value is None else kind(value) for value in values]
+    children = iter(nodes[1:])
+    for node in nodes:
+        for link in NODES[kind.__name__] if node is not None else ():
+            setattr(node, link, next(children, None))
+    return nodes[0] if nodes else None
+
+
+def unlinked(root: Any) -> list[Any]:
+    """Does the reverse of `linked`."""
+    nodes = [root]
+    for node in nodes:
+        if node is not None:
+            if len(nodes) > MAX_ITEMS:
+                raise ValueError("its nodes form a cycle, or are too many")
+            nodes += [getattr(node, link) for link in NODES[type(root).__name__]]
+    while nodes[-1] is None:
+        nodes.pop()
+    return [None if node is None else node.val for node in nodes]
+
+
+def as_annotated(value: Any, annotation: object, defined: dict[str, Any]) -> Any:
+    """Converts an argument whose parameter is annotated with a node, or with a list of them."""
+    text = str(annotation)
+    name = next((name for name in NODES if name in text), None)
+    if not name or not isinstance(value, list):
+        return value
+    kind = defined.get(name, globals()[name])
+    return [linked(kind, item) for item in value] if "list[" in text.lower() else linked(kind, value)
 
 
 def names_in(code: CodeType) -> set[str]:
@@ -25,7 +74,7 @@ def assumed(code: CodeType) -> dict[str, Any]:
     """Returns the modules, and their members, that the code may use without importing them."""
     used = names_in(code) - vars(builtins).keys()
     names = [name for name, members in SLOW.items() if name in used or members & used] + ASSUMED.split()
-    found: dict[str, Any] = {}
+    found: dict[str, Any] = {name: globals()[name] for name in NODES}
     for members in (vars(__import__(name)) for name in names):
         found |= {name: members[name] for name in used & members.keys() if name[0] != "_"}
     return found | {name: sys.modules[name] for name in used.intersection(names)}
@@ -36,15 +85,22 @@ def deep_cache(function: Any, size: int | None, typed: bool, info: Any) -> Any:
     if size is not None or typed:
         return native_cache(function, size, typed, info)
     known: dict[object, object] = {}
+    calls = 0
 
     def cached(*arguments: object, **named: object) -> object:
+        nonlocal calls
+        calls += 1
         key = (cached, arguments, *named.items()) if named else arguments
         if (value := known.get(key, known)) is known:
             value = known[key] = function(*arguments, **named)
         return value
 
-    # Hits are not counted.
-    vars(cached).update(cache_clear=known.clear, cache_info=lambda: info(0, len(known), None, len(known)))
+    def clear() -> None:
+        nonlocal calls
+        calls = 0
+        known.clear()
+
+    vars(cached).update(cache_clear=clear, cache_info=lambda: info(calls - len(known), len(known), None, len(known)))
     return cached
 
 
@@ -54,6 +110,8 @@ def plain(value: Any) -> Any:
         return sorted(value, key=None if {*map(type, value)} in ({int}, {float}, {str}) else repr)
     if isinstance(value, (range, deque, ItemsView, KeysView, ValuesView)):
         return list(value)
+    if type(value).__name__ in NODES:
+        return unlinked(value)
     if hasattr(value, "tolist"):
         return value.tolist()
     raise TypeError(f"an object of the type {type(value).__name__}")
@@ -71,8 +129,16 @@ def call(defined: dict[str, Any], names: list[str], arguments: list[Any]) -> str
     else:
         return f"?the program has no function {names[0]}"
     function = getattr(defined[owner](), name) if owner else defined[name]
+    annotations = getattr(function, "__annotations__", {})
+    if has_nodes := "Node" in str(annotations):
+        parameters = __import__("inspect").signature(function).parameters
+        for place, parameter in zip(range(len(arguments)), parameters):
+            arguments[place] = as_annotated(arguments[place], annotations.get(parameter), defined)
     try:
         value = function(*arguments)
+        if has_nodes and any(name in str(annotations.get("return")) for name in NODES):
+            # A list or a tree without nodes.
+            value = [[] if item is None else item for item in value] if isinstance(value, list) else [] if value is None else value
     except TypeError as error:
         if error.__traceback__ and error.__traceback__.tb_next:
             raise

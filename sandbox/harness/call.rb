@@ -4,13 +4,6 @@ require "set"
 
 module QuorunHarness
   class NotJson < StandardError; end
-  class Failed < Exception; end
-
-  # Methods that assertions can use.
-  module Assertions
-    def assert(holds, message = "assert has failed") = holds || raise(Failed, message)
-    def assert_equal(expected, actual) = assert(expected == actual, "got #{actual.inspect}")
-  end
 
   MAIN = TOPLEVEL_BINDING.receiver
 
@@ -56,12 +49,6 @@ module QuorunHarness
     end
   end
 
-  def self.check(assertion, proof)
-    false.equal?(TOPLEVEL_BINDING.eval(assertion, "assertion")) ? "!its value is false" : "=#{proof}"
-  rescue Failed => error
-    "!#{error.message}"
-  end
-
   def self.take(name) = File.read("__quorun__/#{name}").tap { File.delete("__quorun__/#{name}") }
 
   def self.main
@@ -69,16 +56,17 @@ module QuorunHarness
     cases = STDIN.read.split("\0")
     STDIN.reopen(File::NULL)
     records = File.open("__quorun__/records", "wb")
-    proofs, setup = take("proofs").split, take("setup") if names.empty?
-    load File.expand_path(path)
-    if proofs
-      MAIN.extend(Assertions)
-      TOPLEVEL_BINDING.eval(setup, "setup")
+    records.sync = true
+    write = ->(record) { records.write(record.b.tr("\n", " "), "\n") }
+    if names.empty?
+      require_relative "check"
+      assertions = Assertions.new(File.expand_path(path), take("setup"), cases, take("proofs").split)
+      return write.call(assertions.broken) if assertions.broken
     end
-    cases.each_with_index do |text, n|
-      record = proofs ? check(text, proofs[n]) : call(names, JSON.parse(text, max_nesting: false))
-      records.write(record.b.tr("\n", " "), "\n")
-      records.flush
+    load File.expand_path(path)
+    assertions&.prepare
+    (assertions || cases).size.times do |n|
+      write.call(assertions ? assertions.check(n) : call(names, JSON.parse(cases[n], max_nesting: false)))
       [STDOUT, STDERR].reject(&:closed?).each { _1.write("\0\x1e") } if cases.size > 1
     end
     STDOUT.flush unless STDOUT.closed?

@@ -76,6 +76,53 @@ macro_rules! each_language {
 
 each_language!(python, javascript, typescript, ruby, java, cpp, go, rust);
 
+/// Runs each assertion that `calls/assertions.toml` has for a language as a job.
+async fn check_assertions(language: &str) {
+    let cluster = SharedCluster::with_containers().await;
+    let table: Value = toml::from_str(include_str!("calls/assertions.toml")).expect("programs");
+    let mut wrong = Vec::new();
+    for program in table[language].as_array().expect("programs") {
+        for test in program["tests"].as_array().expect("tests") {
+            let job = json!({
+                "language": language, "source": program["source"], "setup": program["setup"],
+                "tests": [{ "assertion": test[0] }], "limits": limits(),
+            });
+            let done = cluster.any().run(&job).await;
+            let parts = [
+                &done["cause"]["party"],
+                &done["verdict"],
+                &done["message"],
+                &done["tests"][0]["message"],
+            ];
+            let found = parts
+                .map(|part| part.as_str().unwrap_or_default())
+                .join("|");
+            let mut words = test[1].as_str().expect("words").split('…');
+            if !words.all(|word| found.contains(word)) {
+                wrong.push(format!("{test}: {done}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+macro_rules! assertions {
+    ($($name:ident),+) => {
+        mod assertions {
+            $(
+                #[test]
+                async fn $name() {
+                    super::check_assertions(stringify!($name)).await;
+                }
+            )+
+        }
+    };
+}
+
+assertions!(
+    python, javascript, typescript, ruby, c, cpp, java, go, rust, php, perl, bash
+);
+
 #[test]
 async fn cheats_earn_nothing() {
     let cluster = SharedCluster::with_containers().await;
@@ -219,8 +266,9 @@ async fn mistakes_name_their_field() {
             json!({ "commands": { "run": ["true"] }, "tests": assertion }),
         ),
         ("language", json!({ "function": "f", "tests": call })),
+        ("tests", json!({ "tests": [assertion[0], assertion[0]] })),
     ] {
-        job["language"] = if field == "language" {
+        job["language"] = if ["language", "tests"].contains(&field) {
             "bash"
         } else {
             "python"

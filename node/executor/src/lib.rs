@@ -57,6 +57,7 @@ pub use health::{Health, Unavailable};
 pub use input::Interaction;
 pub use judging::calls::check_arguments;
 pub use judging::calls::harness::check_language;
+pub use judging::calls::joined::joins_assertion;
 pub use judging::unit_tests::framework::{check_framework, framework_names};
 pub use options::{Kind, Labels, Options};
 pub use output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReader, Stream};

@@ -320,7 +320,14 @@ impl Inner {
         spec: &JobSpec,
         key: Option<&IdempotencyKey>,
     ) -> Result<(), Error> {
-        let needed = spec.needed_rules();
+        let mut needed = spec.needed_rules();
+        let calls = spec.checker.calls();
+        if calls.is_some_and(|calls| calls.function.is_none())
+            && quorun_executor::joins_assertion(&spec.entrypoint)
+        {
+            // An older node would blame the program.
+            needed = needed.max(quorun_ledger::RULES_RECORDS);
+        }
         if needed > 0 && !ledger::has_rules(&self.consensus, needed).await? {
             return Err(Error::OlderNodes);
         }

@@ -86,6 +86,9 @@ impl Rules<'_> {
         self.check_wall(cases, judged_by, &limits, repeats)?;
         if let Some(calls) = judged_by.calls() {
             check_calls(calls, language, commands.is_some())?;
+            if calls.function.is_none() && quorun_executor::joins_assertion(&language.source) {
+                check_joined(language, tests.len())?;
+            }
         }
         if let Some(tests) = judged_by.unit_tests() {
             quorun_executor::check_framework(language, tests).map_err(|detail| {
@@ -234,6 +237,17 @@ fn check_calls(calls: &Calls, language: &Language, has_commands: bool) -> Result
     }
     quorun_executor::check_language(language, calls)
         .map_err(|detail| Invalid::new("language", detail).with_value(language.name.as_str()))
+}
+
+/// Checks that a job whose assertion becomes a part of its source has one, and has it by itself.
+fn check_joined(language: &Language, own_cases: usize) -> Result<(), Invalid> {
+    if own_cases == 1 {
+        return Ok(());
+    }
+    let name = &language.name;
+    let detail =
+        format!("tests: a job in {name} can have only one assertion, and not from a problem");
+    Err(Invalid::new("tests", detail))
 }
 
 /// Validates the arguments of the compiler, which only a job with a compile step can have.

@@ -1,7 +1,7 @@
 //! Runs a job to its end, if necessary in several sandboxes and with several tries.
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::{JobResult, Outcome, Output, Party, Reason, UnitTests};
+use quorun_ledger::job::{JobResult, Output, UnitTests};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -78,8 +78,8 @@ impl Executor {
             if let Some(tests) = task.spec.checker.unit_tests() {
                 return Box::pin(executor.run_unit_tests(&task, tests, io)).await;
             }
-            if let Err(message) = harness::install(&mut task) {
-                let outcome = Outcome::failed(Party::Program.failed(Reason::NotStarted), message);
+            let installed = harness::install(&mut task).await;
+            if let Some(outcome) = installed.map_err(|reason| Unavailable { reason })? {
                 let output = Output::default();
                 return Ok(job_run::with_summary(&task, JobResult { outcome, output }));
             }

@@ -1,12 +1,12 @@
 //! Harnesses (`sandbox/harness`), and how each becomes the program that a task starts.
 
 use quorun_ledger::Language;
-use quorun_ledger::job::{Calls, JobSpec};
+use quorun_ledger::job::{Calls, JobSpec, Outcome, Party, Reason};
 use quorun_ledger::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
 use quorun_text::values::Value;
 
-use super::file;
 use super::wrappers::{self, Target};
+use super::{file, joined};
 use crate::java;
 use crate::task::Task;
 
@@ -52,8 +52,18 @@ impl Family {
                 "functions can be tested in Python, JavaScript, TypeScript, Java, C++, Go, Rust and Ruby, not in {name}"
             )),
             _ => Err(format!(
-                "assertions can be run in Python, JavaScript, TypeScript and Ruby, not in {name}"
+                "assertions can be run in the standard languages, not in {name}"
             )),
+        }
+    }
+
+    /// Returns the files that the harness needs beside itself to run assertions.
+    const fn assertion_parts(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Python => &[harness!("check_operators.py"), harness!("check_runners.py")],
+            Self::Node => &[harness!("check.cjs")],
+            Self::Ruby => &[harness!("check.rb")],
+            Self::Java | Self::Cpp | Self::Go | Self::Rust => &[],
         }
     }
 }
@@ -63,6 +73,9 @@ impl Family {
 /// # Errors
 /// Returns a message that names the languages that can.
 pub fn check_language(language: &Language, calls: &Calls) -> Result<(), String> {
+    if calls.function.is_none() && joined::joins_assertion(&language.source) {
+        return Ok(());
+    }
     Family::of(language, calls).map(drop)
 }
 
@@ -72,8 +85,30 @@ fn program_word(language: &Language) -> Option<usize> {
     words.position(|word| word == SOURCE_PLACEHOLDER || word.starts_with(STEM_PLACEHOLDER))
 }
 
-/// Lets a task with calls start its harness. Returns the reason if that is not possible.
-pub(crate) fn install(task: &mut Task) -> Result<(), String> {
+/// Lets a task with calls start its harness. Returns the job's outcome if that is not possible. The error
+/// says which stored file cannot be read.
+pub(crate) async fn install(task: &mut Task) -> Result<Option<Outcome>, String> {
+    let installed = match (task.spec.checker.calls(), &task.spec.tests[..]) {
+        (Some(calls), [case])
+            if calls.function.is_none() && joined::joins_assertion(&task.language.source) =>
+        {
+            let assertion = task.files.read(&case.stdin).await?;
+            match joined::tests(task, &calls.setup, &String::from_utf8_lossy(&assertion)) {
+                Ok(tests) => joined::install(task, &tests),
+                Err(message) => {
+                    let cause = Party::Checker.failed(Reason::InvalidResult);
+                    return Ok(Some(Outcome::failed(cause, message)));
+                }
+            }
+        }
+        _ => install_apart(task),
+    };
+    let cause = Party::Program.failed(Reason::NotStarted);
+    Ok(installed.err().map(|why| Outcome::failed(cause, why)))
+}
+
+/// Installs a harness that is a file of its own.
+fn install_apart(task: &mut Task) -> Result<(), String> {
     let Some(calls) = task.spec.checker.calls() else {
         return Ok(());
     };
@@ -103,6 +138,11 @@ pub(crate) fn install(task: &mut Task) -> Result<(), String> {
         "../".repeat(folder.matches('/').count()) + name,
     );
     spec.files.push(file(name, source));
+    if function.is_none() {
+        let parts = family.assertion_parts().iter();
+        spec.files
+            .extend(parts.map(|(name, source)| file(name, *source)));
+    }
     match family {
         // A template forks only for the entrypoint.
         Family::Python => {
@@ -115,7 +155,7 @@ pub(crate) fn install(task: &mut Task) -> Result<(), String> {
             task.language.zygote.clear();
         }
         Family::Java => {
-            rewrite(spec, wrappers::java)?;
+            rewrite(spec, |text| wrappers::java(text, ""))?;
             name.clone_into(&mut spec.entrypoint);
             *task = java::arranged(task).into_owned();
             let names = task
@@ -144,13 +184,17 @@ pub(crate) fn install(task: &mut Task) -> Result<(), String> {
 }
 
 /// Replaces the text of the entrypoint.
-fn rewrite(spec: &mut JobSpec, change: impl FnOnce(&str) -> String) -> Result<(), String> {
+pub(super) fn rewrite(
+    spec: &mut JobSpec,
+    change: impl FnOnce(&str) -> String,
+) -> Result<(), String> {
     let name = &spec.entrypoint;
     let source = spec
         .files
         .iter_mut()
         .find(|file| file.name == *name && file.content.stored().is_none());
-    let source = source.ok_or_else(|| format!("{name} is too large for a test of its function"))?;
+    let source =
+        source.ok_or_else(|| format!("{name} is too large to be joined with its tests"))?;
     let text = String::from_utf8_lossy(source.content.inline());
     *source = file(name, change(text.trim_start_matches('\u{feff}')));
     Ok(())

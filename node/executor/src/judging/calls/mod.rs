@@ -13,10 +13,16 @@
 //! | --- | --- | --- |
 //! | `=…` | the returned value, in JSON | its proof: a random word, from a file that the harness has removed |
 //! | `!…` | why the value is no JSON | why it has failed |
-//! | `?…` | why it cannot be called | |
+//! | `?…` | why it cannot be called | its proof, and why it has decided nothing |
+//! | `#…` | | its proof, and why it or the setup cannot be compiled |
+//!
+//! The last two blame an assertion and not the program. They have the proof, so that a program cannot
+//! escape its verdict by writing them.
 //!
 //! An exception ends the process as it would without a harness. A case without a record has failed,
 //! whatever the exit code.
+//!
+//! Languages that cannot load a program have their assertion [`joined`] with it instead.
 //!
 //! # Shared processes
 //!
@@ -26,6 +32,7 @@
 //! which the node divides the output.
 
 pub(crate) mod harness;
+pub(crate) mod joined;
 mod wrappers;
 
 use std::hash::{BuildHasher, RandomState};
@@ -216,12 +223,23 @@ impl<'a> Batch<'a> {
             checker_message: Some(quote(&record)),
             ..CheckResult::failed(Party::Program.failed(reason), message)
         };
+        let proof = self.proof(n);
+        let blamed = |reason, message: &str| CheckResult {
+            checker_message: Some(quote(&record.slice(proof.len()..))),
+            ..CheckResult::failed(Party::Checker.failed(reason), message)
+        };
         Ok(match (&kind[..], self.calls.function.is_some()) {
             (b"=", true) => self.compare(&self.cases[n], record).await?,
             (b"!", true) => failed(Reason::WrongAnswer, "the returned value is no JSON"),
             (b"?", true) => failed(Reason::NotStarted, "the function cannot be called"),
-            (b"=", false) if record == self.proof(n) => CheckResult::judged(true),
+            (b"=", false) if record == proof => CheckResult::judged(true),
             (b"!", false) => failed(Reason::WrongAnswer, "the assertion has failed"),
+            (b"?", false) if record.starts_with(proof.as_bytes()) => {
+                blamed(Reason::InvalidResult, "the assertion decides nothing")
+            }
+            (b"#", false) if record.starts_with(proof.as_bytes()) => {
+                blamed(Reason::NotCompiled, "the tests cannot be compiled")
+            }
             _ => failed(Reason::WrongAnswer, "the program has forged its result"),
         })
     }

@@ -25,6 +25,14 @@ const GO_PACKAGES: [(&str, &str); 15] = [
     ("unicode", "IsDigit"),
 ];
 
+/// Further packages that tests assume.
+const GO_TEST_PACKAGES: [(&str, &str); 4] = [
+    ("github.com/stretchr/testify/assert", "New"),
+    ("os", "Exit"),
+    ("reflect", "DeepEqual"),
+    ("testing", "Short"),
+];
+
 /// The places at which a function is looked for, in order: its class, if it has one, and its name. One
 /// problem thus serves languages with different customs.
 #[derive(Debug)]
@@ -116,7 +124,8 @@ fn without_main(source: &str, keyword: &str) -> String {
     renamed
 }
 
-pub(super) fn java(source: &str) -> String {
+/// Adds the assumed imports, and `further` ones.
+pub(super) fn java(source: &str, further: &str) -> String {
     let tokens = tokens(source);
     let end = tokens
         .iter()
@@ -126,7 +135,7 @@ pub(super) fn java(source: &str) -> String {
     let imports = packages
         .map(|name| format!("import java.{name}.*; "))
         .concat();
-    format!("{package}{imports}{rest}")
+    format!("{package}{imports}{further}{rest}")
 }
 
 pub(super) fn cpp(
@@ -175,8 +184,17 @@ pub(super) fn go(source: &str, target: &Target<'_>) -> String {
         Some((None, name, _)) => name.to_owned(),
         None => "nil".to_owned(),
     };
+    let name = target.function;
+    let package = go_package(source, false);
+    format!("{package}func main() {{ quorunRun({name:?}, func() any {{ return {function} }}) }}\n")
+}
+
+/// Returns a source as the package `main`, with the imports that it assumes.
+pub(super) fn go_package(source: &str, has_tests: bool) -> String {
+    let tokens = tokens(source);
+    let of_tests = GO_TEST_PACKAGES.into_iter().filter(|_| has_tests);
     let (mut imports, mut uses) = (String::new(), String::new());
-    for (path, member) in GO_PACKAGES {
+    for (path, member) in GO_PACKAGES.into_iter().chain(of_tests) {
         let name = path.rsplit('/').next().unwrap_or(path);
         let is_used =
             |near: &[&str]| near[..2] == [name, "."] && near[2].starts_with(char::is_uppercase);
@@ -184,7 +202,7 @@ pub(super) fn go(source: &str, target: &Target<'_>) -> String {
         let head = tokens
             .iter()
             .find(|token| **token == "{")
-            .map_or(&source[..], |end| &source[..end_of(end, source)]);
+            .map_or(source, |end| &source[..end_of(end, source)]);
         let is_imported = [format!("{name}\""), format!("{name}/v2\"")]
             .iter()
             .any(|end| head.contains(end));
@@ -200,10 +218,7 @@ pub(super) fn go(source: &str, target: &Target<'_>) -> String {
         ),
         _ => ("", format!("; {source}")),
     };
-    let name = target.function;
-    format!(
-        "{before}package main{imports}{rest}\n{uses}func main() {{ quorunRun({name:?}, func() any {{ return {function} }}) }}\n"
-    )
+    format!("{before}package main{imports}{rest}\n{uses}")
 }
 
 pub(super) fn rust(source: &str, harness: &str, target: &Target<'_>) -> String {
@@ -292,7 +307,7 @@ mod tests {
             let (source, target) = (source + "\nLAST LAST", Target::new("f"));
             let line = |text: &str| text.lines().position(|line| line.contains("LAST"));
             let has_late_name = tokens(&source).first() == Some(&"package");
-            for wrapped in [java(&source), rust(&source, "h", &target), go(&source, &target)] {
+            for wrapped in [java(&source, ""), rust(&source, "h", &target), go(&source, &target)] {
                 prop_assert!(has_late_name || line(&wrapped) == line(&source));
             }
         }

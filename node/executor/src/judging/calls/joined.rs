@@ -1,0 +1,277 @@
+//! Assertions in languages that cannot load a program and then run code beside it.
+//!
+//! The program, the setup and the job's one assertion are joined into one source, as the harnesses of
+//! benchmarks do. Code is added that writes the assertion's record when the tests reach their end. A
+//! failed check ends the process in the language's own way.
+
+use std::path::Path;
+
+use super::harness::rewrite;
+use super::{PROOFS, RECORDS, file, wrappers};
+use crate::task::Task;
+use crate::tokens::{end_of, tokens};
+
+const EXTENSIONS: [&str; 8] = ["c", "cpp", "java", "go", "rs", "php", "pl", "sh"];
+
+/// Parts of the words with which code in these languages fails, in lower case.
+const FAILURES: [&str; 16] = [
+    "assert",
+    "throw",
+    "panic",
+    "abort",
+    "exit",
+    "die",
+    "croak",
+    "fail",
+    "fatal",
+    ".error",
+    "return 1",
+    "return -1",
+    "test::",
+    "set -e",
+    "[[ ",
+    "[ ",
+];
+
+/// Library that MultiPL-E's programs in Java import.
+const JAVA_TUPLES: &str = "/usr/share/java/javatuples.jar";
+
+/// Returns whether assertions are joined with a source of this name. A job then has only one.
+#[must_use]
+pub fn joins_assertion(source: &str) -> bool {
+    EXTENSIONS.contains(&extension(source))
+}
+
+fn extension(name: &str) -> &str {
+    let extension = Path::new(name).extension();
+    extension.and_then(|end| end.to_str()).unwrap_or_default()
+}
+
+/// Returns the code of the tests as it is joined, or the reason why it can decide nothing.
+pub(super) fn tests(task: &Task, setup: &str, assertion: &str) -> Result<String, &'static str> {
+    let text = format!("{setup}\n{assertion}").to_lowercase();
+    if !FAILURES.iter().any(|word| text.contains(word)) {
+        return Err("the assertion decides nothing: it has no way to fail");
+    }
+    let header = match extension(&task.language.source) {
+        "php" => return Ok(with_calls(&php(setup), &php(assertion), "();")),
+        "pl" => return Ok(with_calls(setup, assertion, "();")),
+        "sh" => return Ok(with_calls(setup, assertion, " || exit")),
+        "java" => "class QuorunAssertion { public static void main(String[] a) throws Throwable",
+        "go" => "func main()",
+        "rs" => "fn main()",
+        _ => "int main(void)",
+    };
+    let tokens = tokens(assertion);
+    if main_of(&tokens).is_some() || has_rust_tests(&tokens) || !go_tests(&tokens).is_empty() {
+        return Ok(format!("{setup}\n{assertion}"));
+    }
+    let has = |words: &[&str]| tokens.iter().any(|token| words.contains(token));
+    let has_body = tokens.windows(2).any(|pair| pair == [")", "{"]);
+    if has(&["fn", "func", "void"]) || (has_body && !has(&["for", "if", "try", "while"])) {
+        return Err("the assertion decides nothing: it defines functions, but no main");
+    }
+    let end = "}".repeat(1 + header.matches('{').count());
+    Ok(format!("{setup}\n{header} {{ {assertion}\n{end}"))
+}
+
+/// Returns the tests of a script without a last `exit 0`, and with calls of those that it only defines.
+fn with_calls(setup: &str, assertion: &str, call: &str) -> String {
+    let mut assertion = assertion.trim_end();
+    if let Some((rest, last)) = assertion.rsplit_once('\n')
+        && ["exit", "exit 0", "exit(0)"].contains(&last.trim_end_matches(';'))
+    {
+        assertion = rest;
+    }
+    let mut text = format!("{setup}\n{assertion}\n");
+    let is_letter = |c: char| c.is_alphanumeric() || c == '_';
+    let words = Vec::from_iter(assertion.split(|c| !is_letter(c)));
+    for line in assertion.lines().map(str::trim_start) {
+        let named = line.strip_prefix("function ").or(line.strip_prefix("sub "));
+        let rest = named.unwrap_or(line);
+        let (name, behind) = rest.split_at(rest.find(|c| !is_letter(c)).unwrap_or(rest.len()));
+        let is_defined = named.is_some() || behind.replace(' ', "").starts_with("(){");
+        let is_test = name.contains("test") || ["check", "main"].contains(&name);
+        if is_defined && is_test && words.iter().filter(|word| **word == name).count() == 1 {
+            text.extend([name, call, "\n"]);
+        }
+    }
+    text
+}
+
+/// Returns code of PHP without the tags around it.
+fn php(code: &str) -> String {
+    let code = code.trim();
+    let code = code.strip_prefix("<?php").unwrap_or(code);
+    code.strip_suffix("?>").unwrap_or(code).to_owned()
+}
+
+/// Returns the place of the name `main` where it is declared.
+fn main_of(tokens: &[&str]) -> Option<usize> {
+    let mut near = tokens.windows(3);
+    let before = near
+        .position(|near| near[1..] == ["main", "("] && near[0].starts_with(char::is_alphabetic));
+    before.map(|before| before + 1)
+}
+
+fn has_rust_tests(tokens: &[&str]) -> bool {
+    tokens
+        .windows(4)
+        .any(|near| near == ["#", "[", "test", "]"])
+}
+
+fn go_tests<'a>(tokens: &[&'a str]) -> Vec<&'a str> {
+    let pairs = tokens.windows(2);
+    let tests = pairs.filter(|pair| pair[0] == "func" && pair[1].starts_with("Test"));
+    tests.map(|pair| pair[1]).collect()
+}
+
+/// Inserts code behind the name `main`, or behind the brace that begins its body.
+fn at_main(source: &str, is_in_body: bool, code: &str) -> String {
+    let tokens = tokens(source);
+    let behind = main_of(&tokens).map_or(&[][..], |at| &tokens[at..]);
+    let mut changed = source.to_owned();
+    if let Some(token) = behind.iter().find(|token| !is_in_body || **token == "{") {
+        changed.insert_str(end_of(token, source), code);
+    }
+    changed
+}
+
+/// Returns by how many the opening braces outnumber the closing ones.
+fn open_braces(source: &str) -> isize {
+    let change = |token: &&str| isize::from(*token == "{") - isize::from(*token == "}");
+    tokens(source).iter().map(change).sum()
+}
+
+/// Makes the task's program one that runs these [`tests`].
+pub(super) fn install(task: &mut Task, tests: &str) -> Result<(), String> {
+    let Task { language, spec, .. } = task;
+    let without_main = |program: &str| at_main(program, false, "_of_the_program");
+    let tokens = tokens(tests);
+    match extension(&language.source) {
+        "php" => {
+            let options = ["-d", "zend.assertions=1"].map(str::to_owned);
+            let at = language.run.len().min(1);
+            language.run.splice(at..at, options);
+            language.zygote.clear();
+            rewrite(spec, |program| {
+                format!(
+                    "<?php {}\n{tests}\nfile_put_contents('{RECORDS}', '=' . file_get_contents('{PROOFS}') . \"\\n\");\n",
+                    php(program)
+                )
+            })
+        }
+        "pl" => rewrite(spec, |program| {
+            format!(
+                "{program}\n{tests}\n;{{ open my $proof, '<', '{PROOFS}'; open my $record, '>', '{RECORDS}'; \
+                 printf $record \"=%s\\n\", scalar <$proof>; }}\n"
+            )
+        }),
+        "sh" => rewrite(spec, |program| {
+            format!(
+                "{program}\n{tests}\n(($? == 0)) || exit 1\necho \"=$(< {PROOFS})\" > {RECORDS}\n"
+            )
+        }),
+        "java" => {
+            let at = language.run.len().min(1);
+            language.run.insert(at, "-ea".to_owned());
+            language.zygote.clear();
+            let mut has_tuples = false;
+            rewrite(spec, |program| {
+                has_tuples = [program, tests].concat().contains("org.javatuples");
+                java(&without_main(program), tests)
+            })?;
+            if has_tuples {
+                let path = format!(".:{JAVA_TUPLES}");
+                language.env.insert("CLASSPATH".to_owned(), path);
+            }
+            Ok(())
+        }
+        "go" => {
+            let folder = spec.entrypoint.trim_end_matches(|c| c != '/');
+            let name = format!("{folder}quorun-assertion.go");
+            spec.files.push(file(&name, go_harness(&go_tests(&tokens))));
+            if tokens.windows(2).any(|pair| pair == ["assert", "."]) {
+                // Debian's testify is in a folder for GOPATH.
+                let variables = [("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode")];
+                let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned()));
+                language.env.extend(variables);
+            }
+            let tests = at_main(tests, true, " defer quorunPassed(nil);");
+            rewrite(spec, |program| {
+                wrappers::go_package(&format!("{}\n{tests}", without_main(program)), true)
+            })
+        }
+        "rs" => {
+            if has_rust_tests(&tokens) {
+                spec.compile_args.push("--test".to_owned());
+                spec.args.push("--test-threads=1".to_owned());
+            }
+            let tests = at_main(tests, true, " let _passed = QuorunPassed;");
+            // Tests run in the order of their names.
+            rewrite(spec, |program| {
+                format!(
+                    "{}\n{tests}\nstruct QuorunPassed;\nimpl Drop for QuorunPassed {{ fn drop(&mut self) {{ \
+                     let proof = std::fs::read_to_string({PROOFS:?}).unwrap(); \
+                     std::fs::write({RECORDS:?}, format!(\"={{proof}}\\n\")).unwrap(); }} }}\n\
+                     #[test] fn zzzz_quorun() {{ drop(QuorunPassed) }}\n",
+                    without_main(program)
+                )
+            })
+        }
+        // The variable is cleaned up when `main` returns, but not when the program exits.
+        _ => {
+            let guard = " __attribute__((cleanup(quorun_passed))) char quorun_proof[64] = {0};";
+            let tests = at_main(tests, true, guard);
+            rewrite(spec, |program| {
+                format!(
+                    "{}\n#undef int\n#undef NDEBUG\n#include <assert.h>\n#include <stdio.h>\n\
+                     static void quorun_passed(char (*proof)[64]) {{ \
+                     if (fgets(*proof, 64, fopen({PROOFS:?}, \"r\"))) fprintf(fopen({RECORDS:?}, \"w\"), \"=%s\\n\", *proof); }}\n\
+                     #line 1 \"assertion\"\n{}\n",
+                    without_main(program),
+                    tests.trim_start()
+                )
+            })
+        }
+    }
+}
+
+fn java(program: &str, tests: &str) -> String {
+    // The tests may continue the program's class.
+    let mut program = program;
+    if open_braces(tests) < 0
+        && open_braces(program) == 0
+        && let Some(last) = tokens(program).into_iter().rfind(|token| *token == "}")
+    {
+        program = &program[..end_of(last, program) - 1];
+    }
+    let start = format!(
+        "(String[] a) throws Throwable {{ quorunTests(a); java.nio.file.Files.writeString(java.nio.file.Path.of({RECORDS:?}), \
+         \"=\" + java.nio.file.Files.readString(java.nio.file.Path.of({PROOFS:?})) + \"\\n\"); }} static void quorunTests"
+    );
+    // A file has at most one public class, and its imports come first.
+    let tests = at_main(tests, false, &start).replace("\npublic class ", "\nclass ");
+    let (imports, rest): (Vec<_>, Vec<_>) = tests
+        .split_inclusive('\n')
+        .partition(|line| line.starts_with("import "));
+    let imports = imports.concat().replace('\n', " ");
+    wrappers::java(&format!("{program}\n{}", rest.concat()), &imports)
+}
+
+/// Returns the file that writes the record, and that runs the tests if they are functions.
+fn go_harness(tests: &[&str]) -> String {
+    let mut source = format!(
+        "package main\nimport (\"os\"; \"testing\")\nfunc quorunPassed(*testing.T) {{ proof, _ := os.ReadFile({PROOFS:?}); \
+         os.WriteFile({RECORDS:?}, []byte(\"=\"+string(proof)+\"\\n\"), 0o644) }}\n"
+    );
+    if !tests.is_empty() {
+        let all = tests.iter().chain(&["quorunPassed"]);
+        let all = String::from_iter(all.map(|name| format!("{{Name: {name:?}, F: {name}}}, ")));
+        source += &format!(
+            "func main() {{ testing.Main(func(_, _ string) (bool, error) {{ return true, nil }}, \
+             []testing.InternalTest{{{all}}}, nil, nil) }}\n"
+        );
+    }
+    source
+}

@@ -1,0 +1,159 @@
+"use strict";
+// Part of call.cjs: runs assertions about a JavaScript program, and notices whether they check anything.
+const assert = require("assert");
+const { Script } = require("vm");
+
+// The program may replace these, or use their names.
+const { Object, Promise, Proxy, Reflect, console, process, setImmediate } = globalThis;
+Object.freeze(assert);
+Object.freeze(assert.strict);
+
+/** Comments and strings, which are passed over, and the tokens that are rewritten. */
+const TOKENS = new RegExp(
+  [
+    /\/\/.*|\/\*[^]*?\*\//,
+    /"[^"\\\n]*(?:\\[^][^"\\\n]*)*"|'[^'\\\n]*(?:\\[^][^'\\\n]*)*'|`[^`\\]*(?:\\[^][^`\\]*)*`/,
+    /(?<![.\w$])(?:(?<branch>if\s*\((?!\s*require\.main))|(?<handler>catch\s*(?:\(\w*\)\s*)?\{))/,
+    /(?<![.\w$])(?:(?<exit>process\.exit\b)|(?<context>\w+)\.assert\.)/,
+  ]
+    .map((part) => part.source)
+    .join("|"),
+  "g",
+);
+/** Ways to fail without a comparison by `assert`. Where the tests have one, each of their branches is a check. */
+const FAILURES = /\bthrow\b|\bprocess\.exit|\.fail\(|\bassert(\.ok)?\(\s*false\b/;
+const DEFINED = /^[ \t]*(?:(?:async\s+)?function\s+|(?:const|let|var)\s+)(test\w*|check|main|run\w*Tests?)\b/gm;
+
+function parses(code) {
+  try {
+    return Boolean(new Script(code));
+  } catch {
+    return false;
+  }
+}
+
+const awaiting = (code) => `(async () => {${code}\n})()`;
+
+/** Returns code without TypeScript's types and without imports. Throws if it cannot be parsed. */
+function plain(code) {
+  // A call with type arguments is also a valid comparison.
+  const mayHaveTypes = process.sourceMapsEnabled && /\w<[\w\s,|[\]]+>\(/.test(code);
+  if (!mayHaveTypes && (parses(code) || parses(awaiting(code)))) return code;
+  const options = ["--loader=ts", "--log-level=error", ...(/^\s*(import|export)\b/m.test(code) ? ["--format=cjs"] : [])];
+  const { status, stdout, stderr } = require("child_process").spawnSync("esbuild", options, { input: code, maxBuffer: Infinity });
+  if (status !== 0) throw new SyntaxError(/\[ERROR\] (.*)/.exec(stderr)?.[1] ?? "it is no JavaScript, and esbuild cannot be run");
+  return String(stdout);
+}
+
+/** Lets code report the checks that it makes without `assert`, and its exit. */
+function rewritten(code, hasFailures) {
+  const changed = code.replace(TOKENS, (token, ...rest) => {
+    const { branch, handler, exit, context } = rest.at(-1);
+    if (exit) return "__tests.exit";
+    if (context) return `__tests.checked(${context}).assert.`;
+    return hasFailures && (branch || handler) ? `${token}__tests.checked()${branch ? "," : ";"}` : token;
+  });
+  // A regular expression in the code can look like the start of a string.
+  return parses(awaiting(changed)) ? changed : code;
+}
+
+/** Returns an assertion as a script that also calls the tests that it only defines. */
+function script(code, hasFailures) {
+  const names = Array.from(code.matchAll(DEFINED), (match) => match[1]);
+  const bare = code.replace(TOKENS, (token) => (/^[/"']/.test(token) ? "" : token));
+  const idle = names.filter((name) => bare.split(new RegExp(`(?<![.\\w$])${name}(?![\\w$])`)).length === 2);
+  const calls = idle.length ? `__tests.run([${idle.map((name) => `typeof ${name} === "function" && ${name}`)}])` : "";
+  const text = rewritten(code, hasFailures);
+  return parses(text) ? `${text}\n;${calls}` : awaiting(`${text}\n;return ${calls}`);
+}
+
+module.exports = class Assertions {
+  /** Record for the first assertion, if it or the setup cannot be parsed. A later one waits until it is the first of a process. */
+  broken;
+  scripts = [];
+  #setup;
+  #evaluate;
+  #proofs;
+  #current;
+
+  constructor(setup, texts, proofs) {
+    this.#proofs = proofs;
+    try {
+      setup = plain(setup);
+      this.#setup = rewritten(setup, FAILURES.test(setup));
+      if (!parses(setup)) throw new SyntaxError("the setup cannot use await or return");
+      for (const text of texts) {
+        this.scripts.push(script(plain(text), FAILURES.test(setup + text)));
+        // Node's runner works once in a process.
+        if (/node:test/.test(setup + text)) break;
+      }
+    } catch (error) {
+      if (!this.scripts.length) this.broken = `#${proofs[0]}${error.message}`;
+    }
+  }
+
+  /** Returns `assert` or one of its functions, which also reports a failure that the tests catch. */
+  #watched(target) {
+    return new Proxy((...values) => target(...values), {
+      apply: (_, self, values) => {
+        this.#current.hasChecked = true;
+        const isOk = [assert.ok, assert.strict].includes(target);
+        try {
+          return Reflect.apply(target, self, isOk ? [values[0], values[1] ?? "the value is not true"] : values);
+        } catch (error) {
+          if (error?.name === "AssertionError") this.#current.failure ??= error.message;
+          throw error;
+        }
+      },
+      get: (_, name) => (typeof target[name] === "function" && Object.hasOwn(target, name) && /^[a-z]/.test(name) ? this.#watched(target[name]) : target[name]),
+      ownKeys: () => Object.keys(target),
+      getOwnPropertyDescriptor: (_, name) => (Object.hasOwn(target, name) ? { configurable: true, enumerable: true } : undefined),
+    });
+  }
+
+  /** Runs the setup in a scope of its own. `end` writes a last record and ends the process. */
+  prepare(evaluate, require, end) {
+    // Handlers of the program would hide failures.
+    process.removeAllListeners("uncaughtException").removeAllListeners("unhandledRejection");
+    this.#current = {};
+    const watched = this.#watched(assert);
+    console.assert = (holds, message) => watched(holds, message ?? "console.assert has failed");
+    const module = { exports: {} };
+    const load = (name) => (/^(node:)?assert(\/strict)?$/.test(name) ? this.#watched(require(name)) : require(name));
+    const hooks = {
+      checked: (value) => ((this.#current.hasChecked = true), value),
+      exit: (code) => end(this.#record(code ?? process.exitCode)),
+      run: async (functions) => {
+        for (const test of functions) {
+          if (test.length === 0) await test();
+          else if (test.name === "check") this.#current.fault = "it defines check, but does not call it with the function to test";
+        }
+      },
+    };
+    const scope = evaluate(`(assert, console, require, module, __tests) => {{${this.#setup}\n;return (__code) => eval(__code);}}`);
+    this.#evaluate = scope(watched, console, Object.assign(load, require, { main: module }), module, hooks);
+  }
+
+  #record(exitCode) {
+    const { failure, fault, hasChecked, proof } = this.#current;
+    if (failure !== undefined || exitCode) return `!${failure ?? "a test or a callback has failed"}`;
+    return hasChecked && !fault ? `=${proof}` : `?${proof}${fault ?? "it has reached no check"}`;
+  }
+
+  /** Runs an assertion and all that it starts, such as timers, and returns the record. */
+  async check(n) {
+    this.#current = { proof: this.#proofs[n] };
+    try {
+      const value = await this.#evaluate(this.scripts[n]);
+      if (value === false) return "!its value is false";
+      this.#current.hasChecked ||= value === true;
+      await new Promise((idle) => setImmediate(() => process.once("beforeExit", idle)));
+      return this.#record(process.exitCode);
+    } catch (error) {
+      if (error?.name !== "AssertionError") throw error;
+      return "!" + error.message;
+    } finally {
+      process.exitCode = 0;
+    }
+  }
+};
