@@ -18,6 +18,8 @@ const ARGUMENTS: &str = "{arguments}";
 pub struct Runner {
     /// Name in Quorun.
     pub language: String,
+    /// Name of a language with more libraries, which takes its place while a node can run it.
+    preferred: Option<String>,
     /// True if answers have the result of the compiler apart from that of the program.
     #[serde(default)]
     pub compiled: bool,
@@ -31,8 +33,14 @@ pub struct Runner {
 impl Runner {
     /// Returns the language if the cluster has it.
     pub fn known<'a>(&self, languages: &'a Snapshot) -> Option<&'a RegisteredLanguage> {
-        let mut all = languages.all();
-        all.find(|known| known.language.name == self.language && !known.disabled)
+        let find = |name: &String| {
+            let mut all = languages.all();
+            all.find(|known| known.language.name == *name && !known.disabled)
+        };
+        let preferred = self.preferred.as_ref().and_then(find);
+        preferred
+            .filter(|known| languages.runners(&known.needs()).next().is_some())
+            .or_else(|| find(&self.language))
     }
 
     /// Returns the commands that replace those of the language, if any do.
