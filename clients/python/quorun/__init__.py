@@ -2,7 +2,7 @@
 
 from ._blocking import Client, Session
 from ._client import AsyncClient, AsyncSession
-from .errors import ClusterError, JobError, QuorunError, RequestError
+from .errors import ClusterError, JobError, QuorunError, RequestError, RowError
 from .options import Case, Limits, Submission
 from .results import CaseEnded, Event, Job, Output, Replaced, Run, StateChanged
 
@@ -21,6 +21,7 @@ __all__ = [
     "QuorunError",
     "Replaced",
     "RequestError",
+    "RowError",
     "Run",
     "Session",
     "StateChanged",

@@ -1,11 +1,67 @@
-"""Translates the tests of data sets into the fields of a job."""
+"""Translates the rows of data sets into the fields of a job.
 
+`quorun eval` does the same in node/cli/src/eval/forms.rs. The examples in tests/tests/calls/forms.json hold both to the same results.
+"""
+
+import base64
 import json
+import pickletools
+import re
+import zlib
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from pathlib import Path
 from typing import Any
+
+from ._markdown import family
 
 Fields = dict[str, Any]
 CHECKS = {"expected", "expected_base64", "expected_sha256", "returns", "assertion"}
+OPTIONS = {"language", "limits", "checker", "setup", "tolerance", "any_order", "share_process", "files"}
+"""Fields of a job that apply in the row of a benchmark. Its other columns describe the problem."""
+DESCRIPTIONS = {"task_id", "question_id", "problem_id", "id", "name", "prompt", "canonical_solution", "solution", "completion", "code_list"}
+"""Fields that other rows can have beside those of a job."""
+LANGUAGES = {"python", "javascript", "typescript", "ruby", "java", "cpp", "c", "go", "rust", "php", "perl", "bash"}
+CPU_MS = 10_000
+MAX_UNPACKED = 2**30
+MAX_NAMES = 1000
+
+
+@cache
+def program(name: str) -> str:
+    return (Path(__file__).parent / "programs" / f"{name}.py").read_text()
+
+
+@dataclass
+class Tests:
+    """The tests of a row, and how an answer becomes their program."""
+
+    language: str
+    readings: list[Fields] = field(default_factory=list)
+    """Fields of a job for each way to read the tests. Only the form of APPS can have two."""
+    preamble: str = ""
+    """Code before any answer."""
+    start: str = ""
+    """Call in programs/start_answer.py that starts the answer, if it is not run by itself."""
+    is_value: bool = False
+    """The answer is a value that a function is predicted to return."""
+    solution: str | None = None
+
+    def source(self, answer: str) -> str:
+        if self.is_value:
+            value = answer.partition("==")[2] if answer.lstrip().startswith("assert ") else answer
+            return f"answer = (\n{value}\n)"
+        return self.preamble + answer
+
+    def stand_in(self, is_equal: bool) -> str:
+        """Returns a program that solves nothing. In Python it has every function that the tests can ask for."""
+        if family(self.language) != "python":
+            return ";"
+        fields = self.readings[0]
+        texts = [fields.get("function", ""), self.start, *(case.get("assertion", "") for case in fields.get("tests", []))]
+        names = list(dict.fromkeys(re.findall(r"[^\W\d]\w*", " ".join([*texts, fields.get("setup", "")]))))
+        return f"{program('stand_in')}\ndefine({' '.join(names[:MAX_NAMES])!r}, {is_equal})\n"
 
 
 def plain(value: Any) -> Any:
@@ -17,56 +73,197 @@ def plain(value: Any) -> Any:
     return [plain(item) for item in value] if isinstance(value, Sequence) and not isinstance(value, str) else value
 
 
-def readings(tests: object) -> list[Fields]:
-    """Returns the job's fields for each way to read the tests. Only the form of APPS can have two."""
+def is_missing(value: object) -> bool:
+    """Returns whether a value is the null of Arrow or of pandas."""
+    return value is None or (isinstance(value, float) and str(value) == "nan")
+
+
+def read(value: object, options: Fields) -> Tests:
+    """Reads a row. Its own fields replace the `options`, and those replace what its form implies."""
     try:
-        found = _translate(json.loads(tests) if isinstance(tests, str) else plain(tests))
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"the tests cannot be read ({error!r}): {tests!r:.200}") from error
-    fields = found[0]
-    if not fields.get("tests") and "problem" not in fields:
-        raise ValueError(f"there are no test cases in {tests!r:.200}")
+        row = _row(plain(value))
+        tests = Tests(_language(row, options["language"]))
+        own = _benchmark(row, tests)
+        if own is None:
+            own = _cases({name: item for name, item in row.items() if name not in DESCRIPTIONS}, tests, options["language"])
+        tests.solution = tests.solution or row.get("solution") or row.get("canonical_solution")
+        for place, implied in enumerate(tests.readings):
+            parts = [{} if "problem" in own else {"limits": {"cpu_ms": CPU_MS}}, implied, options, own]
+            fields = {name: item for part in parts for name, item in part.items()} | {"language": tests.language}
+            fields["limits"] = {name: item for part in parts for name, item in _present(part.get("limits") or {}).items()}
+            if "setup" in implied and fields["setup"] != implied["setup"]:
+                fields["setup"] = f"{implied['setup']}\n{fields['setup']}"
+            tests.readings[place] = fields
+        _require_checks(tests.readings[0])
+    except (ValueError, LookupError, TypeError, AttributeError, zlib.error) as error:
+        reason = error if type(error) is ValueError else repr(error)
+        raise ValueError(f"the tests cannot be read: {reason}") from error
+    return tests
+
+
+def _require_checks(fields: Fields) -> None:
+    if not (fields.get("tests") or "problem" in fields or "unit_tests" in fields):
+        raise ValueError("there are no test cases")
     checker = fields.get("checker")
     if "interactor" not in fields and not (isinstance(checker, dict) and checker.get("type") == "program"):
         for index, case in enumerate(fields.get("tests", [])):
             if not CHECKS & case.keys():
                 raise ValueError(f"test case {index} expects nothing, so any program would pass it")
-    return found
 
 
-def _translate(tests: Any) -> list[Fields]:
-    fields: Fields = {"tests": tests} if isinstance(tests, list) else _present(tests)
-    if any(fields.get("assert_case", [])):
-        if any(fields.get("inputs", [])) or any(fields.get("outputs", [])):
-            raise ValueError("assert_case cannot be combined with inputs or outputs")
-        fields = {"tests": fields["assert_case"]}
-    elif "inputs" in fields:
-        if len(fields["inputs"]) != len(fields["outputs"]):
-            raise ValueError("inputs and outputs differ in length")
-        pairs = list(zip(fields["inputs"], fields["outputs"], strict=True))
-        if fields.get("fn_name"):
-            return _calls(fields["fn_name"], pairs)
-        fields = {"tests": [{"stdin": _text(stdin), "expected": _text(expected)} for stdin, expected in pairs]}
-    if "tests" in fields:
-        fields["tests"] = [{"assertion": case} if isinstance(case, str) else _present(case) for case in fields["tests"]]
-    return [fields]
+def _row(value: Any) -> Fields:
+    """Returns the fields of a row. Text that is no JSON is code."""
+    if isinstance(value, str):
+        value = json.loads(value) if re.match(r'\s*(\{|\[\s*["{\]])', value) else [value]
+    return {"tests": value} if isinstance(value, list) else _present(value)
 
 
 def _present(row: Fields) -> Fields:
     """Removes the nulls with which Arrow gives all rows the same fields. A function may return null."""
-    return {key: value for key, value in row.items() if value is not None or (key == "returns" and row.get("arguments") is not None)}
+    may_be_null = {"returns": "arguments", "output": "input"}
+    return {key: value for key, value in row.items() if not is_missing(value) or row.get(may_be_null.get(key, "")) is not None}
+
+
+def _language(row: Fields, default: str) -> str:
+    prefix, slash, _ = str(row.get("task_id", "")).partition("/")
+    # McEval and HumanEvalPack have the language only in their ids.
+    is_in_id = slash and (family(prefix) in LANGUAGES or "signature" in row)
+    name: str = row.get("language", family(prefix) if is_in_id else default).lower()
+    name = "go" if name == "go_test.go" else name
+    return default if name == family(default) else name
+
+
+def _embedded(value: Any) -> Any:
+    """Reads a field that may be JSON within a string, or LiveCodeBench's packed form of that."""
+    if not isinstance(value, str):
+        return value
+    if value and not value.lstrip().startswith(("[", "{")):
+        # The pickle is only taken apart, so it cannot run code.
+        pickle = zlib.decompressobj().decompress(base64.b64decode(value), MAX_UNPACKED)
+        value = [text for _, text, _ in pickletools.genops(pickle) if isinstance(text, str)][0]  # noqa: RUF015
+    return json.loads(value) if value else None
+
+
+def _benchmark(row: Fields, tests: Tests) -> Fields | None:
+    """Reads the row of a benchmark, and returns its fields for the job. Returns None for other rows."""
+    own = {name: row[name] for name in OPTIONS & row.keys()}
+    if "plus_input" in row:
+        raise ValueError("plus_input has no expected values; take the file that EvalPlus publishes as OriginFmt")
+    if "public_test_cases" in row:
+        _live_code_bench(row, tests)
+    elif row.keys() & {"test", "test_code", "test_list"} or row.keys() >= {"tests", "stop_tokens"}:
+        _assertions(row, tests)
+    elif row.keys() >= {"code", "input", "output"}:
+        tests.is_value = True
+        tests.solution = row["output"]
+        tests.readings = [{"tests": [{"assertion": f"assert answer == (\n{row['output']}\n)"}]}]
+    elif inner := row.get("verification_info") or row.get("input_output"):
+        return _cases(_row(inner) | own, tests, tests.language)
+    else:
+        return None
+    return own
+
+
+def _assertions(row: Fields, tests: Tests) -> None:
+    test = row.get("test") or row.get("test_code") or row.get("tests") or ""
+    entry_point = row.get("entry_point", "")
+    prompt = "" if "test_list" in row else row.get("complete_prompt") or row.get("prompt", "")
+    closing = ""
+    if "stop_tokens" in row and test.lstrip().startswith("}"):
+        # MultiPL-E's tests close the function of a completion.
+        test = test.lstrip()[1:]
+        closing = "\n}"
+    if family(tests.language) == "python":
+        if "class TestCases(" in test:
+            test += "\nimport unittest\nunittest.main(defaultTest='TestCases')"
+        elif entry_point and "def check(" in test and "\ncheck(" not in test:
+            test += f"\ncheck({entry_point})"
+    if entry_point.startswith("Solution()"):
+        # LeetCodeDataset's prompt has the imports and classes that a solution assumes.
+        tests.preamble = prompt + "\n"
+        tests.solution = row.get("completion")
+    elif "canonical_solution" in row:
+        line_end = "\n" if "signature" in row or prompt.endswith(('"""', "'''")) else ""
+        tests.solution = f"{prompt}{line_end}{row['canonical_solution']}{closing}"
+    else:
+        tests.solution = row.get("code")
+    setup = [*(_embedded(row.get("test_imports")) or []), row.get("test_setup_code", "")]
+    assertions = [test] if test else _embedded(row.get("test_list")) or []
+    tests.readings = [{"setup": "\n".join(setup), "share_process": True, "tests": [{"assertion": code} for code in assertions]}]
+
+
+def _live_code_bench(row: Fields, tests: Tests) -> None:
+    if family(tests.language) != "python":
+        raise ValueError("LiveCodeBench's grader runs only Python")
+    cases = [case for name in ("public_test_cases", "private_test_cases") for case in _embedded(row.get(name)) or []]
+    fields: Fields = {"limits": {"memory_kb": 2**20}}
+    if name := (_embedded(row.get("metadata")) or {}).get("func_name"):
+        tests.start = f"graded = load_function({json.dumps(name)})"
+        calls = [{"arguments": _arguments(case["input"]), "returns": _numeric(json.loads(case["output"]))} for case in cases]
+        fields |= {"function": "graded", "tolerance": 0, "share_process": True, "tests": calls}
+    else:
+        tests.start = "run_as_function()"
+        fields["checker"] = {"type": "program", "language": "python", "source": program("compare_lines")}
+        fields["tests"] = [{"stdin": case["input"], "expected": case["output"]} for case in cases]
+    tests.readings = [fields]
+
+
+def _numeric(value: Any) -> Any:
+    """Replaces true and false by the numbers that equal them in Python."""
+    if isinstance(value, dict):
+        return {key: _numeric(item) for key, item in value.items()}
+    return list(map(_numeric, value)) if isinstance(value, list) else int(value) if isinstance(value, bool) else value
+
+
+def _cases(row: Fields, tests: Tests, language: str) -> Fields:
+    """Reads a row that has only tests and fields of a job. Returns the latter, which the cluster refuses if it does not know them."""
+    if isinstance(row.get("tests"), (str, dict)):
+        row = _row(row.pop("tests")) | row
+    if "language" in row:
+        tests.language = _language(row, language)
+    function = row.pop("fn_name", "")
+    inputs = row.pop("inputs", [])
+    outputs = row.pop("outputs", [])
+    assertions = row.pop("assert_case", [])
+    lists = [cases for cases in (row.pop("tests", []), row.pop("test_cases", []), any(assertions) and assertions) if cases]
+    if len(lists) > 1 or (lists and (any(inputs) or any(outputs))):
+        raise ValueError("only one of tests, test_cases, assert_case, and inputs with outputs can be given")
+    if len(inputs) != len(outputs):
+        raise ValueError("inputs and outputs differ in length")
+    cases = [{"assertion": case} if isinstance(case, str) else _present(case) for case in (lists[0] if lists else [])]
+    pairs = [] if cases else list(zip(inputs, outputs, strict=True))
+    if any("input" in case for case in cases):
+        for case in cases:
+            function = case.pop("fn_name", "") or (_embedded(case.pop("metadata", None)) or {}).get("func_name") or function
+            if not function and {case.get("type"), case.get("testtype")} & {"functional", "function_call"}:
+                raise ValueError("a test case calls a function, but none is named")
+            if unknown := case.keys() - {"input", "output", "type", "testtype", "metadata"}:
+                raise ValueError(f"a test case with input cannot have {min(unknown)}")
+        pairs = [(case["input"], case["output"]) for case in cases]
+    if function and pairs:
+        tests.readings = [{"function": function, "tests": calls} for calls in _calls(pairs)]
+    elif pairs:
+        tests.start = "run_script()" if family(tests.language) == "python" else ""
+        tests.readings = [{"tests": [_present({"stdin": _text(stdin), "expected": _text(expected)}) for stdin, expected in pairs]}]
+    else:
+        tests.readings = [{"tests": cases} if cases else {}]
+    return row
 
 
 def _text(lines: Any) -> Any:
-    return "".join(f"{line}\n" for line in lines) if isinstance(lines, list) else lines
+    return "".join(f"{line if isinstance(line, str) else json.dumps(line)}\n" for line in lines) if isinstance(lines, list) else lines
 
 
-def _calls(function: str, pairs: list[tuple[Any, Any]]) -> list[Fields]:
+def _arguments(text: str) -> list[Any]:
+    return [json.loads(line) for line in text.split("\n") if line.strip()]
+
+
+def _calls(pairs: list[tuple[Any, Any]]) -> list[list[Fields]]:
     if all(isinstance(arguments, str) for arguments, _ in pairs):
-        found = [[([json.loads(line) for line in text.split("\n") if line.strip()], json.loads(value)) for text, value in pairs]]
+        found = [[(_arguments(text), json.loads(value)) for text, value in pairs]]
     elif all(isinstance(value, list) and len(value) == 1 for _, value in pairs):
         # APPS wraps the results of some problems in a list, and does not say of which.
         found = [[(arguments, value[0]) for arguments, value in pairs], pairs]
     else:
         found = [pairs]
-    return [{"function": function, "tests": [{"arguments": arguments, "returns": value} for arguments, value in calls]} for calls in found]
+    return [[{"arguments": arguments, "returns": value} for arguments, value in calls] for calls in found]

@@ -26,6 +26,10 @@ class RequestError(QuorunError):
         self.field: str | None = document.get("field")
 
 
+class RowError(QuorunError, ValueError):
+    """The tests in a row of a data set cannot be read or sent."""
+
+
 class ClusterError(QuorunError):
     """The cluster has given no result. This says nothing about the program."""
 

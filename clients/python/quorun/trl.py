@@ -3,7 +3,9 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from .rewards import Scorer
+from ._datasets import is_missing
+from ._transport import log
+from .rewards import REASONS, Scorer
 
 Completion = str | Sequence[Mapping[str, Any]]
 
@@ -16,7 +18,7 @@ def _answer(completion: Completion) -> str:
 
 
 class CodeReward:
-    """Scores completions by the tests in a column. A row without tests gets None, which TRL skips."""
+    """Scores completions by the tests in a column. A row without tests or with bad ones gets None, which TRL skips."""
 
     def __init__(self, scorer: Scorer | None = None, *, column: str = "tests") -> None:
         self.__name__ = f"quorun_{column}"  # TRL names its metrics after it
@@ -27,6 +29,15 @@ class CodeReward:
         if self._column not in columns:
             raise ValueError(f"the data set has no column {self._column!r}; set `column` to one of {sorted(columns)}")
         tests = columns[self._column]
-        answers = [_answer(completion) for completion, row in zip(completions, tests, strict=True) if row is not None]
-        rewards = iter(self._scorer.score(answers, [row for row in tests if row is not None]))
-        return [None if row is None else next(rewards) for row in tests]
+        rows = [index for index, (_, row) in enumerate(zip(completions, tests, strict=True)) if not is_missing(row)]
+        rewards = self._scorer.judge([_answer(completions[index]) for index in rows], [tests[index] for index in rows])
+        scores: list[float | None] = [None] * len(tests)
+        for index, reward in zip(rows, rewards, strict=True):
+            scores[index] = reward.score
+            if reward.error:
+                log.warning("row %d of the batch has no reward: %s", index, reward.message)
+        if log_metric := columns.get("log_metric"):
+            # All processes of a training must log the same names.
+            for reason in REASONS:
+                log_metric(f"{self.__name__}/{reason}", sum(reward.reason == reason for reward in rewards) / max(len(rewards), 1))
+        return scores

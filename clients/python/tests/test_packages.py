@@ -41,9 +41,9 @@ def test_python_examples_of_the_manual(cluster: Cluster) -> None:
 def test_training_guide_leaves_out_tests_that_check_nothing(cluster: Cluster) -> None:
     guide = "docs/guides/score-samples.md"
     problem = examples(guide, "json file=problems.jsonl", cluster)
-    Path("release/problems.jsonl").write_text(problem + problem.replace("assert f(2, 3) == 5", "pass"))
+    Path("release/problems.jsonl").write_text(problem + problem.replace("== 5", "!= 6"))
     done = run("release", sys.executable, "-c", examples(guide, "python file=prepare.py", cluster))
-    assert done.stdout == "add is left out: its rewards are [1.0, 1.0]\n"
+    assert done.stdout == "add is left out: an empty program passes\n"
     assert len(Path("release/train.jsonl").read_text().splitlines()) == 1
 
 

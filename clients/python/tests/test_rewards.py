@@ -1,10 +1,12 @@
 import json
 import pickle
+from pathlib import Path
+from typing import Any
 
 import pytest
 from servers import scripted
 
-from quorun import Client, ClusterError, JobError, Limits, RequestError, verl
+from quorun import Client, ClusterError, JobError, Limits, RequestError, RowError, verl
 from quorun.rewards import Scorer, extract_code
 from quorun.trl import CodeReward
 
@@ -14,6 +16,43 @@ RIGHT, HALF, EXIT = (
 )
 ASSERTIONS = ["assert f(2, 2) == 4", "assert f(2, 3) == 6"]
 CALLS = {"fn_name": "f", "inputs": ["2\n2", "2\n3"], "outputs": ["4", "6"]}
+EXAMPLES = json.loads((Path(__file__).parents[3] / "tests/tests/calls/forms.json").read_text())["examples"]
+"""Rows that `quorun eval` is held to as well."""
+
+
+@pytest.mark.parametrize("example", EXAMPLES, ids=lambda example: example["name"])
+def test_shared_example_gets_its_results(example: dict[str, Any]) -> None:
+    row = example["row"]
+    for score, answers in (1, example.get("pass", [])), (0, example.get("fail", [])):
+        for answer in answers:
+            [reward] = Scorer(binary=True, markdown="```" in answer).judge([answer], [row])
+            assert reward.score == score, (answer, reward)
+    if "refused" in example:
+        [reward] = Scorer(markdown=False).judge(["def f(n): return 1"], [row])
+        assert (reward.score, reward.reason) == (None, "bad_row") and example["refused"] in str(reward.error)
+    if example.keys() & {"untrusted", "refused"}:
+        words = example.get("refused", example.get("untrusted"))
+        doubts = Scorer().check([row])
+        assert doubts == {} if words is None else words in doubts[0]
+
+
+def test_bad_row_is_named_and_the_others_have_reasons() -> None:
+    scorer = Scorer(limits=LIMITS)
+    answers = [RIGHT, RIGHT, HALF, "no block", RIGHT]
+    rows = [CALLS, {"fn_name": "f", "inputs": [[10**5000]], "outputs": [1]}, CALLS, CALLS, ["assert '\ud800'"]]
+    rewards = scorer.judge(answers, rows)
+    assert [reward.score for reward in rewards] == [1, None, 0.5, 0, None]
+    assert scorer.reasons == {"accepted": 1, "bad_row": 2, "wrong_answer": 1, "no_program": 1}
+    with pytest.raises(RowError, match="submission 1"):
+        scorer.score(answers, rows)
+    logged: dict[str, float] = {}
+    assert CodeReward(scorer)(answers, tests=[*rows[:4], float("nan")], log_metric=logged.__setitem__) == [1, None, 0.5, 0, None]
+    assert (logged["quorun_tests/bad_row"], logged["quorun_tests/time_limit"]) == (0.25, 0)
+    assert verl.compute_score_with_reason("apps", HALF, CALLS).items() >= {"score": 0.5, "wrong_answer": 1, "accepted": 0}.items()
+
+
+def test_large_assertion_is_stored() -> None:
+    assert Scorer().score([RIGHT], [[f"assert f({'a' * 1_200_000!r}, 0) == ''"]]) == [1]
 
 
 @pytest.mark.parametrize(

@@ -47,6 +47,11 @@ impl ErrorResponse {
         self.problem.r#type.strip_prefix(NODE_PREFIX) == Some(slug)
     }
 
+    /// Returns the status of the answer.
+    pub const fn status(&self) -> StatusCode {
+        self.status
+    }
+
     /// Returns the request field that the problem is about.
     pub fn field(&self) -> Option<&str> {
         self.problem.field.as_deref()

@@ -6,9 +6,6 @@ use quorun_tests::{Cluster, Executor, Plan, eventually, program};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-/// The case `[2]`, `[3]` with the value `[2, 3]`, packed as LiveCodeBench does.
-const PACKED: &str = "eJxrYJmqzwABPdrR1UqZeQWlJUpWCkrRRrExedHGsUo6Ckr5pSVwUR0FoFht7BQ9AKgoD2s=";
-
 fn eval(cluster: &Cluster, folder: &Path) -> Command {
     let mut command = Command::from(program::command());
     command.args([
@@ -54,7 +51,7 @@ async fn every_form_is_scored_beside_broken_lines() {
             json!({ "task_id": 7, "prompt": "Prose.", "test_imports": ["import math"], "test_list": ["assert f() < math.pi", "assert f()"] }),
             json!({ "task_id": "b", "complete_prompt": "def f():\n", "test": unit_test }),
             json!({ "question_id": "io", "public_test_cases": r#"[{"input": "9", "output": "3"}]"#, "metadata": "{}" }),
-            json!({ "question_id": "fn", "public_test_cases": "[]", "private_test_cases": PACKED, "metadata": r#"{"func_name": "join"}"# }),
+            json!({ "question_id": "fn", "public_test_cases": r#"[{"input": "[2]\n[3]", "output": "[2, 3]"}]"#, "metadata": r#"{"func_name": "join"}"# }),
             json!({ "task_id": "unused" }),
             json!({ "task_id": "no tests" }),
             json!({ "task_id": "h" }),
@@ -104,12 +101,92 @@ async fn every_form_is_scored_beside_broken_lines() {
     );
     let expected = json!({
         "samples": 10, "passed": 5, "problems": 5, "not_scored": 4, "problems_without_samples": 1,
+        "failed": { "no_program": 1, "runtime_error": 1, "wrong_answer": 3 },
         "pass@1": 0.5, "pass@2": 1.0, "pass@3": null,
     });
     assert_eq!(
         serde_json::from_slice::<Value>(&output.stdout).unwrap(),
         expected
     );
+    assert_eq!(output.status.code(), Some(1));
+}
+
+/// Returns the examples that the Python client is held to as well, each with a row that has an id.
+fn examples() -> Vec<(Value, Value)> {
+    let table: Value = serde_json::from_str(include_str!("forms.json")).unwrap();
+    let examples = table["examples"].as_array().unwrap().iter().map(|example| {
+        let mut row = example["row"].clone();
+        if row["task_id"].is_null() {
+            row["task_id"] = example["name"].clone();
+        }
+        (example.clone(), row)
+    });
+    examples.collect()
+}
+
+#[test]
+async fn shared_examples_get_their_results() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    cluster.last_rules().await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut samples = Vec::new();
+    let mut expected = Vec::new();
+    for (example, row) in examples() {
+        let any = example.get("refused").map(|_| json!("def f(n): return 1"));
+        let answers = |name: &str| example[name].as_array().cloned().unwrap_or_default();
+        let passing = answers("pass").into_iter().map(|code| (code, json!(true)));
+        let failing = answers("fail").into_iter().map(|code| (code, json!(false)));
+        let refused = any.map(|code| (code, example["refused"].clone()));
+        for (code, result) in passing.chain(failing).chain(refused) {
+            samples.push(json!({ "task_id": row["task_id"], "solution": code }));
+            expected.push(result);
+        }
+    }
+    let rows = Vec::from_iter(examples().into_iter().map(|(_, row)| row));
+    write(&folder.path().join("problems"), &rows);
+    write(&folder.path().join("samples"), &samples);
+    let output = eval(&cluster, folder.path()).output().await.unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let results = results(folder.path());
+    for ((line, sample), expected) in (1..).zip(&samples).zip(expected) {
+        let result = results.iter().find(|result| result["line"] == line);
+        let is_right = match expected.as_str() {
+            Some(words) => stderr.lines().any(|text| {
+                text.starts_with(&format!("samples:{line}: not scored")) && text.contains(words)
+            }),
+            None => result.is_some_and(|result| result["passed"] == expected),
+        };
+        assert!(is_right, "{sample}: {result:?}, {stderr}");
+    }
+}
+
+#[test]
+async fn check_lists_the_untrusted_examples() {
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
+    let folder = tempfile::tempdir().unwrap();
+    let mut examples = examples();
+    examples.retain(|(example, _)| {
+        example
+            .get("untrusted")
+            .or(example.get("refused"))
+            .is_some()
+    });
+    let rows = Vec::from_iter(examples.iter().map(|(_, row)| row.clone()));
+    write(&folder.path().join("problems"), &rows);
+    let mut command = Command::from(program::command());
+    command.args(["eval", "--check", "problems", "--json"]);
+    command.args(["--url", cluster.any().url()]);
+    let output = command.current_dir(folder.path()).output().await.unwrap();
+    let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+    for (line, (example, _)) in (1..).zip(&examples) {
+        let refused = example.get("refused").map(|_| "cannot be scored");
+        let found = summary["untrusted"][format!("{line}")].as_str();
+        let is_right = match refused.or(example["untrusted"].as_str()) {
+            Some(words) => found.is_some_and(|found| found.contains(words)),
+            None => found.is_none(),
+        };
+        assert!(is_right, "{example}: {summary}");
+    }
     assert_eq!(output.status.code(), Some(1));
 }
 

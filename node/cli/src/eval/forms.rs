@@ -1,4 +1,7 @@
-//! Problems and samples as benchmarks publish them, and the jobs that follow from them.
+//! Rows of data sets as they are published, and the jobs that follow from them.
+//!
+//! The Python client does the same in `_datasets.py`. The examples in `tests/tests/calls/forms.json`
+//! hold both to the same results.
 
 use std::io::Read as _;
 
@@ -6,167 +9,425 @@ use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use flate2::read::ZlibDecoder;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-/// Assertion that runs the tests of BigCodeBench.
-const UNIT_TESTS: &str = "import unittest\nunittest.main(defaultTest='TestCases')";
+use super::markdown::family;
+use super::numbers;
+use super::problem::{COMPARE_LINES, Problem};
 
-/// Modules that LiveCodeBench imports for a program, with all their names.
-const ASSUMED: &str = "string, re, datetime, collections, heapq, bisect, copy, math, random, statistics, itertools, functools, operator, io, sys, json, builtins, typing";
+type Fields = Map<String, Value>;
 
+/// Default CPU time of a test, in milliseconds. One test of EvalPlus has hundreds of calls.
+const CPU_MS: u64 = 10_000;
 /// Maximum size of the unpacked tests of a problem, in bytes.
 const MAX_UNPACKED: u64 = 1 << 30;
 
-/// Code of a sample.
-pub enum Code {
-    /// Continues the problem's prompt, if that is code.
-    Completion(String),
-    /// A whole program.
-    Solution(String),
+/// Fields of a job that apply in the row of a benchmark. Its other columns describe the problem.
+const OPTIONS: &str = "language limits checker setup tolerance any_order share_process files";
+/// Fields that other rows can have beside those of a job.
+const DESCRIPTIONS: &str = "task_id question_id problem_id id name prompt canonical_solution solution completion code_list";
+const CHECKS: &str = "expected expected_base64 expected_sha256 returns assertion";
+const LANGUAGES: &str = "python javascript typescript ruby java cpp c go rust php perl bash";
+
+fn is_among(words: &str, name: &str) -> bool {
+    words.split(' ').any(|word| word == name)
 }
 
-/// Returns the samples in a record, or with `reference` the benchmark's own solution.
-pub fn samples(record: &Value, reference: bool) -> Result<Vec<Code>, String> {
-    let fields: &[&str] = match reference {
-        true => &["canonical_solution", "code"],
-        false => &["solution", "completion", "code_list"],
+/// Returns the first of these fields that has a text.
+fn text<'a>(row: &'a Fields, names: &[&str]) -> Option<&'a str> {
+    let mut texts = names.iter().filter_map(|name| row.get(*name)?.as_str());
+    texts.find(|text| !text.is_empty())
+}
+
+/// Reads a row. Its own language and limits replace the given ones, and those replace what its form
+/// implies.
+pub fn read(record: &Value, language: &str, limits: &Fields) -> anyhow::Result<Problem> {
+    let mut row = row(record.clone())?;
+    let mut problem = Problem {
+        language: language_of(&row, language),
+        solution: text(&row, &["solution", "canonical_solution"]).map(str::to_owned),
+        ..Problem::default()
     };
-    let found = fields
-        .iter()
-        .find_map(|name| Some((*name, record.get(name)?)));
-    let (name, value) = found.ok_or_else(|| format!("{} is missing", fields.join(" or ")))?;
-    let texts = match value {
-        Value::Array(texts) if !texts.is_empty() => texts,
-        one => std::slice::from_ref(one),
-    };
-    let code = |text: &Value| match (text.as_str(), name) {
-        (Some(text), "completion" | "canonical_solution") => Ok(Code::Completion(text.to_owned())),
-        (Some(text), _) => Ok(Code::Solution(text.to_owned())),
-        (None, _) => Err(format!(
-            "{name} should be a string, or a list of one or more"
-        )),
-    };
-    texts.iter().map(code).collect()
-}
-
-/// A problem.
-#[derive(Default)]
-pub struct Problem {
-    /// Fields of a job that describe its tests.
-    pub job: Value,
-    /// Code before a completion.
-    prompt: String,
-    /// Code before any sample.
-    imports: String,
-}
-
-impl Problem {
-    /// Reads a problem of HumanEval, MBPP, EvalPlus, BigCodeBench or LiveCodeBench.
-    pub fn read(record: &Value) -> anyhow::Result<Self> {
-        let text = |name: &str| record[name].as_str();
-        let language = text("language").unwrap_or("python");
-        ensure!(
-            language.eq_ignore_ascii_case("python"),
-            "only problems in Python can be read, not in {language}"
-        );
-        ensure!(
-            record.get("plus_input").is_none(),
-            "plus_input has no expected values; take the file that EvalPlus publishes as OriginFmt"
-        );
-        if record.get("public_test_cases").is_some() {
-            return live_code_bench(record);
-        }
-        let mut setup: Vec<String> = embedded(record, "test_imports")?;
-        setup.extend(text("test_setup_code").map(str::to_owned));
-        let is_mbpp = record.get("test_list").is_some();
-        let assertions = match (text("test"), text("entry_point")) {
-            (Some(test), _) if test.contains("class TestCases(") => {
-                vec![format!("{test}\n{UNIT_TESTS}")]
-            }
-            (Some(test), Some(name)) if !is_mbpp || test.contains("def check(candidate") => {
-                vec![format!("{test}\ncheck({name})")]
-            }
-            (Some(test), _) if is_mbpp => vec![test.to_owned()],
-            (None, _) if is_mbpp => embedded(record, "test_list")?,
-            _ => bail!("a problem needs test with entry_point, or test_list, or public_test_cases"),
-        };
-        ensure!(!assertions.is_empty(), "test_list is empty");
-        // As `stdin`, a large assertion can become a stored file.
-        let tests = Vec::from_iter(assertions.iter().map(|code| json!({ "stdin": code })));
-        let prompt = match is_mbpp {
-            true => "",
-            false => text("complete_prompt")
-                .or(text("prompt"))
-                .context("prompt is missing")?,
-        };
-        Ok(Self {
-            job: json!({ "setup": setup.join("\n"), "tests": tests, "share_process": true }),
-            prompt: prompt.to_owned(),
-            imports: String::new(),
-        })
-    }
-
-    /// Returns the program of a sample. It is never empty, so that an empty sample is a wrong one.
-    pub fn source(&self, code: &Code) -> String {
-        let Self {
-            imports, prompt, ..
-        } = self;
-        match code {
-            Code::Completion(text) => format!("{imports}{prompt}{text}\n#"),
-            Code::Solution(text) => format!("{imports}{text}\n#"),
-        }
-    }
-}
-
-#[derive(Deserialize)]
-struct Case {
-    input: String,
-    output: String,
-}
-
-fn live_code_bench(record: &Value) -> anyhow::Result<Problem> {
-    let mut cases: Vec<Case> = embedded(record, "public_test_cases")?;
-    cases.extend(embedded::<Vec<Case>>(record, "private_test_cases")?);
-    let metadata: Value = embedded(record, "metadata")?;
-    let function = metadata["func_name"].as_str();
-    let tests = Vec::from_iter(cases.into_iter().map(|Case { input, output }| {
-        // Each argument has a line. They stay text, so that no digit is lost.
-        let arguments = function.map(|_| format!("[{}]", input.trim().replace('\n', ",")));
-        json!({ "stdin": arguments.unwrap_or(input), "expected": output })
-    }));
-    Ok(match function {
-        Some(name) => Problem {
-            job: json!({ "function": format!("Solution.{name}"), "tolerance": 0, "share_process": true, "tests": tests }),
-            ..Problem::default()
-        },
+    let own = match benchmark(&row, &mut problem)? {
+        Some(own) => own,
         None => {
-            let names = String::from_iter(
-                ASSUMED
-                    .split(", ")
-                    .map(|name| format!("from {name} import *; ")),
-            );
-            Problem {
-                job: json!({ "checker": "tokens", "tests": tests }),
-                imports: format!("{names}import {ASSUMED}; sys.setrecursionlimit(50000)\n"),
-                prompt: String::new(),
+            row.retain(|name, _| !is_among(DESCRIPTIONS, name));
+            cases(row, &mut problem, language)?
+        }
+    };
+    for job in &mut problem.readings {
+        let mut all = Fields::new();
+        if !own.contains_key("problem") {
+            all.insert("cpu_ms".to_owned(), CPU_MS.into());
+        }
+        all.extend(job["limits"].as_object().cloned().unwrap_or_default());
+        all.extend(limits.clone());
+        for (name, value) in &own {
+            match (name.as_str(), value, job[name].as_str()) {
+                ("limits", _, _) => all.extend(present(value.clone()).context("limits")?),
+                ("setup", Value::String(more), Some(setup)) => {
+                    job[name] = format!("{setup}\n{more}").into();
+                }
+                _ => job[name] = value.clone(),
             }
         }
-    })
+        job["limits"] = all.into();
+        job["language"] = problem.language.as_str().into();
+        require_checks(job)?;
+        as_contents(job);
+    }
+    Ok(problem)
 }
 
-/// Reads an optional field, which may be JSON within a string.
-fn embedded<T: Default + for<'a> Deserialize<'a>>(record: &Value, name: &str) -> anyhow::Result<T> {
-    let read = || match &record[name] {
-        Value::Null => anyhow::Ok(T::default()),
-        Value::String(text) if text.is_empty() => Ok(T::default()),
-        Value::String(text) if text.trim_start().starts_with(['[', '{']) => {
-            Ok(serde_json::from_str(text)?)
+fn require_checks(job: &Value) -> anyhow::Result<()> {
+    let cases = job["tests"].as_array().map_or(&[][..], Vec::as_slice);
+    let has = |name| job.get(name).is_some();
+    ensure!(
+        !cases.is_empty() || has("problem") || has("unit_tests"),
+        "there are no test cases"
+    );
+    let is_judged = has("interactor") || job["checker"]["type"] == "program";
+    let expects = |case: &Value| CHECKS.split(' ').any(|name| case.get(name).is_some());
+    match cases.iter().position(|case| !is_judged && !expects(case)) {
+        Some(n) => bail!("test case {n} expects nothing, so any program would pass it"),
+        None => Ok(()),
+    }
+}
+
+/// Moves calls and assertions to `stdin` and `expected`. As text they keep their digits, and can become
+/// stored files.
+fn as_contents(job: &mut Value) {
+    let is_call = job.get("function").is_some();
+    let mut has_assertions = false;
+    let cases = job.get_mut("tests").and_then(Value::as_array_mut);
+    for case in cases.into_iter().flatten().filter_map(Value::as_object_mut) {
+        for (name, content) in [("arguments", "stdin"), ("returns", "expected")] {
+            if is_call
+                && !case.contains_key(content)
+                && let Some(value) = case.remove(name)
+            {
+                case.insert(content.to_owned(), numbers::text(&value).into());
+            }
         }
-        Value::String(text) => Ok(serde_json::from_slice(&unpacked(text)?)?),
-        value => Ok(T::deserialize(value)?),
+        if !case.contains_key("stdin")
+            && let Some(code) = case.remove("assertion")
+        {
+            case.insert("stdin".to_owned(), code);
+            has_assertions = true;
+        }
+    }
+    if has_assertions && job.get("setup").is_none() {
+        job["setup"] = "".into();
+    }
+}
+
+/// Returns the fields of a row. Text that is no JSON is code.
+fn row(value: Value) -> anyhow::Result<Fields> {
+    let is_json = |text: &str| match text.trim_start().strip_prefix('[') {
+        Some(items) => items.trim_start().starts_with(['"', '{', ']']),
+        None => text.trim_start().starts_with('{'),
+    };
+    match value {
+        Value::String(text) if is_json(&text) => row(numbers::parse(text.as_bytes())?),
+        Value::String(_) => row(Value::Array(vec![value])),
+        Value::Array(_) => Ok(Fields::from_iter([("tests".to_owned(), value)])),
+        value => present(value),
+    }
+}
+
+/// Removes the nulls with which Arrow gives all rows the same fields. A function may return null.
+fn present(value: Value) -> anyhow::Result<Fields> {
+    let Value::Object(mut fields) = value else {
+        bail!("an object is expected, and not {value}");
+    };
+    let has = |name| fields.get(name).is_some_and(|value| !value.is_null());
+    let may_be_null = [("returns", has("arguments")), ("output", has("input"))];
+    fields.retain(|name, value| {
+        !numbers::is_missing(value) || may_be_null.contains(&(name.as_str(), true))
+    });
+    Ok(fields)
+}
+
+fn language_of(row: &Fields, default: &str) -> String {
+    let id = text(row, &["task_id"]).and_then(|id| id.split_once('/'));
+    // McEval and HumanEvalPack have the language only in their ids.
+    let of_id = id
+        .map(|(prefix, _)| family(prefix))
+        .filter(|name| is_among(LANGUAGES, name) || row.contains_key("signature"));
+    match text(row, &["language"]).map(str::to_lowercase).or(of_id) {
+        Some(name) if name == "go_test.go" => "go".to_owned(),
+        Some(name) if name != family(default) => name,
+        _ => default.to_owned(),
+    }
+}
+
+/// Reads an optional field that may be JSON within a string, or LiveCodeBench's packed form of that.
+fn embedded(row: &Fields, name: &str) -> anyhow::Result<Value> {
+    let read = || match row.get(name) {
+        Some(Value::String(text)) if text.is_empty() => anyhow::Ok(Value::Null),
+        Some(Value::String(text)) if text.trim_start().starts_with(['[', '{']) => {
+            Ok(numbers::parse(text.as_bytes())?)
+        }
+        Some(Value::String(text)) => Ok(numbers::parse(&unpacked(text)?)?),
+        value => Ok(value.cloned().unwrap_or_default()),
     };
     read().with_context(|| name.to_owned())
+}
+
+fn list(value: Value, name: &str) -> anyhow::Result<Vec<Value>> {
+    match value {
+        Value::Null => Ok(Vec::new()),
+        Value::Array(items) => Ok(items),
+        _ => bail!("{name} should be a list"),
+    }
+}
+
+/// Reads the row of a benchmark, and returns its fields for the job. Returns `None` for other rows.
+fn benchmark(fields: &Fields, problem: &mut Problem) -> anyhow::Result<Option<Fields>> {
+    let has = |name: &str| fields.contains_key(name);
+    let options = fields.iter().filter(|(name, _)| is_among(OPTIONS, name));
+    let own = Fields::from_iter(options.map(|(name, value)| (name.clone(), value.clone())));
+    ensure!(
+        !has("plus_input"),
+        "plus_input has no expected values; take the file that EvalPlus publishes as OriginFmt"
+    );
+    let mut wrapped = ["verification_info", "input_output"]
+        .into_iter()
+        .filter_map(|name| fields.get(name));
+    if has("public_test_cases") {
+        live_code_bench(fields, problem)?;
+    } else if has("test")
+        || has("test_code")
+        || has("test_list")
+        || (has("tests") && has("stop_tokens"))
+    {
+        assertions(fields, problem)?;
+    } else if has("code") && has("input") && has("output") {
+        let output = text(fields, &["output"]).context("output should be code")?;
+        let assertion = format!("assert answer == (\n{output}\n)");
+        problem.is_value = true;
+        problem.solution = Some(output.to_owned());
+        problem.readings = vec![json!({ "tests": [{ "assertion": assertion }] })];
+    } else if let Some(inner) = wrapped.find(|inner| *inner != "") {
+        let mut inner = row(inner.clone())?;
+        inner.extend(own);
+        let language = problem.language.clone();
+        return cases(inner, problem, &language).map(Some);
+    } else {
+        return Ok(None);
+    }
+    Ok(Some(own))
+}
+
+fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
+    let mut test = text(row, &["test", "test_code", "tests"]).unwrap_or_default();
+    let entry_point = text(row, &["entry_point"]).unwrap_or_default();
+    let prompt = text(row, &["complete_prompt", "prompt"]);
+    let prompt = prompt.filter(|_| !row.contains_key("test_list"));
+    let prompt = prompt.unwrap_or_default();
+    if row.contains_key("stop_tokens")
+        && let Some(rest) = test.trim_start().strip_prefix('}')
+    {
+        // MultiPL-E's tests close the function of a completion.
+        test = rest;
+        problem.closing = "\n}";
+    }
+    let mut test = test.to_owned();
+    if family(&problem.language) == "python" {
+        if test.contains("class TestCases(") {
+            test += "\nimport unittest\nunittest.main(defaultTest='TestCases')";
+        } else if !entry_point.is_empty()
+            && test.contains("def check(")
+            && !test.contains("\ncheck(")
+        {
+            test += &format!("\ncheck({entry_point})");
+        }
+    }
+    if entry_point.starts_with("Solution()") {
+        // LeetCodeDataset's prompt has the imports and classes that a solution assumes.
+        problem.preamble = format!("{prompt}\n");
+        problem.solution = text(row, &["completion"]).map(str::to_owned);
+    } else {
+        let lacks_line_end =
+            row.contains_key("signature") || prompt.ends_with("\"\"\"") || prompt.ends_with("'''");
+        problem.prompt = format!("{prompt}{}", if lacks_line_end { "\n" } else { "" });
+        let completed = text(row, &["canonical_solution"]).map(|code| problem.completed(code));
+        let whole = text(row, &["code", "solution"]).map(str::to_owned);
+        problem.solution = completed.or(whole);
+    }
+    let imports = list(embedded(row, "test_imports")?, "test_imports")?;
+    let mut setup = Vec::from_iter(imports.iter().filter_map(Value::as_str));
+    setup.extend(text(row, &["test_setup_code"]));
+    let codes = match test.is_empty() {
+        true => list(embedded(row, "test_list")?, "test_list")?,
+        false => vec![test.into()],
+    };
+    let tests = Vec::from_iter(codes.iter().map(|code| json!({ "assertion": code })));
+    let job = json!({ "setup": setup.join("\n"), "share_process": true, "tests": tests });
+    problem.readings = vec![job];
+    Ok(())
+}
+
+fn live_code_bench(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
+    ensure!(
+        family(&problem.language) == "python",
+        "LiveCodeBench's grader runs only Python"
+    );
+    let mut cases = Vec::new();
+    for name in ["public_test_cases", "private_test_cases"] {
+        cases.extend(list(embedded(row, name)?, name)?);
+    }
+    let mut job = json!({ "limits": { "memory_kb": 1 << 20 } });
+    let mut tests = Vec::new();
+    if let Some(name) = embedded(row, "metadata")?["func_name"].as_str() {
+        problem.start = format!("graded = load_function({})", Value::from(name));
+        for case in &cases {
+            let (arguments, mut value) = written_call(&case["input"], &case["output"])?;
+            make_numeric(&mut value);
+            tests.push(json!({ "arguments": arguments, "returns": value }));
+        }
+        job["function"] = "graded".into();
+        job["tolerance"] = 0.into();
+        job["share_process"] = true.into();
+    } else {
+        problem.start = "run_as_function()".to_owned();
+        job["checker"] =
+            json!({ "type": "program", "language": "python", "source": COMPARE_LINES });
+        for case in &cases {
+            ensure!(case["output"].is_string(), "a test case has no output");
+            tests.push(json!({ "stdin": case["input"], "expected": case["output"] }));
+        }
+    }
+    job["tests"] = tests.into();
+    problem.readings = vec![job];
+    Ok(())
+}
+
+/// Replaces true and false by the numbers that equal them in Python.
+fn make_numeric(value: &mut Value) {
+    match value {
+        Value::Bool(holds) => *value = u8::from(*holds).into(),
+        Value::Array(items) => items.iter_mut().for_each(make_numeric),
+        Value::Object(members) => members.values_mut().for_each(make_numeric),
+        _ => {}
+    }
+}
+
+/// Reads a row that has only tests and fields of a job. Returns the latter, which the cluster refuses
+/// if it does not know them.
+fn cases(mut fields: Fields, problem: &mut Problem, language: &str) -> anyhow::Result<Fields> {
+    if let Some(inner) = fields.remove("tests") {
+        let mut all = row(inner)?;
+        all.extend(fields);
+        fields = all;
+    }
+    if fields.contains_key("language") {
+        problem.language = language_of(&fields, language);
+    }
+    let mut function = text(&fields, &["fn_name"]).map(str::to_owned);
+    fields.remove("fn_name");
+    let mut take = |name: &str| list(fields.remove(name).unwrap_or_default(), name);
+    let inputs = take("inputs")?;
+    let outputs = take("outputs")?;
+    let has_any = |items: &[Value]| items.iter().any(|item| !item.is_null() && item != "");
+    let mut lists = vec![take("tests")?, take("test_cases")?, take("assert_case")?];
+    lists.retain(|cases| has_any(cases));
+    ensure!(
+        lists.len() + usize::from(has_any(&inputs) || has_any(&outputs)) <= 1,
+        "only one of tests, test_cases, assert_case, and inputs with outputs can be given"
+    );
+    ensure!(
+        inputs.len() == outputs.len(),
+        "inputs and outputs differ in length"
+    );
+    let cases = lists.into_iter().flatten().map(|case| match case {
+        Value::String(_) => Ok(Fields::from_iter([("assertion".to_owned(), case)])),
+        case => present(case),
+    });
+    let cases = cases.collect::<anyhow::Result<Vec<_>>>()?;
+    let mut pairs = Vec::from_iter(inputs.into_iter().zip(outputs).filter(|_| cases.is_empty()));
+    if cases.iter().any(|case| case.contains_key("input")) {
+        for case in &cases {
+            pairs.push(pair(case, &mut function)?);
+        }
+    }
+    problem.readings = match function {
+        _ if pairs.is_empty() && cases.is_empty() => vec![json!({})],
+        _ if pairs.is_empty() => vec![json!({ "tests": cases })],
+        Some(function) => calls(&function, pairs)?,
+        None => {
+            if family(&problem.language) == "python" {
+                problem.start = "run_script()".to_owned();
+            }
+            let tests = pairs.into_iter().map(|(stdin, expected)| {
+                present(json!({ "stdin": joined(stdin), "expected": joined(expected) }))
+            });
+            vec![json!({ "tests": tests.collect::<anyhow::Result<Vec<_>>>()? })]
+        }
+    };
+    Ok(fields)
+}
+
+/// Returns the input and output of a case, which may also name the function.
+fn pair(case: &Fields, function: &mut Option<String>) -> anyhow::Result<(Value, Value)> {
+    let metadata = embedded(case, "metadata")?;
+    if let Some(name) = text(case, &["fn_name"]).or(metadata["func_name"].as_str()) {
+        *function = Some(name.to_owned());
+    }
+    let kind = text(case, &["type", "testtype"]).unwrap_or_default();
+    ensure!(
+        function.is_some() || !is_among("functional function_call", kind),
+        "a test case calls a function, but none is named"
+    );
+    let known = "input output type testtype metadata fn_name";
+    if let Some(name) = case.keys().find(|name| !is_among(known, name)) {
+        bail!("a test case with input cannot have {name}");
+    }
+    let pair = case.get("input").cloned().zip(case.get("output").cloned());
+    pair.context("a test case needs both input and output")
+}
+
+/// Returns a list of lines as one text.
+fn joined(value: Value) -> Value {
+    let Value::Array(lines) = value else {
+        return value;
+    };
+    let lines = lines.iter().map(|line| match line {
+        Value::String(text) if !text.starts_with('\0') => format!("{text}\n"),
+        other => numbers::text(other) + "\n",
+    });
+    String::from_iter(lines).into()
+}
+
+/// Reads a call that is written as JSON text, with one argument on each line.
+fn written_call(arguments: &Value, value: &Value) -> anyhow::Result<(Value, Value)> {
+    let texts = arguments.as_str().zip(value.as_str());
+    let (arguments, value) = texts.context("input and output should both be text")?;
+    let lines = arguments.lines().filter(|line| !line.trim().is_empty());
+    let arguments = lines.map(|line| numbers::parse(line.as_bytes()));
+    let arguments = arguments.collect::<Result<Value, _>>().context("input")?;
+    let value = numbers::parse(value.as_bytes()).context("output")?;
+    Ok((arguments, value))
+}
+
+fn calls(function: &str, mut pairs: Vec<(Value, Value)>) -> anyhow::Result<Vec<Value>> {
+    let mut readings = Vec::new();
+    let is_wrapped = |value: &Value| value.as_array().is_some_and(|items| items.len() == 1);
+    if pairs.iter().all(|(arguments, _)| arguments.is_string()) {
+        for pair in &mut pairs {
+            *pair = written_call(&pair.0, &pair.1)?;
+        }
+    } else if pairs.iter().all(|(_, value)| is_wrapped(value)) {
+        // APPS wraps the results of some problems in a list, and does not say of which.
+        let unwrapped = pairs.iter().map(|pair| (pair.0.clone(), pair.1[0].clone()));
+        readings.push(unwrapped.collect());
+    }
+    readings.push(pairs);
+    let job = |pairs: Vec<(Value, Value)>| {
+        let call = |(arguments, value)| json!({ "arguments": arguments, "returns": value });
+        json!({ "function": function, "tests": Vec::from_iter(pairs.into_iter().map(call)) })
+    };
+    Ok(readings.into_iter().map(job).collect())
 }
 
 /// Unpacks private tests of LiveCodeBench: a pickled string, compressed, in base64. Nothing but a string

@@ -1,10 +1,14 @@
 //! `quorun eval`: scores a file of samples against a file of problems.
 
 mod forms;
+mod judge;
+mod markdown;
+mod numbers;
+mod problem;
 mod records;
 mod results;
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -15,24 +19,18 @@ use anyhow::Context as _;
 use clap::Args;
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use http::Method;
 use indicatif::ProgressBar;
-use quorun_api::job::Job;
-use quorun_api::words::Verdict;
+use quorun_client::Client;
 use quorun_client::error::{ErrorResponse, usage};
 use quorun_client::target::Target;
-use quorun_client::{Client, IDEMPOTENCY_KEY};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
-use self::forms::{Code, Problem};
+use self::judge::NotJudged;
+use self::problem::{Code, Problem};
 use self::records::Record;
 use self::results::{Counts, Results, Scored};
-use crate::uploads::Uploads;
-use crate::{progress, retry, run};
-
-/// Default CPU time of a test, in milliseconds. One test of EvalPlus has hundreds of calls.
-const CPU_MS: u64 = 10_000;
+use crate::{progress, run};
 
 /// Arguments of `quorun eval`.
 #[derive(Args, Debug)]
@@ -40,19 +38,25 @@ pub struct EvalArgs {
     /// Samples in JSON Lines, each with `task_id` and `completion` or `solution`
     #[arg(value_name = "FILE")]
     samples: PathBuf,
-    /// Problems of HumanEval, MBPP, EvalPlus, BigCodeBench or LiveCodeBench [default: the samples' file]
+    /// Problems of a benchmark or data set, such as HumanEval or LiveCodeBench [default: the samples' file]
     #[arg(long, value_name = "FILE")]
     problems: Option<PathBuf>,
     /// Score the benchmark's own solutions: FILE has the problems
     #[arg(long, conflicts_with = "problems")]
     reference: bool,
+    /// List the problems of FILE whose own solution fails, or that a program without a solution passes
+    #[arg(long, conflicts_with_all = ["problems", "reference", "k"])]
+    check: bool,
+    /// Take each sample as code, even if one of its lines begins with a Markdown fence
+    #[arg(long)]
+    no_markdown: bool,
     /// Result of each sample. Samples that have one there are not run again [default: FILE.results.jsonl]
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
     /// Values of k for pass@k (comma-separated) [default: 1, and 10 and 100 with enough samples]
     #[arg(short, long, value_delimiter = ',')]
     k: Vec<NonZeroUsize>,
-    /// Language that runs the samples, such as python-data
+    /// Language of the problems that name none, or another Python such as python-data
     #[arg(long, value_name = "NAME", default_value = "python")]
     lang: String,
     /// Limit of each test, for example memory_kb=1048576 [default: cpu_ms=10000]
@@ -66,6 +70,13 @@ pub struct EvalArgs {
     target: Target,
 }
 
+/// Programs with which `--check` tries each problem.
+static CHECKED: [Code; 3] = [
+    Code::Reference,
+    Code::StandIn { is_equal: false },
+    Code::StandIn { is_equal: true },
+];
+
 struct Sample {
     line: usize,
     /// Place among the samples of its problem.
@@ -77,8 +88,8 @@ struct Sample {
 struct Prepared {
     id: String,
     problem: Problem,
-    /// Key of the result of each sample.
-    keys: Vec<String>,
+    /// Program of each sample, and the key of its result.
+    programs: Vec<(Option<String>, String)>,
 }
 
 struct Evaluation<'a> {
@@ -87,16 +98,16 @@ struct Evaluation<'a> {
     limits: Map<String, Value>,
     results: Results,
     bar: ProgressBar,
-    /// Number of samples and broken lines that have no result.
-    not_scored: Cell<usize>,
+    /// Lines of the samples that have no result, and broken lines.
+    not_scored: RefCell<Vec<usize>>,
 }
 
-/// Scores the samples. The exit code is 1 if any of them could not be scored.
+/// Scores the samples. The exit code is 1 if any of them could not be scored, or if a check has found
+/// a problem that cannot be trusted.
 pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         let client = args.target.client()?;
-        let mut limits = run::job::limits(&args.limit)?;
-        limits.entry("cpu_ms").or_insert(CPU_MS.into());
+        let limits = run::job::limits(&args.limit)?;
         let samples = records::read(&args.samples).map_err(|error| usage(&error))?;
         let problems = records::read(args.problems()).map_err(|error| usage(&error))?;
         let path = args
@@ -110,7 +121,7 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
             client,
             results,
             bar: progress::counter("samples"),
-            not_scored: Cell::new(0),
+            not_scored: RefCell::default(),
         };
         let mut samples = evaluation.by_problem(samples)?;
         anyhow::ensure!(
@@ -127,12 +138,17 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
                 &format!("{} has no problem {id}", args.problems().display()),
             );
         }
-        let not_scored = evaluation.not_scored.get();
-        args.report(&all, not_scored, without_samples);
-        let is_complete = not_scored == 0 && !all.is_empty();
+        let not_scored = evaluation.not_scored.take();
+        let is_complete = not_scored.is_empty() && !all.is_empty();
+        let mut is_good = is_complete;
+        if args.check {
+            is_good &= args.report_check(&all, &not_scored);
+        } else {
+            args.report(&all, not_scored.len(), without_samples);
+        }
         evaluation.results.finish(all, is_complete)?;
         eprintln!("results are in {}", path.display());
-        Ok(ExitCode::from(u8::from(!is_complete)))
+        Ok(ExitCode::from(u8::from(!is_good)))
     })
 }
 
@@ -141,15 +157,33 @@ impl EvalArgs {
         self.problems.as_ref().unwrap_or(&self.samples)
     }
 
+    /// Returns the id of the problem that a record belongs to. Only samples need one, and a check
+    /// takes each line by itself.
+    fn task(&self, record: &Value, line: usize) -> Result<String, String> {
+        match records::task(record) {
+            Ok(id) if !self.check => Ok(id),
+            Err(reason) if !self.check && !self.reference => Err(reason),
+            _ => Ok(format!("line {line}")),
+        }
+    }
+
     fn report(&self, all: &[Scored], not_scored: usize, without_samples: usize) {
         let counts = Counts::of(all);
         let (samples, problems) = (all.len(), counts.problems());
         let passed = all.iter().filter(|scored| scored.passed).count();
+        let mut reasons = BTreeMap::<&str, usize>::new();
+        for scored in all.iter().filter(|scored| !scored.passed) {
+            *reasons.entry(&scored.verdict).or_default() += 1;
+        }
         let mut summary = json!({
             "samples": samples, "passed": passed, "problems": problems, "not_scored": not_scored,
-            "problems_without_samples": without_samples,
+            "problems_without_samples": without_samples, "failed": reasons,
         });
         let mut text = format!("{passed} of {samples} samples passed, for {problems} problems\n");
+        if !reasons.is_empty() {
+            let counts = reasons.iter().map(|(why, count)| format!("{count} {why}"));
+            text += &format!("failed: {}\n", Vec::from_iter(counts).join(", "));
+        }
         for (count, what) in [
             (not_scored, "samples not scored"),
             (without_samples, "problems without samples"),
@@ -174,11 +208,52 @@ impl EvalArgs {
             false => print!("{text}"),
         }
     }
+
+    /// Lists the problems that cannot be trusted, and returns whether there is none.
+    fn report_check(&self, all: &[Scored], not_scored: &[usize]) -> bool {
+        let unscored = |line: &usize| (*line, "it cannot be scored".to_owned());
+        let mut doubts = BTreeMap::from_iter(not_scored.iter().map(unscored));
+        let mut results = Vec::from_iter(all);
+        results.sort_by_key(|scored| scored.sample);
+        for scored in results {
+            let detail = scored.message.as_ref().unwrap_or(&scored.verdict);
+            let doubt = match CHECKED.get(scored.sample) {
+                Some(Code::Reference) if !scored.passed => format!("its solution fails: {detail}"),
+                Some(Code::StandIn { is_equal }) if scored.passed => {
+                    let kind = if *is_equal { "always equal" } else { "empty" };
+                    format!("an {kind} program passes")
+                }
+                _ => continue,
+            };
+            doubts.entry(scored.line).or_insert(doubt);
+        }
+        let lines = all.iter().map(|scored| &scored.line).chain(not_scored);
+        let problems = BTreeSet::from_iter(lines).len();
+        let solutions = all.iter().filter(|scored| scored.sample == 0).count();
+        if self.target.json {
+            let summary =
+                json!({ "problems": problems, "solutions": solutions, "untrusted": doubts });
+            println!("{summary}");
+        } else {
+            for (line, doubt) in &doubts {
+                println!("{}", records::at(&self.samples, *line, doubt));
+            }
+            let trusted = problems - doubts.len();
+            println!(
+                "{trusted} of {problems} problems can be trusted; {solutions} have run a solution of their own"
+            );
+        }
+        doubts.is_empty()
+    }
 }
 
 impl Evaluation<'_> {
     fn skip_line(&self, line: usize, reason: &str) {
-        self.not_scored.update(|count| count + 1);
+        let is_repeated = self.not_scored.borrow().last() == Some(&line);
+        self.not_scored.borrow_mut().push(line);
+        if is_repeated && self.args.check {
+            return;
+        }
         let message = records::at(
             &self.args.samples,
             line,
@@ -200,12 +275,12 @@ impl Evaluation<'_> {
         let mut all = BTreeMap::<String, Vec<Sample>>::new();
         for record in records {
             let Record { line, value } = record?;
-            match value.and_then(|value| {
-                Ok((
-                    records::task(&value)?,
-                    forms::samples(&value, self.args.reference)?,
-                ))
-            }) {
+            let codes = |value: &Value| match (self.args.check, self.args.reference) {
+                (true, _) => Ok(CHECKED.to_vec()),
+                (false, true) => Ok(vec![Code::Reference]),
+                (false, false) => problem::samples(value),
+            };
+            match value.and_then(|value| Ok((self.args.task(&value, line)?, codes(&value)?))) {
                 Ok((id, codes)) => {
                     self.bar.inc_length(codes.len() as u64);
                     let samples = all.entry(id).or_default();
@@ -229,12 +304,12 @@ impl Evaluation<'_> {
     ) -> anyhow::Result<(Vec<Scored>, usize)> {
         let (mut without_samples, is_own_file) = (0, self.args.problems.is_some());
         let mut seen = BTreeSet::new();
-        let mut identified = |value: Value| match records::task(&value)? {
+        let mut identified = |value: Value, line| match self.args.task(&value, line)? {
             id if seen.insert(id.clone()) => Ok((id, value)),
             id => Err(format!("left out: an earlier problem has the id {id}")),
         };
         let wanted = stream::iter(problems).try_filter_map(|Record { line, value }| {
-            let found = match value.and_then(&mut identified) {
+            let found = match value.and_then(|value| identified(value, line)) {
                 Ok((id, value)) => {
                     without_samples += usize::from(is_own_file && !samples.contains_key(&id));
                     samples
@@ -283,34 +358,38 @@ impl Evaluation<'_> {
         record: &Value,
         samples: &[Sample],
     ) -> anyhow::Result<Rc<Prepared>> {
-        let mut problem = Problem::read(record)?;
-        let job = &mut problem.job;
-        job["language"] = self.args.lang.as_str().into();
-        job["limits"] = self.limits.clone().into();
-        job["stop_on_failure"] = true.into();
-        job["labels"] = json!(["eval"]);
-        let digest = Sha256::new_with_prefix(format!("{id:?}{job}"));
+        let mut problem = forms::read(record, &self.args.lang, &self.limits)?;
+        anyhow::ensure!(
+            !self.args.reference || problem.solution.is_some(),
+            "it has no solution of its own"
+        );
+        let mut digest = Sha256::new_with_prefix(format!("{id:?}{}", problem.start));
+        for job in &mut problem.readings {
+            job["labels"] = json!(["eval"]);
+            digest.update(job.to_string());
+        }
         let mut repeats = BTreeMap::new();
-        let keys = Vec::from_iter(samples.iter().map(|sample| {
+        let programs = Vec::from_iter(samples.iter().map(|sample| {
+            let source = problem.source(&sample.code, !self.args.no_markdown);
             let digest = digest
                 .clone()
-                .chain_update(problem.source(&sample.code))
+                .chain_update(source.as_deref().unwrap_or_default())
                 .finalize();
             let repeat = repeats
                 .entry(digest)
                 .and_modify(|count| *count += 1)
                 .or_insert(0);
-            format!("{digest:.32x}-{repeat}")
+            (source, format!("{digest:.32x}-{repeat}"))
         }));
-        if !keys
-            .iter()
-            .all(|key| self.results.earlier.contains_key(key))
-        {
-            Uploads::new(&self.client)
-                .replace_large(&mut problem.job)
-                .await?;
+        let earlier = &self.results.earlier;
+        if !programs.iter().all(|(_, key)| earlier.contains_key(key)) {
+            judge::prepare(&self.client, &mut problem).await?;
         }
-        Ok(Rc::new(Prepared { id, problem, keys }))
+        Ok(Rc::new(Prepared {
+            id,
+            problem,
+            programs,
+        }))
     }
 
     /// Returns the result of a sample, or `None` if the cluster cannot judge this one.
@@ -320,73 +399,52 @@ impl Evaluation<'_> {
         sample: Sample,
     ) -> anyhow::Result<Option<Scored>> {
         let Sample { line, number, code } = sample;
-        let key = prepared.keys[number].clone();
-        if let Some(scored) = self.results.earlier.get(&key) {
+        let (source, key) = &prepared.programs[number];
+        if matches!(code, Code::Reference) && prepared.problem.solution.is_none() {
+            return Ok(None);
+        }
+        if let Some(scored) = self.results.earlier.get(key) {
             return Ok(Some(Scored {
                 line,
                 sample: number,
                 ..scored.clone()
             }));
         }
-        let mut request = prepared.problem.job.clone();
-        request["source"] = prepared.problem.source(&code).into();
-        let job = match self.run(&request, &key).await {
-            Ok(job) => job,
-            Err(error) if is_of_sample(&error) => {
+        let jobs = format!("eval-{}-{key}", self.results.id);
+        let judged = judge::judge(&self.client, &prepared.problem, source.as_deref(), &jobs);
+        let judged = match Box::pin(judged).await {
+            Ok(judged) => judged,
+            Err(error) if self.is_of_problem(&error, &prepared.problem) => {
                 self.skip_line(line, &error.to_string());
                 return Ok(None);
             }
             Err(error) => return Err(error),
         };
-        let verdict = job.verdict.unwrap_or_default();
-        if matches!(verdict, Verdict::Cancelled | Verdict::InternalError) {
-            self.skip_line(
-                line,
-                &format!("{verdict}: {}", job.message.unwrap_or_default()),
-            );
-            return Ok(None);
-        }
-        let detail = job
-            .tests
-            .iter()
-            .flatten()
-            .find_map(|test| test.message.clone().flatten());
         let scored = Scored {
             line,
             sample: number,
             task_id: prepared.id.clone(),
-            passed: verdict == Verdict::Accepted,
-            verdict: verdict.to_string(),
-            message: detail.or(job.message),
-            job: job.id.to_string(),
-            key,
+            passed: judged.has_passed(),
+            verdict: judged.verdict,
+            message: judged.message,
+            job: judged.job,
+            key: key.clone(),
         };
         self.results.append(&scored)?;
         Ok(Some(scored))
     }
 
-    async fn run(&self, request: &Value, key: &str) -> anyhow::Result<Job> {
-        let key = format!("eval-{}-{key}", self.results.id);
-        let headers = [(IDEMPOTENCY_KEY, key.as_str())];
-        let body = retry::ask(
-            &self.client,
-            Method::POST,
-            "/v1/jobs?wait=30",
-            Some(request),
-            &headers,
-        )
-        .await?;
-        Ok(retry::finished(&self.client, body).await?.1)
+    /// Returns whether an error concerns one problem and not the command line, so that the others can
+    /// be scored.
+    fn is_of_problem(&self, error: &anyhow::Error, problem: &Problem) -> bool {
+        let Some(refused) = error.downcast_ref::<ErrorResponse>() else {
+            return error.is::<NotJudged>();
+        };
+        let field = refused.field().unwrap_or_default();
+        let is_option = match field.strip_prefix("limits.") {
+            Some(limit) => self.limits.contains_key(limit),
+            None => field == "language" && problem.language == self.args.lang,
+        };
+        !is_option && matches!(refused.status().as_u16(), 400 | 404 | 413 | 422)
     }
-}
-
-/// Returns whether an error concerns one sample or its problem, so that the others can be scored.
-fn is_of_sample(error: &anyhow::Error) -> bool {
-    let field = error
-        .downcast_ref()
-        .and_then(ErrorResponse::field)
-        .unwrap_or_default();
-    ["source", "body", "tests", "setup", "function"]
-        .iter()
-        .any(|own| field.starts_with(own))
 }

@@ -9,6 +9,8 @@ use anyhow::Context as _;
 use flate2::bufread::MultiGzDecoder;
 use serde_json::Value;
 
+use super::numbers;
+
 /// An object of a file.
 pub struct Record {
     /// Number of its line, or its place in the list, from 1.
@@ -22,7 +24,10 @@ pub fn read(path: &Path) -> anyhow::Result<Box<dyn Iterator<Item = anyhow::Resul
     let context = format!("read {}", path.display());
     let mut reader = open(path).context(context.clone())?;
     if reader.fill_buf()?.trim_ascii_start().starts_with(b"[") {
-        let values: Vec<Value> = serde_json::from_reader(reader).context(context)?;
+        let mut text = Vec::new();
+        reader.read_to_end(&mut text).context(context.clone())?;
+        let values = numbers::parse(&text).and_then(serde_json::from_value::<Vec<Value>>);
+        let values = values.context(context)?;
         return Ok(Box::new((1..).zip(values).map(|(line, value)| {
             Ok(Record {
                 line,
@@ -34,33 +39,14 @@ pub fn read(path: &Path) -> anyhow::Result<Box<dyn Iterator<Item = anyhow::Resul
         move |(line, text)| match text {
             Ok(text) if text.trim_ascii().is_empty() => None,
             Ok(text) => {
-                let value = serde_json::from_slice(&text)
-                    .or_else(|error| serde_json::from_slice(&with_nulls(&text)).map_err(|_| error))
-                    .map_err(|error| {
-                        format!("not JSON: {error}").replace(" at line 1 column ", " at column ")
-                    });
+                let value = numbers::parse(&text).map_err(|error| {
+                    format!("not JSON: {error}").replace(" at line 1 column ", " at column ")
+                });
                 Some(Ok(Record { line, value }))
             }
             Err(error) => Some(Err(error).context(context.clone())),
         },
     )))
-}
-
-/// Replaces the numbers that Python writes although JSON lacks them, such as a log probability of
-/// `-Infinity`.
-fn with_nulls(mut rest: &[u8]) -> Vec<u8> {
-    let (mut json, mut is_text) = (Vec::new(), false);
-    while let Some(first) = rest.first() {
-        let mut numbers = ["NaN", "Infinity", "-Infinity"].into_iter();
-        let number = numbers.find(|word| !is_text && rest.starts_with(word.as_bytes()));
-        let length = number
-            .map_or(1 + usize::from(*first == b'\\'), str::len)
-            .min(rest.len());
-        json.extend(number.map_or(&rest[..length], |_| b"null"));
-        is_text ^= *first == b'"';
-        rest = &rest[length..];
-    }
-    json
 }
 
 /// Returns a reader of the file's text in UTF-8.
@@ -80,7 +66,8 @@ fn open(path: &Path) -> anyhow::Result<Box<dyn BufRead>> {
 
 /// Returns the id of the problem that a record belongs to. MBPP's `11` is `Mbpp/11` in EvalPlus.
 pub fn task(record: &Value) -> Result<String, String> {
-    match record.get("task_id").or_else(|| record.get("question_id")) {
+    let names = ["task_id", "question_id", "problem_id", "id", "name"];
+    match names.into_iter().find_map(|name| record.get(name)) {
         Some(Value::String(id)) => Ok(id.strip_prefix("Mbpp/").unwrap_or(id).to_owned()),
         Some(Value::Number(id)) => Ok(id.to_string()),
         _ => Err("task_id (or question_id) is missing".to_owned()),

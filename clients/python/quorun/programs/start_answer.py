@@ -1,0 +1,79 @@
+"""Runs in the sandbox, and starts answer.py as the graders of data sets do. The job appends a call of one of the last three functions."""
+
+import ast
+import re
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from decimal import Decimal
+from numbers import Number
+from types import ModuleType
+from typing import Any
+
+FILE = "answer.py"
+ASSUMED = "string re datetime collections heapq bisect copy math random statistics itertools functools operator io sys json"
+STATISTICS = "statistics|mean|median|mode|stdev|variance|quantiles|correlation|linear_regression|NormalDist"
+"""Signs of a program that needs the one assumed module whose import is slow."""
+
+
+def prepare(name: str) -> tuple[str, dict[str, Any]]:
+    """Returns the answer, and the variables of a new module with all names that it may use without an import."""
+    with open(FILE, encoding="utf-8-sig") as file:
+        text = file.read()
+    modules = [module for module in ASSUMED.split() if module != "statistics" or re.search(STATISTICS, text)]
+    names = vars(sys.modules.setdefault("answer", ModuleType(name)))
+    sys.modules[name] = sys.modules["answer"]
+    imports = [f"from {module} import *" for module in [*modules, "builtins", "typing"]] + [f"import {module}" for module in modules]
+    exec("\n".join(imports), names)  # noqa: S102 (these are the imports)
+    sys.setrecursionlimit(max(50_000, sys.getrecursionlimit()))
+    return text, names
+
+
+def comparable(value: Any) -> Any:
+    """Returns the JSON that Python finds equal to a value, with numbers for true and false. If there is none, JSON cannot hold the result."""
+    if isinstance(value, list):
+        return list(map(comparable, value))
+    if isinstance(value, dict):
+        return {key: comparable(item) for key, item in value.items()} if all(isinstance(key, str) for key in value) else object()
+    if value is None or isinstance(value, (str, float)):
+        return value
+    if isinstance(value, (Decimal, Number)) or getattr(value, "shape", None) == ():
+        for kind in int, float:
+            with suppress(ArithmeticError, TypeError, ValueError):
+                if (number := kind(value)) == value:
+                    return number
+    return object()
+
+
+def run_script() -> None:
+    text, names = prepare("__main__")
+    exec(compile(text, FILE, "exec"), names)  # noqa: S102 (it is the answer)
+
+
+def run_as_function() -> None:
+    """Runs the answer as LiveCodeBench does: as the body of a function, without a last guard for `__main__`, whatever its exit code."""
+    text, names = prepare("answer")
+    tree = ast.parse(text, FILE)
+    body = tree.body
+    if body and isinstance(last := body[-1], ast.If) and ast.unparse(last.test) == "__name__ == '__main__'":
+        body[-1:] = last.body
+    function: Any = ast.parse("def wrapped_function(): pass").body[0]
+    imports = [statement for statement in body if isinstance(statement, (ast.Import, ast.ImportFrom))]
+    function.body += [statement for statement in body if not isinstance(statement, (ast.Import, ast.ImportFrom))]
+    tree.body = [*imports, function]
+    exec(compile(tree, FILE, "exec"), names)  # noqa: S102
+    with suppress(SystemExit):
+        names["wrapped_function"]()
+
+
+def load_function(name: str) -> Callable[..., Any]:
+    """Returns the function that LiveCodeBench would call, with results that compare in JSON as they do in Python."""
+    text, names = prepare("answer")
+    exec(compile(text, FILE, "exec"), names)  # noqa: S102
+    function = getattr(names["Solution"](), name) if "class Solution" in text else names[name]
+
+    def call(*arguments: object) -> Any:
+        value = function(*arguments)
+        return comparable(list(value) if isinstance(value, tuple) else value)
+
+    return call

@@ -1,0 +1,182 @@
+//! A problem that has been read, its samples, and the jobs that judge them.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::markdown::{self, family};
+
+/// Returns a program that the Python client sends too.
+macro_rules! shared {
+    ($name:literal) => {
+        include_str!(concat!(
+            "../../../../clients/python/quorun/programs/",
+            $name
+        ))
+    };
+}
+
+pub const COMPARE_LINES: &str = shared!("compare_lines.py");
+const START_ANSWER: &str = shared!("start_answer.py");
+const STAND_IN: &str = shared!("stand_in.py");
+
+/// These keep a job within the default limits of a cluster.
+const MAX_CASES: u64 = 100;
+const MAX_JOB_WALL_MS: u64 = 3_000_000;
+/// Maximum number of functions of a program that solves nothing.
+const MAX_NAMES: usize = 1000;
+/// Languages in which a job has only one assertion.
+const JOINED: [&str; 8] = ["c", "cpp", "java", "go", "rust", "php", "perl", "bash"];
+
+/// Code of a sample.
+#[derive(Clone)]
+pub enum Code {
+    /// Continues the problem's prompt, if that is code.
+    Completion(String),
+    /// A whole program.
+    Solution(String),
+    /// The problem's own solution.
+    Reference,
+    /// Solves nothing. In Python, its functions return nothing, or an object that equals everything.
+    StandIn { is_equal: bool },
+}
+
+/// Returns the samples in a record.
+pub fn samples(record: &Value) -> Result<Vec<Code>, String> {
+    let fields = ["solution", "completion", "code_list"];
+    let found = fields
+        .iter()
+        .find_map(|name| Some((*name, record.get(name)?)));
+    let (name, value) = found.ok_or_else(|| format!("{} is missing", fields.join(" or ")))?;
+    let texts = match value {
+        Value::Array(texts) if !texts.is_empty() => texts,
+        one => std::slice::from_ref(one),
+    };
+    let code = |text: &Value| match (text.as_str(), name) {
+        (Some(text), "completion") => Ok(Code::Completion(text.to_owned())),
+        (Some(text), _) => Ok(Code::Solution(text.to_owned())),
+        (None, _) => Err(format!(
+            "{name} should be a string, or a list of one or more"
+        )),
+    };
+    texts.iter().map(code).collect()
+}
+
+/// The tests of a row, and how a sample becomes their program.
+#[derive(Default)]
+pub struct Problem {
+    pub language: String,
+    /// Fields of a job for each way to read the tests. Only the form of APPS can have two.
+    pub readings: Vec<Value>,
+    /// Code before and behind a completion.
+    pub prompt: String,
+    pub closing: &'static str,
+    /// Code before any sample.
+    pub preamble: String,
+    /// Call in `start_answer.py` that starts the sample, if it is not run by itself.
+    pub start: String,
+    /// A sample is a value that a function is predicted to return.
+    pub is_value: bool,
+    /// The problem's own solution, as a whole program.
+    pub solution: Option<String>,
+    /// Name of the sample's file, if the job has further files.
+    pub source_name: Option<String>,
+}
+
+impl Problem {
+    pub fn completed(&self, completion: &str) -> String {
+        format!("{}{completion}{}", self.prompt, self.closing)
+    }
+
+    /// Returns the program of a sample, or `None` if it has none.
+    pub fn source(&self, code: &Code, may_be_markdown: bool) -> Option<String> {
+        let program = match code {
+            Code::Completion(text) | Code::Solution(text)
+                if may_be_markdown && markdown::is_markdown(text) =>
+            {
+                markdown::program(text, &self.language)
+            }
+            Code::Completion(text) => self.completed(text),
+            Code::Solution(text) => text.clone(),
+            Code::Reference => self.solution.clone()?,
+            Code::StandIn { is_equal } => self.stand_in(*is_equal),
+        };
+        if program.trim_start_matches('\u{feff}').trim().is_empty() {
+            return None;
+        }
+        if !self.is_value {
+            return Some(format!("{}{program}", self.preamble));
+        }
+        let value = match program.trim_start().starts_with("assert ") {
+            true => program.split_once("==").unwrap_or_default().1,
+            false => &program,
+        };
+        Some(format!("answer = (\n{value}\n)"))
+    }
+
+    fn stand_in(&self, is_equal: bool) -> String {
+        let Some(job) = self.readings.first() else {
+            return String::new();
+        };
+        if family(&self.language) != "python" {
+            return ";".to_owned();
+        }
+        let cases = job["tests"].as_array().filter(|_| job["setup"].is_string());
+        let assertions = cases.into_iter().flatten().map(|case| &case["stdin"]);
+        let texts = [&job["function"]].into_iter().chain(assertions);
+        let texts = texts.chain([&job["setup"]]).filter_map(Value::as_str);
+        let mut seen = BTreeSet::new();
+        let names = texts
+            .chain([self.start.as_str()])
+            .flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'))
+            .filter(|word| word.starts_with(|c: char| !c.is_numeric()) && seen.insert(*word));
+        let names = Vec::from_iter(names.take(MAX_NAMES)).join(" ");
+        let is_equal = if is_equal { "True" } else { "False" };
+        format!("{STAND_IN}\ndefine('{names}', {is_equal})\n")
+    }
+
+    /// Returns the jobs that a program must pass in one reading of the tests.
+    pub fn jobs(&self, reading: &Value, source: &str) -> Vec<Value> {
+        let mut job = reading.clone();
+        let file = |name: &str, content: &str| json!({ "name": name, "content": content });
+        let mut files = match &self.source_name {
+            _ if !self.start.is_empty() => vec![
+                file("main.py", &format!("{START_ANSWER}\n{}\n", self.start)),
+                file("answer.py", source),
+            ],
+            Some(name) => vec![file(name, source)],
+            None => Vec::new(),
+        };
+        let further = job.as_object_mut().and_then(|job| job.remove("files"));
+        if let Some(first) = files.first() {
+            job["entrypoint"] = first["name"].clone();
+            files.extend(
+                further
+                    .iter()
+                    .filter_map(Value::as_array)
+                    .flatten()
+                    .cloned(),
+            );
+            job["files"] = files.into();
+        } else {
+            job["source"] = source.into();
+        }
+        let Some(Value::Array(cases)) = job.get_mut("tests").map(Value::take) else {
+            return vec![job];
+        };
+        job["stop_on_failure"] = true.into();
+        let is_joined = job["setup"].is_string() && JOINED.contains(&&*family(&self.language));
+        let wall_ms = job["limits"]["wall_ms"].as_u64().unwrap_or(1).max(1);
+        let most = match job.get("groups") {
+            Some(_) => cases.len() as u64,
+            None if is_joined => 1,
+            None => MAX_CASES.min(MAX_JOB_WALL_MS / wall_ms),
+        };
+        let parts = cases.chunks(most.max(1) as usize).map(|cases| {
+            let mut part = job.clone();
+            part["tests"] = cases.into();
+            part
+        });
+        parts.collect()
+    }
+}
