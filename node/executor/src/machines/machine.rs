@@ -122,7 +122,7 @@ pub(super) fn cause(error: io::Error, closing: &CancellationToken) -> io::Error 
 impl Machine {
     pub(super) fn new(
         mut container: Container,
-        base: Checkpoint,
+        base: &Checkpoint,
         files: JobFiles,
         output_room: Arc<Semaphore>,
         (disk_bytes, file_bytes): (u64, u64),
@@ -135,7 +135,7 @@ impl Machine {
                 ..base.clone()
             },
             inexact: base.inexact,
-            notice: Notice::of(&base),
+            notice: Notice::of(base),
             ..State::default()
         };
         let machine = Arc::new(Self {

@@ -169,7 +169,7 @@ impl MachineSupply {
             } = order;
             let machine = Machine::new(
                 container,
-                checkpoint,
+                &checkpoint,
                 files,
                 Arc::clone(&self.0.output_room),
                 (disk_bytes, file_bytes),
