@@ -141,6 +141,22 @@ async fn node_that_stops_signals_and_saves() {
 }
 
 #[test]
+async fn node_that_stops_saves_a_run_that_is_not_repeated() {
+    let mut cluster = one_node().await;
+    let client = cluster.any().clone();
+    let session = create(&client, &json!({})).await;
+    let request = json!({ "command": "echo work > f; sleep 1000", "repeat": false });
+    let run = begin(&client, &session, &request).await;
+    until_file(&client, &session, "f", "work\n").await;
+    cluster.node(1).stop().await;
+    cluster.node(1).restart().await;
+
+    let run = ended(&client, &run).await;
+    assert_eq!(run["cause"]["reason"], "interrupted", "{run}");
+    assert_eq!(printed(&client, &session, "cat f").await, "work\n");
+}
+
+#[test]
 async fn nodes_that_stop_together_save_their_sessions() {
     let mut cluster = Cluster::of_processes().await;
     let client = cluster.any().clone();

@@ -158,7 +158,7 @@ impl Machine {
     }
 
     /// Reason for the [end](Self::end) of a machine after which runs that clients wait for are given back.
-    pub const NODE_LEAVES: &str = "the session's node is drained";
+    pub const NODE_LEAVES: &str = "the session's node is drained or stops";
 
     /// Returns whether its processes were told to end. If so, waits until it has ended.
     pub async fn has_stopped(&self) -> bool {

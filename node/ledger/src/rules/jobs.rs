@@ -192,8 +192,13 @@ pub(super) fn retry<S: Store>(
     why: &str,
 ) -> Result<(), StoreError> {
     checkpoints::attempt_failed(tx, &job)?;
-    if tx.counters.rules >= RULES_RECORDS && checkpoints::would_act_twice(tx, &job)? {
-        return interrupt(tx, job, why);
+    if tx.counters.rules >= RULES_RECORDS {
+        if checkpoints::would_act_twice(tx, &job)? {
+            return interrupt(tx, job, PARTLY_SAVED, why);
+        }
+        if job.in_machine().is_some() && job.max_attempts == 1 {
+            return interrupt(tx, job, ONLY_ONCE, why);
+        }
     }
     if job.used_attempts() >= job.max_attempts {
         let message = format!(
@@ -206,14 +211,18 @@ pub(super) fn retry<S: Store>(
     requeue(tx, job, None)
 }
 
-/// Ends a run that [would act twice](checkpoints::would_act_twice).
+/// Obstacle to repeating a run that [would act twice](checkpoints::would_act_twice).
+pub(super) const PARTLY_SAVED: &str = "a part of its work may be saved already";
+const ONLY_ONCE: &str = "it has \"repeat\": false or open input, or is in the background";
+
+/// Ends a run that cannot have a further attempt.
 pub(super) fn interrupt<S: Store>(
     tx: &mut Transaction<S>,
     job: Job,
+    obstacle: &str,
     why: &str,
 ) -> Result<(), StoreError> {
-    let message =
-        format!("the run is not repeated, because a part of its work may be saved already; {why}");
+    let message = format!("the run is not repeated, because {obstacle}; {why}");
     let result = JobResult {
         outcome: Outcome::failed(Party::Cluster.failed(Reason::Interrupted), message),
         output: Output::default(),

@@ -37,7 +37,7 @@ impl<S: Store> Transaction<S> {
             if job.state == JobState::Running && job.node == Some(node) && job.attempt == attempt {
                 let why = "its cluster was restored";
                 if checkpoints::would_act_twice(self, &job)? {
-                    jobs::interrupt(self, job, why)?;
+                    jobs::interrupt(self, job, jobs::PARTLY_SAVED, why)?;
                     continue;
                 }
                 if job.in_machine().is_none() {

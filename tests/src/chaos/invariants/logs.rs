@@ -107,7 +107,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "a node ended while it executed",
     ),
     (
-        "reason=\"the session's node is drained\"",
+        "reason=\"the session's node is drained or stops\"",
         "a run came to a node whose machines were leaving",
     ),
     (

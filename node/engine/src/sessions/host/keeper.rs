@@ -223,10 +223,13 @@ impl Host {
             Some("the session's time is over")
         } else if is_awaited(session) {
             // A node that ends gives such runs back, and another one repeats them from the last
-            // checkpoint. That would lose what other processes have written.
-            let has_others = session.active.values().any(Option::is_none)
-                || hosted.activity().loses.processes && !status.processes.is_empty();
-            (is_overdue && has_others && node.membership.draining()).then_some(Machine::NODE_LEAVES)
+            // checkpoint. That would lose the writes of other processes, and of runs that are not repeated.
+            let activity = hosted.activity();
+            let loses_work = session.active.values().any(Option::is_none)
+                || !activity.only_once.is_empty()
+                || !session.partly_saved.is_empty()
+                || activity.loses.processes && !status.processes.is_empty();
+            (is_overdue && loses_work && node.membership.draining()).then_some(Machine::NODE_LEAVES)
         } else if is_overdue {
             Some(Machine::NODE_LEAVES)
         } else {

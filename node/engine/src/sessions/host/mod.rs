@@ -8,7 +8,7 @@ pub(super) mod asks;
 mod keeper;
 mod room;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -118,6 +118,8 @@ struct Activity {
     loses: Losses,
     /// Last command that a client may wait for, and until when.
     may_be_awaited: Option<(JobId, Instant)>,
+    /// Runs under way that get no further attempt.
+    only_once: BTreeSet<JobId>,
 }
 
 /// What a session loses if it is parked. The order is that of the harm.
@@ -300,7 +302,9 @@ impl Host {
         let env = &mut task.language.env;
         env.retain(|_, value| is_of_language && !value.contains('{'));
         env.extend(network.iter().flat_map(JobNetwork::variables));
-        if spec.mode() == Mode::Unknown && task.spec.max_attempts > 1 {
+        if task.spec.max_attempts == 1 {
+            hosted.activity().only_once.insert(task.job);
+        } else if spec.mode() == Mode::Unknown {
             let until = Instant::now() + PROBABLY_AWAITED;
             hosted.activity().may_be_awaited = Some((task.job, until));
         }
@@ -312,12 +316,13 @@ impl Host {
             is_partly_saved: place.is_partly_saved,
         };
         let ran = machine.run(work, (streams.output, streams.interaction), cancel);
+        let ran = ran.await;
+        hosted.activity().only_once.remove(&task.job);
         let Ran {
             mut result,
             report,
             checkpoint,
         } = ran
-            .await
             .map_err(not_run)
             .inspect_err(|_| machine.ended().cancel())?;
         let output = &mut result.output;
@@ -435,6 +440,7 @@ impl Host {
             memory_bytes: 0,
             loses: Losses::default(),
             may_be_awaited: None,
+            only_once: BTreeSet::new(),
         });
         let in_use = InUse::new(Arc::new(Hosted {
             id: *id,

@@ -51,6 +51,14 @@ fn run_in_a_checkpoint_is_interrupted() {
 }
 
 #[test]
+fn run_that_must_not_repeat_is_interrupted() {
+    let (mut cluster, _, job) = with_run(Repeat::Never);
+    lose_node(&mut cluster);
+    assert!(is_interrupted(&cluster, &job));
+    assert!(!cluster.saved_by(job.id).partly);
+}
+
+#[test]
 fn run_outside_all_checkpoints_is_repeated() {
     let without_changes = saved_in(2, 2, &[1]);
     let before_its_start = saved_in(1, 2, &[2]);
