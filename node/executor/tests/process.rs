@@ -1,7 +1,8 @@
 //! Runs jobs as child processes without isolation.
 
-use quorun_executor::machines::{Order, Request};
+use quorun_executor::machines::{Order, Work};
 use quorun_executor::{Executor, Kind, OutputLog};
+use quorun_ledger::action::{Action, Command, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
 
@@ -47,14 +48,15 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
             file_bytes: 1 << 20,
         };
         let machine = executor.machines().start(order).await.expect("a machine");
-        let request = Request {
-            command: Some("sleep 600".to_owned()),
-            cwd: ".".to_owned(),
-            ..Request::default()
+        let work = Work {
+            task: &task,
+            spec: &RunSpec::from(Action::Command(Command::shell("sleep 600".to_owned()))),
+            settings: &SessionSettings::default(),
+            number: 1,
+            is_partly_saved: false,
         };
-        let (settings, cancel) = (SessionSettings::default(), CancellationToken::new());
-        let streams = (OutputLog::default(), None);
-        let running = machine.run(&task, &request, &settings, streams, &cancel);
+        let cancel = CancellationToken::new();
+        let running = machine.run(work, (OutputLog::default(), None), &cancel);
         let stopping = async {
             let mut pids = machine.pids();
             let started = pids.wait_for(|pids| !pids.is_empty());

@@ -250,13 +250,11 @@ impl Threads {
         let status = status(tid);
         let debugger = number(&status, "TracerPid:") as i32;
         match self.looks.get(&debugger) {
-            None => {}
             Some(Look::Held | Look::Stopped(_)) => trace::nudge(tid),
-            Some(Look::Asleep(_) | Look::Moving) => {
-                if trace::seize(debugger) {
-                    self.seized.insert(debugger, None);
-                }
+            Some(Look::Asleep(_) | Look::Moving) if trace::seize(debugger) => {
+                self.seized.insert(debugger, None);
             }
+            _ => {}
         }
     }
 
