@@ -193,7 +193,7 @@ fn newer_format_is_rejected() {
         // The version of the ledger's rules.
         |dir| {
             let later = Counters {
-                rules: 7,
+                rules: 99,
                 ..Counters::default()
             };
             let later = value_chunks::whole(keys::COUNTERS, &later.encode());
@@ -208,13 +208,13 @@ fn newer_format_is_rejected() {
         |dir| {
             let path = dir.join("ledger/manifest");
             let mut bytes = fs::read(&path).unwrap();
-            bytes[8] = 7;
+            bytes[8] = 99;
             fs::write(path, bytes).unwrap();
         },
         |dir| {
             let path = newest_table(dir);
             let mut bytes = fs::read(&path).unwrap();
-            bytes[8] = 7;
+            bytes[8] = 99;
             fs::write(path, bytes).unwrap();
         },
     ];
@@ -225,7 +225,7 @@ fn newer_format_is_rejected() {
         for _ in 0..2 {
             let error = LedgerStore::open(dir.path(), Some(log)).unwrap_err();
             assert!(matches!(error, Error::Newer { .. }), "{error}");
-            assert!(error.to_string().contains("format 7"), "{error}");
+            assert!(error.to_string().contains("format 99"), "{error}");
         }
     }
 }
