@@ -139,7 +139,7 @@ fn sources(folder: &Path, text: &mut String) {
         if path.is_dir() {
             sources(&path, text);
         } else if !path.ends_with("bad_input/kinds.rs") {
-            *text += &std::fs::read_to_string(path).expect("a source");
+            *text += &String::from_utf8_lossy(&std::fs::read(path).expect("a source"));
         }
     }
 }
