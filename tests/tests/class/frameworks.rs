@@ -72,3 +72,13 @@ async fn scripts_agree() {
 async fn junit_agrees() {
     compare("junit").await;
 }
+
+#[test]
+async fn go_agrees() {
+    compare("go").await;
+}
+
+#[test]
+async fn cargo_agrees() {
+    compare("cargo").await;
+}
