@@ -117,7 +117,9 @@ impl MachineSupply {
             return false;
         };
         docker.names_of_image(id).await.is_some_and(|names| {
-            !own_images::is_own(image) || names.iter().any(|name| !own_images::is_base(name))
+            let may_be_base =
+                names.is_empty() || names.iter().any(|name| own_images::is_base(name));
+            !(own_images::is_own(image) && may_be_base)
         })
     }
 
