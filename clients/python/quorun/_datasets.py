@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from ._markdown import family
+from .markdown import family
 
 Fields = dict[str, Any]
 CHECKS = {"expected", "expected_base64", "expected_sha256", "returns", "assertion"}

@@ -13,8 +13,8 @@ from ._batch import CONCURRENCY
 from ._client import RETRY_S, TIMEOUT_S, AsyncClient
 from ._datasets import Fields, Tests, plain, program, read
 from ._loop import block
-from ._markdown import extract_code, family
 from .errors import JobError, QuorunError, RequestError, RowError
+from .markdown import extract_code, family
 from .options import JobOptions
 from .results import Job
 
