@@ -195,7 +195,7 @@ impl Cluster {
     }
 
     /// Waits until every running node applies the newest rules that it knows.
-    async fn known_rules_apply(&self) {
+    pub async fn known_rules_apply(&self) {
         for client in self.clients() {
             eventually("the newest rules apply", async || {
                 let figures = client.figures().await;

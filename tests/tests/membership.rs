@@ -218,6 +218,25 @@ async fn dead_leader_is_removed_at_once() {
 }
 
 #[test]
+async fn node_that_never_joined_holds_no_rules_back() {
+    let plan = Plan::new(quorun_tests::Executor::Process);
+    let mut cluster = Cluster::start_without_third(plan).await;
+    let never = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let request = json!({ "peer": never.local_addr().expect("its address").to_string() });
+    let client = cluster.client(1).clone();
+    let admitted = client.post_json("/v1/cluster/nodes", &request).await;
+    admitted.expect(201);
+    eventually("it is a learner", async || {
+        let status = client.cluster().await;
+        let is_learner = ids(&status, "learner").contains(&4);
+        is_learner.then_some(()).ok_or_else(|| status.to_string())
+    })
+    .await;
+    cluster.node(3).restart().await;
+    cluster.known_rules_apply().await;
+}
+
+#[test]
 async fn node_that_never_joined_can_be_removed() {
     let cluster = Cluster::of_processes().await;
     // The port is in use but nothing accepts connections, so the expected node never comes.

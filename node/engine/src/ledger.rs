@@ -79,11 +79,11 @@ where
 
 /// Returns whether these rules apply, or `false` if an older node holds them back.
 ///
-/// A new cluster begins its newest rules as soon as all members have announced themselves, and it
+/// A new cluster begins its newest rules as soon as all voters have announced themselves, and it
 /// answers requests before that. So this waits for the announcements, and then for the rules.
 ///
 /// # Errors
-/// Returns an error if a member has not announced itself in time, so that its version is unknown.
+/// Returns an error if a voter has not announced itself in time, so that its version is unknown.
 /// Also if the store fails, or the node shuts down.
 pub fn has_rules(consensus: &Handle, rules: u32) -> BoxFuture<'_, Result<bool, ReadFailed>> {
     /// Time limit of each of the two waits.
@@ -94,9 +94,9 @@ pub fn has_rules(consensus: &Handle, rules: u32) -> BoxFuture<'_, Result<bool, R
         let mut applied = consensus.applied();
         while read_few(consensus, View::counters).await?.rules < rules {
             let nodes = read(consensus, View::nodes).await?;
-            let members = consensus.status().borrow().members.clone();
+            let voters = consensus.status().borrow().voters.clone();
             let is_announced = |id: &NodeId| nodes.iter().any(|node| node.id == *id);
-            let is_forming = nodes.is_empty() || !members.keys().all(is_announced);
+            let is_forming = nodes.is_empty() || !voters.iter().all(is_announced);
             let (since, late) = if is_forming {
                 (began, Err(ReadFailed::Forming))
             } else {

@@ -167,10 +167,10 @@ impl Scheduler {
             let Ok((nodes, Some((rules, command)))) = read else {
                 return read.is_ok();
             };
-            // A member that has not announced itself yet may run an older program.
-            let members = self.consensus.status().borrow().members.clone();
+            // A voter that has not announced itself yet may run an older program. A learner may never start.
+            let voters = self.consensus.status().borrow().voters.clone();
             let announced = |id: &NodeId| nodes.iter().any(|node| node.id == *id);
-            if !members.keys().all(announced) || !self.liveness.all_know(&nodes, rules) {
+            if !voters.iter().all(announced) || !self.liveness.all_know(&nodes, rules) {
                 break;
             }
             let name = command.name();
