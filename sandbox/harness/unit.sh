@@ -141,6 +141,8 @@ one_of_go() { cd "${1%/*}" && ./quorun.test -test.v -test.run "^$2\$"; }
 run_go() { # FILE...
     shopt -s globstar
     for program in ./**/quorun.test; do
+        # GOPATH has a link to this folder.
+        [[ $program != ./__quorun__/* ]] || continue
         listed=$("$program" -test.list . | grep -E '^(Test|Example|Fuzz)\S*$') || stop
         announce "$program" <<< "$listed"
     done
