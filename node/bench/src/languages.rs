@@ -2,6 +2,7 @@
 
 mod shell;
 mod solutions;
+mod table;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -15,12 +16,20 @@ use serde_json::{Value, json};
 
 use self::shell::Shell;
 use self::solutions::{EXPECTED, SOLUTIONS, Solution, input};
+use self::table::{Rounds, Table};
 use super::TargetArgs;
 use super::baseline::image_of;
 use super::client::Nodes;
 
 /// Numbers of test cases.
 const CASES: [usize; 2] = [1, 20];
+
+/// Number of passes through all solutions. Ratios depend on the machine's speed, which can change
+/// from one minute to the next, so each figure is spread over the whole run.
+const PASSES: u16 = 5;
+
+/// Time after which no further job warms the nodes up. Slower solutions gain little from that.
+const WARM_UP: Duration = Duration::from_millis(1500);
 
 /// Time for one solution.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -36,12 +45,12 @@ const MIX_JOBS: usize = 24;
 /// A small solution that nobody has seen before is judged by 1 and by 20 test cases. In turn, the
 /// usual commands compile it and run it as often, in a container of the same image on this machine.
 /// The cluster's time is that of the whole request; the other is taken inside the container.
-/// At the end, jobs in Python, Ruby, Perl and PHP take turns, if all four are selected.
+/// Jobs in Python, Ruby, Perl and PHP also take turns, if all four are selected.
 #[derive(Args, Debug)]
 pub struct LanguagesArgs {
     #[command(flatten)]
     target: TargetArgs,
-    /// Minimum number of rounds, of which the medians are shown
+    /// Minimum number of rounds, of which the geometric means are shown
     #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u16).range(1..), value_name = "N")]
     rounds: u16,
     /// Seconds that the rounds of each figure last at least, so that short programs get more
@@ -55,9 +64,16 @@ pub struct LanguagesArgs {
     isolate: Option<PathBuf>,
 }
 
-impl LanguagesArgs {
-    fn is_enough(&self, rounds: usize, began: Instant) -> bool {
-        rounds >= self.rounds.into() && began.elapsed().as_secs() >= self.seconds.into()
+/// What one pass has to measure of each figure.
+#[derive(Clone, Copy)]
+struct Share {
+    rounds: u16,
+    time: Duration,
+}
+
+impl Share {
+    fn is_done(self, rounds: usize, began: Instant) -> bool {
+        rounds >= self.rounds.into() && began.elapsed() >= self.time
     }
 }
 
@@ -67,99 +83,86 @@ pub async fn languages(args: &LanguagesArgs) -> anyhow::Result<()> {
         Nodes::new(&args.target.url).map_err(|error| quorun_client::error::usage(&error))?;
     let image = image_of(&nodes).await?;
     let mut shells = vec![Shell::start(&image, None)?];
-    let mut columns = vec!["plain", "ratio"];
     if let Some(isolate) = &args.isolate {
         shells.push(Shell::start(&image, Some(isolate))?);
-        columns.extend(["isolate", "ratio"]);
     }
-    let names = columns.join(" | ");
-    let header = format!("| solution | 1 case, ms | {names} | 20 cases, ms | {names} |\n");
-    let rule = "| --- ".repeat(3 + 2 * columns.len());
-    out::write(format!("{header}{rule}|\n").as_bytes())?;
     let is_wanted = |solution: &&Solution| {
         args.only.is_empty() || args.only.iter().any(|name| name == solution.name)
     };
-    let mut wanted: Vec<&Solution> = SOLUTIONS.iter().filter(is_wanted).collect();
-    let mut products = CASES.map(|_| vec![1.0_f64; shells.len()]);
+    let wanted: Vec<&Solution> = SOLUTIONS.iter().filter(is_wanted).collect();
+    let mut mixed = wanted.clone();
+    mixed.retain(|solution| MIX.contains(&solution.name));
+    let mut table = Table::default();
     for solution in &wanted {
-        for node in 0..2 * nodes.len() {
-            in_cluster(solution, &nodes, node, 1).await?;
-        }
+        table.rows.push((solution.name, Default::default()));
         for shell in &mut shells {
             shell.time(solution, 1).await?;
         }
-        let mut row = format!("| {} |", solution.name);
-        for (cases, products) in CASES.into_iter().zip(&mut products) {
-            let (own, references) = compare(args, solution, cases, &nodes, &mut shells).await?;
-            row += &format!(" {own:.1} |");
-            for (reference, product) in references.into_iter().zip(products) {
-                *product *= own / reference;
-                row += &format!(" {reference:.1} | {:.2} |", own / reference);
+    }
+    let passes = args.rounds.min(PASSES);
+    for pass in 1..=passes {
+        out::write_to_stderr(format!("pass {pass} of {passes}\n").as_bytes())?;
+        let share = Share {
+            rounds: args.rounds.div_ceil(passes),
+            time: Duration::from_secs(args.seconds.into()) / passes.into(),
+        };
+        for (solution, (_, figures)) in wanted.iter().zip(&mut table.rows) {
+            for (cases, figure) in CASES.into_iter().zip(figures) {
+                let rounds = compare(share, solution, cases, &nodes, &mut shells).await?;
+                figure.extend(rounds);
             }
         }
-        out::write(format!("{row}\n").as_bytes())?;
+        if mixed.len() == MIX.len() {
+            table.mix.extend(mix(share, &mixed, &nodes).await?);
+        }
     }
-    let mean = |product: &f64| format!(" | {:.2} |", product.powf(1.0 / wanted.len() as f64));
-    let [one, many] = products.map(|products| products.iter().map(mean).collect::<String>());
-    out::write(format!("| geometric mean | |{one} |{many}\n").as_bytes())?;
-    wanted.retain(|solution| MIX.contains(&solution.name));
-    if wanted.len() == MIX.len() {
-        let [mixed, apart] = mix(args, &wanted, &nodes).await?;
-        let line = format!(
-            "\nPython, Ruby, Perl and PHP take {mixed:.1} ms for a job in turns, and {apart:.1} ms each alone: {:.2}\n",
-            mixed / apart
-        );
-        out::write(line.as_bytes())?;
-    }
-    Ok(())
+    out::write(table.markdown(args.isolate.is_some()).as_bytes())
 }
 
-/// Returns the median milliseconds of the cluster, and those of each reference.
+/// Returns rounds with the milliseconds of the cluster, and then those of each reference.
 async fn compare(
-    args: &LanguagesArgs,
+    share: Share,
     solution: &Solution,
     cases: usize,
     nodes: &Nodes,
     shells: &mut [Shell],
-) -> anyhow::Result<(f64, Vec<f64>)> {
-    let mut own = Vec::new();
-    let mut references = vec![Vec::new(); shells.len()];
+) -> anyhow::Result<Rounds> {
     let began = Instant::now();
-    while !args.is_enough(own.len(), began) {
-        own.push(in_cluster(solution, nodes, own.len(), cases).await?);
-        for (shell, times) in shells.iter_mut().zip(&mut references) {
-            times.push(shell.time(solution, cases).await?);
-        }
+    for turn in (0..2 * nodes.len()).take_while(|_| began.elapsed() < WARM_UP) {
+        in_cluster(solution, nodes, turn, cases).await?;
     }
-    Ok((median(own), references.into_iter().map(median).collect()))
+    let mut rounds = Rounds::new();
+    let began = Instant::now();
+    while !share.is_done(rounds.len(), began) {
+        let mut round = vec![in_cluster(solution, nodes, rounds.len(), cases).await?];
+        for shell in &mut *shells {
+            round.push(shell.time(solution, cases).await?);
+        }
+        rounds.push(round);
+    }
+    Ok(rounds)
 }
 
-/// Returns the mean milliseconds of a job if the languages take turns, and if each has its jobs in a
-/// row. Both are medians of the rounds.
-async fn mix(
-    args: &LanguagesArgs,
-    solutions: &[&Solution],
-    nodes: &Nodes,
-) -> anyhow::Result<[f64; 2]> {
+/// Returns rounds with the mean milliseconds of a job if the languages take turns, and if each has
+/// its jobs in a row.
+async fn mix(share: Share, solutions: &[&Solution], nodes: &Nodes) -> anyhow::Result<Rounds> {
     let jobs = MIX_JOBS * solutions.len();
-    let mut rounds = [Vec::new(), Vec::new()];
-    let began = Instant::now();
-    while !args.is_enough(rounds[0].len(), began) {
-        for (in_a_row, means) in [1, MIX_JOBS].into_iter().zip(&mut rounds) {
-            let mut sum = 0.0;
-            for job in 0..jobs {
-                let solution = solutions[job / in_a_row % solutions.len()];
-                sum += in_cluster(solution, nodes, job, 1).await?;
-            }
-            means.push(sum / jobs as f64);
+    let measure = async |in_a_row: usize| {
+        let mut sum = 0.0;
+        for job in 0..jobs {
+            let solution = solutions[job / in_a_row % solutions.len()];
+            sum += in_cluster(solution, nodes, job, 1).await?;
         }
+        anyhow::Ok(sum / jobs as f64)
+    };
+    // This warms the nodes up.
+    measure(MIX_JOBS).await?;
+    let mut rounds = Rounds::new();
+    let began = Instant::now();
+    while !share.is_done(rounds.len(), began) {
+        rounds.push(vec![measure(1).await?, measure(MIX_JOBS).await?]);
     }
-    Ok(rounds.map(median))
-}
-
-fn median(mut times: Vec<f64>) -> f64 {
-    times.sort_by(f64::total_cmp);
-    times[times.len() / 2]
+    Ok(rounds)
 }
 
 /// Returns the milliseconds that the cluster takes. The nodes get the requests by turns.
