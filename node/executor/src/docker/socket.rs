@@ -12,6 +12,7 @@ use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::time::Duration;
 
 use bollard::models::{ContainerCreateBody, Mount, MountType};
@@ -77,6 +78,15 @@ impl SharedFolder {
     /// Returns whether it is in the node's data, which the engine may not be able to mount.
     pub(super) fn is_in_data(&self) -> bool {
         matches!(self.mount, Some((MountType::BIND, _)))
+    }
+
+    /// Tells the operator why the folder has no socket.
+    fn warn_once(&self, error: &io::Error) {
+        static WARNING: Once = Once::new();
+        WARNING.call_once(|| {
+            let path = self.path.display();
+            tracing::warn!(%path, "no socket for a sandbox, so its jobs are slower: {error}");
+        });
     }
 }
 
@@ -171,9 +181,7 @@ impl Docker {
             .get_or_init(|| SharedFolder::find(client, &self.data_dir));
         let folder = found.await.as_ref()?;
         let socket = WardenSocket::bind(folder, name)
-            .inspect_err(
-                |error| tracing::debug!(path = %folder.path.display(), "no socket: {error}"),
-            )
+            .inspect_err(|error| folder.warn_once(error))
             .ok()?;
         container
             .env
