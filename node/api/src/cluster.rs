@@ -93,7 +93,7 @@ pub struct ClusterNode {
     /// Number of running jobs that hold a slot.
     #[schema(required = true)]
     pub busy: Option<u32>,
-    /// Number of jobs that have run and wait for the file storage without a slot, if there are any.
+    /// Number of jobs without a slot, if there are any. They wait for the file storage or at a prompt.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub storing: Option<u64>,

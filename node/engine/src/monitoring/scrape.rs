@@ -74,7 +74,7 @@ impl LedgerFigures {
             ),
             (
                 "quorun_results_storing",
-                "Results on this node that wait for the file storage without a slot",
+                "Jobs on this node that wait without a slot, for the file storage or at a prompt",
                 node.map_or(0, |n| n.storing.len() as u64),
             ),
             (
