@@ -162,3 +162,19 @@ impl Rules<'_> {
         Ok(limits)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manual_has_the_defaults_of_sessions() {
+        let page = include_str!("../../../../docs/reference/sessions.md");
+        for cells in [
+            format!("| all processes together | {} GiB |", MEMORY_KB >> 20),
+            format!("| all processes and threads | {PROCESSES} for each processor |"),
+        ] {
+            assert!(page.contains(&cells), "{cells}");
+        }
+    }
+}

@@ -59,3 +59,20 @@ fn disk_mb(settings: &Settings) -> Option<u64> {
     let disk = rustix::fs::statvfs(&settings.data).ok()?;
     Some(disk.f_blocks.saturating_mul(disk.f_frsize) >> 20)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn manual_has_the_sizes_of_sessions() {
+        let page = include_str!("../../../../docs/reference/sessions.md").replace(',', "");
+        for cells in [
+            format!("| {PROCESSES_PER_CPU} for each of the host's up to {MOST_PROCESSES} |"),
+            format!("| what differs from the image | {} GiB |", DISK_MB >> 10),
+            format!(" of the node's disk up to {} GiB |", MOST_DISK_MB >> 10),
+        ] {
+            assert!(page.contains(&cells), "{cells}");
+        }
+    }
+}
