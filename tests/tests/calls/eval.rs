@@ -187,6 +187,9 @@ async fn check_lists_the_untrusted_examples() {
         };
         assert!(is_right, "{example}: {summary}");
     }
+    let messages = String::from_utf8_lossy(&output.stderr);
+    assert!(messages.contains(": not scored: "), "{messages}");
+    assert!(!messages.contains("not scored: problems:"), "{messages}");
     assert_eq!(output.status.code(), Some(1));
 }
 

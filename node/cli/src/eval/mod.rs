@@ -336,10 +336,11 @@ impl Evaluation<'_> {
                         Ok(Some(stream::iter(scores).map(anyhow::Ok)))
                     }
                     Err(error) => {
-                        self.leave_out(
-                            &samples,
-                            &records::at(self.args.problems(), line, format_args!("{error:#}")),
-                        );
+                        let mut reason = format!("{error:#}");
+                        if is_own_file {
+                            reason = records::at(self.args.problems(), line, reason);
+                        }
+                        self.leave_out(&samples, &reason);
                         Ok(None)
                     }
                 }
