@@ -5,7 +5,7 @@
 //! would have skipped counts as skipped, even if it has run.
 //!
 //! Programs slow each other down. So unless the job has asked for concurrent cases, the first one that
-//! exceeds its time ends the help of other sandboxes, and runs again.
+//! may have suffered from that ends the help of other sandboxes, and runs again.
 //!
 //! The subtasks of a problem often include the cases of easier ones. Such a case runs once, as in
 //! problemtools, so that a program near a limit cannot pass it in one group and fail it in another.
@@ -15,7 +15,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use quorun_ledger::job::{
-    GroupTree, JobResult, Limits, Points, Reason, TestCase, TestResult, Verdict,
+    GroupTree, JobResult, Limits, Points, Reason, Score, TestCase, TestResult, Verdict,
 };
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +32,9 @@ pub(crate) const MAX_CASE_OUTPUT: usize = 16 << 10;
 /// Maximum total output of all test cases in a job's result, in bytes. If there are many cases,
 /// less is kept of each.
 const MAX_TOTAL_OUTPUT: usize = 4 << 20;
+
+/// Wall-clock time from which a program may have stopped at a deadline of its own, in microseconds.
+const SHORTEST_DEADLINE_US: u64 = 200_000;
 
 /// The test cases of a task and their progress.
 #[derive(Debug)]
@@ -374,11 +377,13 @@ impl<'a> Turn<'a> {
     /// Quorun itself ended the case, or if it failed and the job stops then. A case that may have been slow
     /// because of unrequested helpers is given back instead.
     pub(crate) fn end(mut self, result: JobResult, checked: Option<CheckResult>, last: bool) {
-        let cause = checked.as_ref().and_then(|checked| checked.cause);
-        let is_slow = result.outcome.verdict == Verdict::TimeLimit
-            || cause
-                .is_some_and(|cause| matches!(cause.reason, Reason::CpuTime | Reason::WallTime));
-        if is_slow {
+        let Some(case) = self.case() else {
+            self.ended = true;
+            return;
+        };
+        let is_over_time = result.outcome.verdict == Verdict::TimeLimit;
+        let result = self.cases.judged(case, result, checked);
+        if is_over_time || may_lack_time(&result) {
             let is_accompanied = self.is_accompanied();
             self.dismiss_helpers();
             if is_accompanied {
@@ -386,8 +391,6 @@ impl<'a> Turn<'a> {
             }
         }
         self.ended = true;
-        let Some(case) = self.case() else { return };
-        let result = self.cases.judged(case, result, checked);
         let verdict = result.outcome.verdict;
         let failed = verdict != Verdict::Accepted;
         let stops = failed && self.cases.task.spec.stop_on_failure;
@@ -402,6 +405,16 @@ impl Drop for Turn<'_> {
             self.cases.give_back(self.index);
         }
     }
+}
+
+/// Returns whether the case could have earned more on a faster machine. A search often reads the clock,
+/// and prints the best that it has found before any limit is reached.
+fn may_lack_time(result: &TestResult) -> bool {
+    let outcome = &result.outcome;
+    let reason = outcome.recorded_cause.map(|cause| cause.reason);
+    let can_improve = result.score() < Score::FULL || result.points.is_some();
+    matches!(reason, Some(Reason::CpuTime | Reason::WallTime))
+        || (can_improve && outcome.wall_us >= SHORTEST_DEADLINE_US && !is_over(outcome.verdict))
 }
 
 /// Returns whether Quorun itself ended the case, which is not a failure of the program.
@@ -535,6 +548,35 @@ mod tests {
             assert_eq!(cases.join(), parallel.is_some());
             slow(cases.begin().unwrap());
             assert_eq!(cases.results().len(), if repeats { 1 } else { 2 });
+        }
+    }
+
+    #[test]
+    fn long_case_without_full_marks_runs_again_alone() {
+        let half = Some(Score::from_millionths(500_000));
+        for (verdict, score, wall_us, repeats) in [
+            (Verdict::WrongAnswer, None, SHORTEST_DEADLINE_US, true),
+            (Verdict::WrongAnswer, None, SHORTEST_DEADLINE_US - 1, false),
+            (Verdict::Accepted, half, SHORTEST_DEADLINE_US, true),
+            (Verdict::Accepted, None, SHORTEST_DEADLINE_US, false),
+            (Verdict::Cancelled, None, SHORTEST_DEADLINE_US, false),
+        ] {
+            let mut task = task::tests::task(Limits::default());
+            task.spec.tests = vec![TestCase::default(); 3];
+            let output = OutputLog::default();
+            let cases = Cases::new(&task, &output, &CancellationToken::new());
+            assert!(cases.join());
+            let mut ran = result(Verdict::Accepted);
+            ran.outcome.wall_us = wall_us;
+            let checked = CheckResult {
+                verdict,
+                score,
+                ..CheckResult::judged(true)
+            };
+            cases.begin().unwrap().end(ran, Some(checked), false);
+            let case = format!("{verdict:?} {score:?} {wall_us}");
+            assert_eq!(cases.results().is_empty(), repeats, "{case}");
+            assert_eq!(cases.is_alone(), repeats, "{case}");
         }
     }
 
