@@ -34,7 +34,7 @@ const WARM_UP: Duration = Duration::from_millis(1500);
 /// Time for one solution.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Solutions whose languages take turns in the last measurement.
+/// Solutions whose languages also take turns.
 const MIX: [&str; 4] = ["python", "ruby", "perl", "php"];
 
 /// Number of jobs of each of them in one round.
@@ -66,12 +66,12 @@ pub struct LanguagesArgs {
 
 /// What one pass has to measure of each figure.
 #[derive(Clone, Copy)]
-struct Share {
+struct Quota {
     rounds: u16,
     time: Duration,
 }
 
-impl Share {
+impl Quota {
     fn is_done(self, rounds: usize, began: Instant) -> bool {
         rounds >= self.rounds.into() && began.elapsed() >= self.time
     }
@@ -102,50 +102,50 @@ pub async fn languages(args: &LanguagesArgs) -> anyhow::Result<()> {
     let passes = args.rounds.min(PASSES);
     for pass in 1..=passes {
         out::write_to_stderr(format!("pass {pass} of {passes}\n").as_bytes())?;
-        let share = Share {
+        let quota = Quota {
             rounds: args.rounds.div_ceil(passes),
             time: Duration::from_secs(args.seconds.into()) / passes.into(),
         };
         for (solution, (_, figures)) in wanted.iter().zip(&mut table.rows) {
             for (cases, figure) in CASES.into_iter().zip(figures) {
-                let rounds = compare(share, solution, cases, &nodes, &mut shells).await?;
-                figure.extend(rounds);
+                compare(quota, solution, cases, &nodes, &mut shells, figure).await?;
             }
         }
         if mixed.len() == MIX.len() {
-            table.mix.extend(mix(share, &mixed, &nodes).await?);
+            table.mix.extend(mix(quota, &mixed, &nodes).await?);
         }
     }
     out::write(table.markdown(args.isolate.is_some()).as_bytes())
 }
 
-/// Returns rounds with the milliseconds of the cluster, and then those of each reference.
+/// Adds rounds with the milliseconds of the cluster, and then those of each reference.
 async fn compare(
-    share: Share,
+    quota: Quota,
     solution: &Solution,
     cases: usize,
     nodes: &Nodes,
     shells: &mut [Shell],
-) -> anyhow::Result<Rounds> {
+    rounds: &mut Rounds,
+) -> anyhow::Result<()> {
     let began = Instant::now();
     for turn in (0..2 * nodes.len()).take_while(|_| began.elapsed() < WARM_UP) {
         in_cluster(solution, nodes, turn, cases).await?;
     }
-    let mut rounds = Rounds::new();
+    let earlier = rounds.len();
     let began = Instant::now();
-    while !share.is_done(rounds.len(), began) {
+    while !quota.is_done(rounds.len() - earlier, began) {
         let mut round = vec![in_cluster(solution, nodes, rounds.len(), cases).await?];
         for shell in &mut *shells {
             round.push(shell.time(solution, cases).await?);
         }
         rounds.push(round);
     }
-    Ok(rounds)
+    Ok(())
 }
 
 /// Returns rounds with the mean milliseconds of a job if the languages take turns, and if each has
 /// its jobs in a row.
-async fn mix(share: Share, solutions: &[&Solution], nodes: &Nodes) -> anyhow::Result<Rounds> {
+async fn mix(quota: Quota, solutions: &[&Solution], nodes: &Nodes) -> anyhow::Result<Rounds> {
     let jobs = MIX_JOBS * solutions.len();
     let measure = async |in_a_row: usize| {
         let mut sum = 0.0;
@@ -159,7 +159,7 @@ async fn mix(share: Share, solutions: &[&Solution], nodes: &Nodes) -> anyhow::Re
     measure(MIX_JOBS).await?;
     let mut rounds = Rounds::new();
     let began = Instant::now();
-    while !share.is_done(rounds.len(), began) {
+    while !quota.is_done(rounds.len(), began) {
         rounds.push(vec![measure(1).await?, measure(MIX_JOBS).await?]);
     }
     Ok(rounds)
