@@ -33,8 +33,8 @@ pub(crate) const MAX_CASE_OUTPUT: usize = 16 << 10;
 /// less is kept of each.
 const MAX_TOTAL_OUTPUT: usize = 4 << 20;
 
-/// Wall-clock time from which a program may have stopped at a deadline of its own, in microseconds.
-const SHORTEST_DEADLINE_US: u64 = 200_000;
+/// Time from which a program may have stopped at a deadline of its own, unless its limits are short.
+const SHORTEST_DEADLINE_MS: u64 = 200;
 
 /// The test cases of a task and their progress.
 #[derive(Debug)]
@@ -374,16 +374,15 @@ impl<'a> Turn<'a> {
     }
 
     /// Ends the case with the result of its run and check. No further cases run if `last` is set, if
-    /// Quorun itself ended the case, or if it failed and the job stops then. A case that may have been slow
-    /// because of unrequested helpers is given back instead.
+    /// Quorun itself ended the case, or if it failed and the job stops then. A case that may have suffered
+    /// from unrequested helpers is given back instead.
     pub(crate) fn end(mut self, result: JobResult, checked: Option<CheckResult>, last: bool) {
         let Some(case) = self.case() else {
             self.ended = true;
             return;
         };
-        let is_over_time = result.outcome.verdict == Verdict::TimeLimit;
         let result = self.cases.judged(case, result, checked);
-        if is_over_time || may_lack_time(&result) {
+        if may_have_suffered(&result, &case.limits(&self.cases.task.spec.limits)) {
             let is_accompanied = self.is_accompanied();
             self.dismiss_helpers();
             if is_accompanied {
@@ -407,14 +406,22 @@ impl Drop for Turn<'_> {
     }
 }
 
-/// Returns whether the case could have earned more on a faster machine. A search often reads the clock,
-/// and prints the best that it has found before any limit is reached.
-fn may_lack_time(result: &TestResult) -> bool {
+/// Returns whether the case could have earned more on a machine without other programs.
+fn may_have_suffered(result: &TestResult, limits: &Limits) -> bool {
     let outcome = &result.outcome;
     let reason = outcome.recorded_cause.map(|cause| cause.reason);
-    let can_improve = result.score() < Score::FULL || result.points.is_some();
-    matches!(reason, Some(Reason::CpuTime | Reason::WallTime))
-        || (can_improve && outcome.wall_us >= SHORTEST_DEADLINE_US && !is_over(outcome.verdict))
+    let is_out_of_time = matches!(reason, Some(Reason::CpuTime | Reason::WallTime));
+    // A search often reads the clock, and prints the best that it has found before any limit.
+    let deadline_ms = SHORTEST_DEADLINE_MS.min(limits.cpu_ms.min(limits.wall_ms) / 2);
+    let may_have_stopped = outcome.wall_us / 1000 >= deadline_ms;
+    match outcome.verdict {
+        Verdict::Cancelled => false,
+        Verdict::TimeLimit | Verdict::MemoryLimit | Verdict::InternalError => true,
+        Verdict::Accepted => {
+            may_have_stopped && (result.score() < Score::FULL || result.points.is_some())
+        }
+        _ => may_have_stopped || is_out_of_time,
+    }
 }
 
 /// Returns whether Quorun itself ended the case, which is not a failure of the program.
@@ -552,29 +559,41 @@ mod tests {
     }
 
     #[test]
-    fn long_case_without_full_marks_runs_again_alone() {
-        let half = Some(Score::from_millionths(500_000));
-        for (verdict, score, wall_us, repeats) in [
-            (Verdict::WrongAnswer, None, SHORTEST_DEADLINE_US, true),
-            (Verdict::WrongAnswer, None, SHORTEST_DEADLINE_US - 1, false),
-            (Verdict::Accepted, half, SHORTEST_DEADLINE_US, true),
-            (Verdict::Accepted, None, SHORTEST_DEADLINE_US, false),
-            (Verdict::Cancelled, None, SHORTEST_DEADLINE_US, false),
+    fn case_that_may_have_suffered_runs_again_alone() {
+        use Verdict::{Accepted, Cancelled, InternalError, MemoryLimit, WrongAnswer};
+        let right = CheckResult::judged(true);
+        let with = |verdict, score| CheckResult {
+            verdict,
+            score,
+            ..right.clone()
+        };
+        let with_points = CheckResult {
+            points: Some(Points::default()),
+            ..right.clone()
+        };
+        for (checked, wall_ms, cpu_ms, repeats) in [
+            (with(WrongAnswer, None), 200, 1000, true),
+            (with(WrongAnswer, None), 199, 1000, false),
+            (with(WrongAnswer, None), 140, 150, true),
+            (with(WrongAnswer, Some(Score::FULL)), 200, 1000, true),
+            (with(Accepted, Score::new(0.5)), 200, 1000, true),
+            (with(Accepted, None), 200, 1000, false),
+            (with_points, 200, 1000, true),
+            (with(MemoryLimit, None), 0, 1000, true),
+            (with(InternalError, None), 0, 1000, true),
+            (with(Cancelled, None), 200, 1000, false),
         ] {
             let mut task = task::tests::task(Limits::default());
+            task.spec.limits.cpu_ms = cpu_ms;
+            task.spec.limits.wall_ms = 5000;
             task.spec.tests = vec![TestCase::default(); 3];
             let output = OutputLog::default();
             let cases = Cases::new(&task, &output, &CancellationToken::new());
             assert!(cases.join());
-            let mut ran = result(Verdict::Accepted);
-            ran.outcome.wall_us = wall_us;
-            let checked = CheckResult {
-                verdict,
-                score,
-                ..CheckResult::judged(true)
-            };
+            let mut ran = result(Accepted);
+            ran.outcome.wall_us = wall_ms * 1000;
+            let case = format!("{checked:?} after {wall_ms} of {cpu_ms} ms");
             cases.begin().unwrap().end(ran, Some(checked), false);
-            let case = format!("{verdict:?} {score:?} {wall_us}");
             assert_eq!(cases.results().is_empty(), repeats, "{case}");
             assert_eq!(cases.is_alone(), repeats, "{case}");
         }
