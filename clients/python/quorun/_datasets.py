@@ -145,8 +145,9 @@ def _present(row: Fields) -> Fields:
 
 def _language(row: Fields, default: str) -> str:
     prefix, slash, _ = str(row.get("task_id", "")).partition("/")
+    is_mceval = "signature" in row and "level" in row
     # McEval and HumanEvalPack have the language only in their ids.
-    is_in_id = slash and (family(prefix) in LANGUAGES or "signature" in row)
+    is_in_id = slash and (family(prefix) in LANGUAGES or is_mceval)
     name: str = row.get("language", family(prefix) if is_in_id else default).lower()
     name = "go" if name == "go_test.go" else name
     return default if name == family(default) else name

@@ -152,10 +152,11 @@ fn present(value: Value) -> anyhow::Result<Fields> {
 
 fn language_of(row: &Fields, default: &str) -> String {
     let id = text(row, &["task_id"]).and_then(|id| id.split_once('/'));
+    let is_mceval = row.contains_key("signature") && row.contains_key("level");
     // McEval and HumanEvalPack have the language only in their ids.
     let of_id = id
         .map(|(prefix, _)| family(prefix))
-        .filter(|name| is_among(LANGUAGES, name) || row.contains_key("signature"));
+        .filter(|name| is_among(LANGUAGES, name) || is_mceval);
     match text(row, &["language"]).map(str::to_lowercase).or(of_id) {
         Some(name) if name == "go_test.go" => "go".to_owned(),
         Some(name) if name != family(default) => name,
