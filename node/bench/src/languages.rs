@@ -64,7 +64,7 @@ pub struct LanguagesArgs {
     isolate: Option<PathBuf>,
 }
 
-/// What one pass has to measure of each figure.
+/// Least number and duration of the rounds that one pass adds to a figure.
 #[derive(Clone, Copy)]
 struct Quota {
     rounds: u16,

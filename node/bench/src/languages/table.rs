@@ -8,7 +8,7 @@ use super::CASES;
 /// Milliseconds by round and column. The first column is compared with the others.
 pub(super) type Rounds = Vec<Vec<f64>>;
 
-/// What has been measured.
+/// Measured times of all solutions.
 #[derive(Default)]
 pub(super) struct Table {
     /// Names of solutions, with their times for each number of test cases.
