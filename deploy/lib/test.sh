@@ -11,7 +11,7 @@ TEST_PROFILE=default
 TEST_TARGETS=(--workspace --tests)
 TEST_SELECTION=()
 # the version from which a cluster can be upgraded while it runs
-readonly LAST_RELEASE=51c2361da20f73f8928a2553ac21fb1ffb1254d7
+readonly LAST_RELEASE=c3814e9e2974767f916ffd4d150f11276d083fc6
 # also the oldest version that .config/nextest.toml accepts
 readonly NEXTEST_VERSION=0.9.132
 

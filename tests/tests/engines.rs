@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 /// Image of the standard languages.
-const STANDARD: &str = "quorun/sandbox:0.2.0";
+const STANDARD: &str = "quorun/sandbox:0.3.0";
 
 /// Content of a registry: names with digests.
 type Registry = Arc<Mutex<BTreeSet<String>>>;

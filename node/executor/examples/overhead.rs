@@ -41,7 +41,7 @@ async fn main() {
     let rounds: usize = arguments.next().map_or(200, |text| text.parse().unwrap());
     let image = arguments
         .next()
-        .unwrap_or_else(|| "quorun/sandbox:0.2.0".to_owned());
+        .unwrap_or_else(|| "quorun/sandbox:0.3.0".to_owned());
     let isolate = std::env::var("QUORUN_ISOLATE").ok();
     let folder = std::env::temp_dir().join(format!("quorun-overhead-{}", std::process::id()));
     let docker = started(Kind::Docker, &image, &folder.join("docker"), None, false).await;

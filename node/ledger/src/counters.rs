@@ -12,8 +12,8 @@ use crate::keys;
 use crate::node::NodeId;
 use crate::priority::{Level, LevelScheduler, Priority, QueueSize};
 pub use crate::versions::{
-    RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_RECORDS,
-    RULES_STORED_SIZE, RULES_TEMPLATES,
+    RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
+    RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES,
 };
 
 /// Counters and scheduling state of the ledger, kept in one record.

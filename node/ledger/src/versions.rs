@@ -30,6 +30,9 @@ pub const RULES_KEEPING: u32 = 6;
 /// own writes. Purged runs take their files with them.
 pub const RULES_RECORDS: u32 = 7;
 
+/// Rules 8: work avoids sick nodes, and an attempt that never began does not count.
+pub const RULES_HEALTH: u32 = 8;
+
 /// The newest rules that this program knows. The effect of a command may only change through
 /// another command, which activates new rules once every node knows them.
-pub const RULES: u32 = RULES_RECORDS;
+pub const RULES: u32 = RULES_HEALTH;

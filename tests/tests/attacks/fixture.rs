@@ -20,7 +20,7 @@ use super::{TEMPLATES, ZYGOTES};
 
 const IMAGE: &str = match option_env!("QUORUN_TEST_IMAGE") {
     Some(image) => image,
-    None => "quorun/sandbox:0.2.0",
+    None => "quorun/sandbox:0.3.0",
 };
 
 /// Enough memory for interpreters and gcc, and small enough to exhaust quickly.

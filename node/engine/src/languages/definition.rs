@@ -428,7 +428,7 @@ mod tests {
         for name in [
             "python",
             "python:3.13",
-            "quorun/sandbox:0.2.0",
+            "quorun/sandbox:0.3.0",
             "registry.example:5000/a/b:v1",
             "localhost:5000/x",
             &format!("python@sha256:{digest}"),

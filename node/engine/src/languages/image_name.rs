@@ -87,7 +87,7 @@ mod tests {
         for name in [
             "python",
             "python:3.13-slim",
-            "quorun/sandbox:0.2.0",
+            "quorun/sandbox:0.3.0",
             "a/b_c/d__e/f---g.h:Tag_1",
             "ghcr.io/a/b:X",
             "Registry.Example.COM:5000/a",

@@ -50,10 +50,10 @@ const INDEX: Index = Index {
     description = "And where the rest is: as text, as JSON for whoever names `application/json` in `Accept`, or as the web console for browsers.",
     responses((status = 200, description = "What this is", content(
         (Index = "application/json", example = json!({
-            "name": "Quorun", "version": "0.2.0", "docs": "/docs", "openapi": "/openapi.json", "errors": "/errors",
+            "name": "Quorun", "version": "0.3.0", "docs": "/docs", "openapi": "/openapi.json", "errors": "/errors",
             "health": "/healthz", "readiness": "/readyz",
         })),
-        (String = "text/plain", example = json!("Quorun 0.2.0 runs other people's code.\n")),
+        (String = "text/plain", example = json!("Quorun 0.3.0 runs other people's code.\n")),
         (String = "text/html", example = json!("<!doctype html>")),
     ))),
 )]

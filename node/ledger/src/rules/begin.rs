@@ -8,8 +8,8 @@
 
 use crate::command::{Command, Reply};
 use crate::counters::{
-    AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING,
-    RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
+    AgeIndex, Counters, RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH,
+    RULES_KEEPING, RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES, SizeMethod,
 };
 use crate::event::Event;
 use crate::keys;
@@ -23,10 +23,10 @@ use super::released;
 const AT_ONCE: u32 = 500;
 
 /// Rules of the previous release, the oldest version that can form a cluster with this one.
-const KNOWN_TO_ALL: u32 = RULES_KEEPING;
+const KNOWN_TO_ALL: u32 = RULES_RECORDS;
 
 /// Returns the rules in their order, each with the command that begins them.
-const fn steps() -> [(u32, Command); 7] {
+const fn steps() -> [(u32, Command); 8] {
     const fn begin(rules: u32) -> (u32, Command) {
         (rules, Command::Begin { rules })
     }
@@ -39,6 +39,7 @@ const fn steps() -> [(u32, Command); 7] {
         begin(RULES_FILES),
         begin(RULES_KEEPING),
         begin(RULES_RECORDS),
+        begin(RULES_HEALTH),
     ]
 }
 
@@ -63,6 +64,7 @@ pub fn next_rules(counters: &Counters) -> Option<(u32, Command)> {
         counters.rules >= RULES_FILES,
         counters.rules >= RULES_KEEPING,
         counters.rules >= RULES_RECORDS,
+        counters.rules >= RULES_HEALTH,
     ];
     let mut steps = steps().into_iter().zip(apply);
     steps.find(|(_, applies)| !applies).map(|(step, _)| step)

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use quorun_ledger::{
     Applied, Batch, Command, Content, Event, FileHash, JobId, JobResult, JobSpec, Labels, Language,
     Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound, RULES,
-    RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES, Reply,
-    SourceFile, StepLimits, Transaction, Verdict, View, first_commands,
+    RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES,
+    Reply, SourceFile, StepLimits, Transaction, Verdict, View, first_commands,
 };
 
 pub struct Ledger {
@@ -80,7 +80,7 @@ impl Ledger {
 }
 
 /// Returns the commands that convert a released ledger to the newest rules.
-pub fn begin_rules() -> [Vec<Command>; 7] {
+pub fn begin_rules() -> [Vec<Command>; 8] {
     let limit = u32::MAX;
     let (order, reweigh) = (Command::OrderByAge { limit }, Command::Reweigh { limit });
     [
@@ -98,6 +98,9 @@ pub fn begin_rules() -> [Vec<Command>; 7] {
         }],
         vec![Command::Begin {
             rules: RULES_RECORDS,
+        }],
+        vec![Command::Begin {
+            rules: RULES_HEALTH,
         }],
     ]
 }

@@ -31,7 +31,7 @@ const _: () =
             "id": 1, "http": "127.0.0.1:8080", "peer": "127.0.0.1:7000", "role": "voter", "alive": true, "ready": true,
             "reason": null, "draining": false, "lost": false, "labels": ["gpu", "memory=64g"], "slots": 2, "busy": 0,
             "sandboxes": { "warm": 2, "busy": 0, "starting": 0, "discarded": 3, "discarded_by": { "worn": 3 } },
-            "disk_free_mb": 51_200, "disk_short": false, "files": { "files": 3, "bytes": 52_428_800 }, "applied_index": 117, "version": "0.2.0",
+            "disk_free_mb": 51_200, "disk_short": false, "files": { "files": 3, "bytes": 52_428_800 }, "applied_index": 117, "version": "0.3.0",
         }],
         "queue": { "jobs": 0, "bytes": 0 }, "running": 0, "finished": { "jobs": 12, "bytes": 9120 },
         "files": { "files": 3, "bytes": 52_428_800 }, "fenced": 0,
