@@ -183,18 +183,18 @@ pub(crate) fn append_request_from_proto(
     })
 }
 
-type AppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
+type AppendResult = openraft::raft::AppendResult<TypeConfig>;
 
 pub(crate) fn append_reply_to_proto(result: &AppendResult, clock_ms: u64) -> v1::AppendReply {
-    use openraft::raft::StreamAppendError;
+    use openraft::raft::AppendError;
     let result = match result {
         Ok(matched) => v1::append_reply::Result::Matched(v1::Matched {
             log_id: matched.map(log_id_to_proto),
         }),
-        Err(StreamAppendError::Conflict(id)) => {
+        Err(AppendError::Conflict { log_id: id, .. }) => {
             v1::append_reply::Result::Conflict(log_id_to_proto(*id))
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             v1::append_reply::Result::HigherVote(vote_to_proto(vote))
         }
     };
@@ -207,14 +207,15 @@ pub(crate) fn append_reply_to_proto(result: &AppendResult, clock_ms: u64) -> v1:
 pub(crate) fn append_reply_from_proto(
     reply: v1::AppendReply,
 ) -> Result<AppendResult, MissingField> {
-    use openraft::raft::StreamAppendError;
+    use openraft::raft::AppendError;
     Ok(match reply.result.ok_or(MissingField("a result"))? {
         v1::append_reply::Result::Matched(matched) => Ok(matched.log_id.map(log_id_from_proto)),
-        v1::append_reply::Result::Conflict(id) => {
-            Err(StreamAppendError::Conflict(log_id_from_proto(id)))
-        }
+        v1::append_reply::Result::Conflict(id) => Err(AppendError::Conflict {
+            log_id: log_id_from_proto(id),
+            hint: None,
+        }),
         v1::append_reply::Result::HigherVote(vote) => {
-            Err(StreamAppendError::HigherVote(vote_from_proto(Some(vote))?))
+            Err(AppendError::HigherVote(vote_from_proto(Some(vote))?))
         }
     })
 }

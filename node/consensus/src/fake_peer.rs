@@ -74,9 +74,10 @@ impl v1::consensus_server::Consensus for Peer {
         let replies = request.into_inner().map(move |_| {
             peer.asked.fetch_add(1, Ordering::AcqRel);
             let result = if peer.refuses.load(Ordering::Acquire) {
-                Err(openraft::raft::StreamAppendError::Conflict(
-                    conversions::log_id_from_proto(v1::LogId { term: 1, index: 9 }),
-                ))
+                Err(openraft::raft::AppendError::Conflict {
+                    log_id: conversions::log_id_from_proto(v1::LogId { term: 1, index: 9 }),
+                    hint: None,
+                })
             } else {
                 Ok(None)
             };

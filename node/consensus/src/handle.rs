@@ -107,6 +107,9 @@ impl Handle {
                 Err(RaftError::APIError(InitializeError::NotInMembers(_))) => Err(Error::Options(
                     format!("node {} is not in its own list of peers", self.shared.id),
                 )),
+                Err(RaftError::APIError(InitializeError::InvalidMembership(error))) => {
+                    Err(Error::Options(error.to_string()))
+                }
                 Err(RaftError::Fatal(_)) => Err(self.ended()),
             }
         })

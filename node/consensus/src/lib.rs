@@ -83,6 +83,7 @@ mod openraft_suite;
 mod options;
 mod peer_access;
 mod proposer;
+#[cfg(feature = "simulation")]
 mod raft_runtime;
 mod read;
 mod service;

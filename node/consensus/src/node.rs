@@ -29,7 +29,7 @@ use crate::snapshot_policy::SnapshotTransfers;
 use crate::startup_check::{Formation, PeerProgress, StartupCheck};
 use crate::state_machine::{Notice, Raft, StateMachine};
 use crate::status::{Progress, Status};
-use crate::{executor_start, proposer, raft_runtime, read, snapshot_policy, status};
+use crate::{executor_start, proposer, read, snapshot_policy, status};
 
 /// Maximum number of worker threads for Raft and the peer port. With a second one, a task that
 /// takes long does not hold up Raft. Without a core for it, its wake-ups cost a twentieth of the
@@ -91,10 +91,8 @@ fn run(
     eligible: watch::Receiver<BTreeSet<NodeId>>,
     reply: oneshot::Sender<Started>,
 ) {
-    let heartbeat = options.heartbeat;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(options.cores.clamp(1, WORKERS))
-        .on_thread_start(move || raft_runtime::tick_rarely(heartbeat))
         .thread_name(format!("raft-{}", options.id))
         .enable_all()
         .build();

@@ -227,7 +227,7 @@ fn read(
         initialized: !voters.is_empty(),
         changing: membership.get_joint_config().len() > 1,
         voters,
-        learners: membership.learner_ids().collect(),
+        learners: membership.non_write_voter_ids().collect(),
         members: membership
             .nodes()
             .map(|(id, member)| (*id, member.clone()))

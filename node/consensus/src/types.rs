@@ -9,7 +9,11 @@ use quorun_ledger::codec::Record as _;
 use quorun_ledger::{Batch, NodeId, QueueBound, Reply};
 use quorun_storage::{LedgerSnapshot, Member};
 
+#[cfg(feature = "simulation")]
 use crate::raft_runtime::RaftRuntime;
+
+#[cfg(not(feature = "simulation"))]
+type RaftRuntime = openraft_rt_tokio::TokioRuntime;
 
 openraft::declare_raft_types!(
     /// Standard Raft: one leader per term, `u64` node ids.

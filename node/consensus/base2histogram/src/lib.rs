@@ -3,7 +3,7 @@
 //!
 //! The published crate builds tables for sixteen scales on first use, of which openraft needs one.
 //! They take 25 MB, half of the memory of an idle node. This crate has only the functions that
-//! openraft 0.10.0-alpha.37 calls, and one bucket per power of two. Quorun does not export these
+//! openraft 0.10.2 calls, and one bucket per power of two. Quorun does not export these
 //! statistics; it has its own histograms (`quorun-metrics`).
 
 use std::fmt;

@@ -333,7 +333,11 @@ impl Connection {
             vote: Some(conversions::vote_to_proto(&request.vote)),
             last_log_id: request.last_log_id.map(conversions::log_id_to_proto),
             pre_vote,
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
+            transfer_from: request
+                .leadership_transfer_from
+                .as_ref()
+                .map(conversions::vote_to_proto),
         };
         let time_limit = option.soft_ttl();
         let reply = tokio::time::timeout(time_limit, client.vote(request))

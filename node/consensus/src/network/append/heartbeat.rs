@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use openraft::RPCTypes;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use quorun_proto::v1;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -82,7 +82,7 @@ impl Connection {
         &mut self,
         request: &AppendEntriesRequest<TypeConfig>,
         time_limit: Duration,
-    ) -> Result<StreamAppendResult<TypeConfig>, RaftRpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RaftRpcError> {
         let rpc_error = |this: &Self, why| match why {
             NoReply::Timeout(time_limit) => this.timeout(RPCTypes::AppendEntries, time_limit),
             NoReply::Broken(status) => unreachable_peer(&status),

@@ -15,7 +15,7 @@ use futures::{FutureExt as _, Stream, StreamExt};
 use openraft::RPCTypes;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::network::{NetStreamAppend, RPCOption};
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
 use quorun_ledger::NodeId;
 use quorun_proto::{QUIET_KEY, v1};
@@ -121,7 +121,7 @@ struct Replies<S> {
 impl<S> Replies<S> {
     /// Returns the next reply. Waits without a limit while no reply is due, and for at most
     /// [`APPEND_TIMEOUT`] otherwise.
-    async fn next(&mut self) -> Option<Result<StreamAppendResult<TypeConfig>, Option<Status>>> {
+    async fn next(&mut self) -> Option<Result<AppendResult<TypeConfig>, Option<Status>>> {
         self.requests.as_ref()?;
         let deadline = tokio::time::sleep(APPEND_TIMEOUT);
         tokio::pin!(deadline);
@@ -162,7 +162,7 @@ impl NetStreamAppend<TypeConfig> for Connection {
         option: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RaftRpcError>>, RaftRpcError>,
+        Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RaftRpcError>>, RaftRpcError>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,

@@ -89,9 +89,7 @@ fn commit_after_entries_of_same_stream_is_quiet() {
 }
 
 /// Sends a heartbeat as openraft does.
-async fn beat(
-    connection: &mut Connection,
-) -> Result<Vec<StreamAppendResult<TypeConfig>>, RaftRpcError> {
+async fn beat(connection: &mut Connection) -> Result<Vec<AppendResult<TypeConfig>>, RaftRpcError> {
     let one = Box::pin(futures::stream::once(async { request() }));
     let option = RPCOption::new(Duration::from_secs(10));
     let results = connection.stream_append(one, option).await?;
