@@ -101,6 +101,18 @@ pub enum Command {
         /// Reason. Becomes part of the job's message if this was its last attempt.
         reason: String,
     },
+    /// Gives an attempt back that has not begun. It does not count, and another node gets the next
+    /// one. Needs the rules [`RULES_HEALTH`](crate::RULES_HEALTH).
+    Decline {
+        /// The job.
+        job: JobId,
+        /// Same as in `Release`.
+        attempt: u32,
+        /// The node that gives it back.
+        node: NodeId,
+        /// Reason. Becomes part of the job's message if no node can begin it.
+        reason: String,
+    },
     /// Gives an attempt back before it has run, because the file storage fails. The attempt does not
     /// count, and the job is not assigned again until it is resumed. This command and the next two
     /// need the rules [`RULES_KEEPING`](crate::RULES_KEEPING).
@@ -160,6 +172,14 @@ pub enum Command {
         /// The node.
         node: NodeId,
         /// The incarnation that has gone silent. The command does not affect a newer one.
+        incarnation: u64,
+    },
+    /// Declares a node lost, but [holds](crate::node::Hosting::held) its sessions in case it was only
+    /// paused. Needs the rules [`RULES_HEALTH`](crate::RULES_HEALTH).
+    NodeSilent {
+        /// The node.
+        node: NodeId,
+        /// Same as in `NodeLost`.
         incarnation: u64,
     },
     /// Stops or resumes assignments to a node.
@@ -499,12 +519,14 @@ impl Command {
             Self::Complete { .. } => "complete",
             Self::CompleteWithFiles { .. } => "complete_with_files",
             Self::Release { .. } => "release",
+            Self::Decline { .. } => "decline",
             Self::Defer { .. } => "defer",
             Self::Resume { .. } => "resume",
             Self::Vacate { .. } => "vacate",
             Self::Cancel { .. } => "cancel",
             Self::NodeUp { .. } => "node_up",
             Self::NodeLost { .. } => "node_lost",
+            Self::NodeSilent { .. } => "node_silent",
             Self::Drain { .. } => "drain",
             Self::Admit { .. } => "admit",
             Self::Remove { .. } => "remove",

@@ -6,29 +6,33 @@
 //! - A node proposes a command only if the ledger has its [`Command::needed_rules`].
 //! - A result cannot wait for rules, so the ledger [drops](JobResult::restrict_to) what is too new.
 //!
-//! Every pattern here is exhaustive and has no `..`. A new command or field therefore does not
-//! compile until it is named here: with `_` if all released versions know it, otherwise with its rules.
+//! Every pattern here is exhaustive and has no `..`. A new command, field or variant therefore does
+//! not compile until it is named here: with `_` if all released versions know it, otherwise with its
+//! rules. A field that contains an enum is never `_`.
 
-use crate::callback::{Callback, CallbackFormat};
-use crate::checkpoint::{Checkpoint, Saved, Segment};
+mod runs;
+
+use crate::callback::{Callback, CallbackFormat, DeliveryAttempt};
+use crate::checkpoint::Saved;
 use crate::command::{Command, Submission};
 use crate::content::Content;
 use crate::environment::{Build, BuildState, Environment};
-use crate::job::action::{Code, Command as RunCommand, Context, FileCall, Provider, RunSpec};
+use crate::job::network::{ConnectionOutcome, Connections};
 use crate::job::{
-    Calls, Cause, Checker, CheckerProgram, Compile, JobProblem, JobResult, JobSpec, Judged,
-    Outcome, Output, OutputFile, Party, Protocol, Reason, Terminal, TestCase, TestGroup,
-    TestResult, UnitTests, Words,
+    Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, GroupResult, JobProblem,
+    JobResult, JobSpec, Judged, Outcome, Output, OutputFile, Party, Protocol, Reason, Terminal,
+    TestCase, TestGroup, TestResult, UnitTests, Verdict, Words,
 };
 use crate::language::{Language, Pinned};
 use crate::owner::Owner;
+use crate::priority::Priority;
 use crate::problem::ProblemContent;
 use crate::program::{Commands, Limits, SourceFile, StepLimits};
 use crate::rejudging::{NewJob, Selection};
-use crate::session::{InMachine, InSession, Recorded, SessionLimits, SessionSettings};
+use crate::session::{InSession, Recorded, SessionLimits, SessionSettings};
 use crate::settings::Settings;
 use crate::versions::{
-    RULES_FAIR_QUEUE, RULES_FILES, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES,
+    RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES,
 };
 
 /// The rules of what every released version knows.
@@ -81,6 +85,7 @@ macro_rules! unchanged_since {
 
 unchanged_since! { ALWAYS:
     Limits { cpu_ms, wall_ms, memory_kb, processes, output_kb, open_files, file_kb, stack_kb }
+    DeliveryAttempt { at_ms, status, error }
     Owner { name, max_jobs, queue_percent }
     Settings { retention_ms, retention_bytes, replace_voter_ms }
     StepLimits { cpu_ms, wall_ms }
@@ -89,26 +94,57 @@ unchanged_since! { ALWAYS:
 
 unchanged_since! { RULES_FILES:
     Commands { compile, run }
-    Selection { owner, jobs, problems, languages, labels, verdicts, from_ms, until_ms }
-    TestGroup { name, points, aggregation, require_pass, stop_on_failure, checker_args }
     Words { tolerance, ignore_case, same_space }
 }
 
 unchanged_since! { RULES_KEEPING:
     Calls { function, setup, tolerance, any_order, share_process }
     Recorded { id, max_bytes }
-    Checkpoint { version, base, run, image, segments, processes, inexact, stopped }
-    InMachine { ordered, awaited_ms, from, rewinds, instant }
-    Segment { id, records_at, content }
 }
 
-unchanged_since! { RULES_RECORDS:
-    RunSpec { calls, action, user, cwd, env, repeat, provider }
-    Code { context, source, stdin, is_initial_cwd }
-    Context { language, name }
-    RunCommand { program, stdin, input, mode, tag }
-    FileCall { path, action, content }
-    Provider { language, is_named }
+/// Implements [`Gated`] for enums whose variants have no data, and all came with the same rules.
+macro_rules! variants_since {
+    ($rules:ident: $($name:ident { $($variant:ident),+ })+) => {$(
+        impl Gated for $name {
+            fn rules(&self) -> u32 {
+                let ($(Self::$variant)|+) = self;
+                $rules
+            }
+        }
+    )+};
+}
+
+variants_since! { ALWAYS:
+    Priority { High, Normal, Low }
+    Verdict {
+        Accepted, WrongAnswer, CompileError, RuntimeError, TimeLimit, MemoryLimit, OutputLimit,
+        Cancelled, InternalError
+    }
+}
+
+variants_since! { RULES_FILES:
+    Aggregation { Sum, Min, PassFail }
+}
+
+impl Gated for Selection {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self {
+            owner: _, jobs: _, problems: _, languages: _, labels: _, verdicts, from_ms: _,
+            until_ms: _,
+        } = self;
+        newest(verdicts.iter().map(Verdict::rules)).max(RULES_FILES)
+    }
+}
+
+impl Gated for TestGroup {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self {
+            name: _, points: _, aggregation, require_pass: _, stop_on_failure: _, checker_args: _,
+        } = self;
+        aggregation.rules().max(RULES_FILES)
+    }
 }
 
 impl Gated for SessionLimits {
@@ -143,7 +179,6 @@ impl Command {
             // Every released version knows these.
             | Self::Assign { job: _, node: _ }
             | Self::CallbackAgain { job: _ }
-            | Self::CallbackTried { job: _, attempt: _, outcome: _, retry_ms: _ }
             | Self::Cancel { job: _ }
             | Self::Complete { job: _, attempt: _, node: _, result: _ }
             | Self::DisableLanguage { name: _, disabled: _, expected: _ }
@@ -157,6 +192,7 @@ impl Command {
 
             Self::Submit { id: _, spec, key: _ } => spec.needed_rules(),
             Self::SubmitAll { jobs } | Self::SubmitCompiled { jobs } => jobs.rules(),
+            Self::CallbackTried { job: _, attempt: _, outcome, retry_ms: _ } => outcome.rules(),
             Self::Configure { settings } => settings.rules(),
             Self::SetLanguage { image: _, language, disabled: _, expected: _ } => language.rules(),
             Self::Admit { peer: _, http: _, floor: _, executor } => if_used(*executor, RULES_FILES),
@@ -185,6 +221,8 @@ impl Command {
             | Self::RemoveSession { id: _, limit: _ }
             | Self::Resume { limit: _ }
             | Self::Vacate { job: _, attempt: _, node: _, reason: _ } => RULES_KEEPING,
+            Self::Decline { job: _, attempt: _, node: _, reason: _ }
+            | Self::NodeSilent { node: _, incarnation: _ } => RULES_HEALTH,
             Self::OfferMachines { node: _, memory_mb: _, millicpus, cached: _ } => {
                 if_used(*millicpus > 0, RULES_RECORDS).max(RULES_KEEPING)
             }
@@ -237,7 +275,7 @@ impl JobSpec {
             owner,
             retention_ms: _,
             max_attempts: _,
-            priority: _,
+            priority,
             callback,
             interactive: _,
             terminal,
@@ -262,6 +300,7 @@ impl JobSpec {
             groups.rules(),
             limits.rules(),
             owner.rules(),
+            priority.rules(),
             callback.rules(),
             terminal.rules(),
             problem.rules(),
@@ -278,6 +317,7 @@ impl JobSpec {
             if_used(trace.is_some(), RULES_FILES),
             if_used(*buffered, RULES_KEEPING),
             if_used(grader.is_some(), RULES_KEEPING),
+            grader.rules(),
         ])
     }
 }
@@ -561,7 +601,7 @@ impl JobResult {
         let Self { outcome, output } = self;
         let Output {
             stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
-            groups: _, files, attempt_us: _, order: _, network: _, saved: _,
+            groups, files, attempt_us: _, order: _, network, saved: _,
         } = output;
         restrict(outcome, rules);
         if let Some(compile) = compile {
@@ -578,6 +618,14 @@ impl JobResult {
             } = test;
             restrict(outcome, rules);
         }
+        for group in groups {
+            let GroupResult { name: _, verdict, earned: _ } = group;
+            debug_assert!(verdict.rules() <= rules);
+        }
+        for Connections { host: _, port: _, outcome, count: _, sent: _, received: _ } in network {
+            let (ConnectionOutcome::Connected | ConnectionOutcome::Refused
+                | ConnectionOutcome::Failed | ConnectionOutcome::OverLimit) = outcome;
+        }
         for file in files {
             let OutputFile {
                 name: _, size: _, content: _, truncated: _, missing: _, stored: _, not_stored: _,
@@ -589,9 +637,11 @@ impl JobResult {
 #[rustfmt::skip] // lists of fields
 fn restrict(outcome: &mut Outcome, rules: u32) {
     let Outcome {
-        verdict: _, recorded_cause, exit_code: _, signal: _, cpu_us: _, wall_us: _, memory_kb: _,
+        verdict, recorded_cause, exit_code: _, signal: _, cpu_us: _, wall_us: _, memory_kb: _,
         message: _, judged,
     } = outcome;
+    // An older node cannot decode a new verdict, so the worker must not report one.
+    debug_assert!(verdict.rules() <= rules);
     recorded_cause.take_if(|cause| cause.rules() > rules);
     if let Some(judged) = judged {
         let Judged { passed: _, total: _, score: _, earned: _ } = judged;

@@ -12,6 +12,7 @@ pub(crate) mod run;
 mod spec;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -192,6 +193,12 @@ pub struct Job {
     /// took from a run. They do not count towards `max_attempts`.
     #[serde(default, skip_serializing_if = "is_never")]
     pub deferrals: u32,
+    /// Number of attempts that were [declined](crate::Command::Decline). They do not count either.
+    #[serde(default, skip_serializing_if = "is_never")]
+    pub declines: u32,
+    /// Nodes that have given an attempt back. Placement avoids them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub failed_on: BTreeSet<NodeId>,
     /// Reason why the job waits for the file storage, before its run or after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_wait: Option<String>,
@@ -209,7 +216,13 @@ impl Job {
     /// Returns the number of attempts that count towards `max_attempts`.
     #[must_use]
     pub const fn used_attempts(&self) -> u32 {
-        self.attempt.saturating_sub(self.deferrals)
+        self.attempt.saturating_sub(self.deferrals + self.declines)
+    }
+
+    /// Returns whether an attempt before the current one may have begun.
+    #[must_use]
+    pub const fn is_repeated(&self) -> bool {
+        self.attempt > self.declines + 1
     }
 
     /// Returns what a node must meet to run this job: its language, see

@@ -75,6 +75,10 @@ pub struct Hosting {
     pub cached: BTreeSet<u32>,
     /// Jobs that run in its machines. They take no slots.
     pub runs: BTreeSet<JobId>,
+    /// True if the node is lost, but gets its sessions back if the same process returns. Meanwhile
+    /// they count as parked, so a run moves its session to another node.
+    #[serde(skip_serializing_if = "crate::codec::is_false")]
+    pub held: bool,
 }
 
 impl Hosting {

@@ -111,10 +111,17 @@ impl Session {
         }
     }
 
-    /// Returns whether a node has its machine.
+    /// Returns whether a node has its machine, and is not lost.
     #[must_use]
     pub fn is_live_on(&self, node: &Node) -> bool {
-        !node.lost
+        !node.lost && self.has_machine_on(node)
+    }
+
+    /// Returns whether a node has its machine, also if that is only
+    /// [held](crate::node::Hosting::held).
+    #[must_use]
+    pub fn has_machine_on(&self, node: &Node) -> bool {
+        (!node.lost || node.hosting.held)
             && self.live.is_some_and(|live| {
                 (live.node, live.generation) == (node.id, node.hosting.generation)
             })

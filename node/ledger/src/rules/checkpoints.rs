@@ -135,7 +135,7 @@ pub(super) fn begin<S: Store>(
 /// Returns whether the machine of an epoch is still that of its session.
 fn has_machine<S>(tx: &Transaction<S>, session: &Session, epoch: u64) -> bool {
     let node = session.live.and_then(|live| tx.nodes.get(&live.node));
-    session.epoch == epoch && node.is_some_and(|node| session.is_live_on(node))
+    session.epoch == epoch && node.is_some_and(|node| session.has_machine_on(node))
 }
 
 /// Takes over what the machine of an epoch has saved, or notes in it why not.

@@ -20,7 +20,7 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_RECORDS;
 use crate::view;
 
-use super::{checkpoints, expire, jobs};
+use super::{checkpoints, expire, jobs, nodes};
 
 /// Maximum number of queued runs that one batch looks at.
 const PLACED_AT_ONCE: usize = 2000;
@@ -53,7 +53,16 @@ pub(super) fn place<S: Store>(
         left -= 1;
         let id: JobId = view::decode(&key, &value)?;
         let job = tx.view().job(id)?.ok_or_else(|| expire::missing(id))?;
-        place_one(tx, job, eligible)?;
+        let session = checkpoints::session_of(tx, &job)?;
+        if let Some(session) = &session
+            && job.in_machine().is_some_and(|run| !run.instant)
+            && nodes::revoke_held(tx, session)?
+        {
+            // The revoked runs may be at the front of the queue now.
+            from = keys::queued(MACHINE, 0);
+            continue;
+        }
+        place_one(tx, job, session, eligible)?;
     }
     Ok(())
 }
@@ -61,9 +70,10 @@ pub(super) fn place<S: Store>(
 fn place_one<S: Store>(
     tx: &mut Transaction<S>,
     mut job: Job,
+    session: Option<Session>,
     eligible: &BTreeSet<NodeId>,
 ) -> Result<(), StoreError> {
-    let Some(mut session) = checkpoints::session_of(tx, &job)? else {
+    let Some(mut session) = session else {
         let result = JobResult::internal_error("its session has expired");
         return jobs::finish(tx, job, result);
     };
@@ -168,7 +178,7 @@ fn wake<S: Store>(
         .map_or(0, |spec: JobSpec| spec.limits.memory_kb >> 10)
         .max(1);
     let millicpus = u64::from(session.settings.limits.millicpus.unwrap_or(0));
-    // A node makes its offer only after its first session. Until then it counts like the largest.
+    // A node that has made no offer yet counts like the largest.
     let largest = |offered: fn(&Hosting) -> u64| {
         let offers = tx.nodes.values().map(|node| offered(&node.hosting));
         offers.fold(1, u64::max)
@@ -197,6 +207,7 @@ fn wake<S: Store>(
             lacks(hosting.memory_mb, memory_mb) || lacks(hosting.millicpus, millicpus);
         (
             is_too_small && tx.counters.rules >= RULES_RECORDS,
+            job.failed_on.contains(&node.id),
             session.failed_on.contains(&node.id),
             used,
             node.id <= tx.counters.turn,

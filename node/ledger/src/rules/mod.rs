@@ -97,6 +97,12 @@ fn apply<S: Store>(
             node,
             reason,
         } => complete::release(tx, job, attempt, node, &reason),
+        Command::Decline {
+            job,
+            attempt,
+            node,
+            reason,
+        } => complete::decline(tx, job, attempt, node, &reason),
         Command::Defer {
             job,
             attempt,
@@ -132,6 +138,7 @@ fn apply<S: Store>(
             },
         ),
         Command::NodeLost { node, incarnation } => nodes::lost(tx, node, incarnation),
+        Command::NodeSilent { node, incarnation } => nodes::silent(tx, node, incarnation),
         Command::Drain { node, draining } => nodes::drain(tx, node, draining),
         Command::Admit {
             peer,

@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
-use crate::job::JobState;
+use crate::job::{Job, JobId, JobState};
 use crate::keys;
 use crate::node::{Admission, Node, NodeId};
 use crate::requirement::Labels;
+use crate::session::Session;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::jobs;
+use super::{checkpoints, jobs};
+
+const LOST: &str = "its node was lost";
 
 /// A node's announcement. The fields are those of [`Command::NodeUp`](crate::Command::NodeUp).
 pub(super) struct Announcement {
@@ -26,8 +29,8 @@ pub(super) struct Announcement {
 
 /// Registers a node that announces itself. A new incarnation has lost the attempts of the old one,
 /// even if nobody noticed the restart. The same incarnation announces itself again after it was
-/// wrongly declared lost. It then has no attempts any more, and results of those that it still runs
-/// are fenced.
+/// wrongly declared lost. It then has only the sessions and runs that were held for it, and results
+/// of its other attempts are fenced.
 pub(super) fn up<S: Store>(
     tx: &mut Transaction<S>,
     announcement: Announcement,
@@ -45,13 +48,14 @@ pub(super) fn up<S: Store>(
             }));
         }
         draining = known.draining && known.incarnation == announcement.incarnation;
-        if known.incarnation < announcement.incarnation || known.lost {
+        if known.incarnation < announcement.incarnation || known.lost && !known.hosting.held {
             requeued = requeue_all(tx, id, "its node restarted")?;
         }
     }
     let known = tx.nodes.get(&id);
     let (busy, storing) = known.map_or_else(Default::default, |n| (n.busy, n.storing.clone()));
-    let hosting = known.map(|node| node.hosting.clone()).unwrap_or_default();
+    let mut hosting = known.map(|node| node.hosting.clone()).unwrap_or_default();
+    hosting.held = false;
     tx.set_node(Node {
         hosting,
         id,
@@ -85,15 +89,83 @@ pub(super) fn lost<S: Store>(
                 current: known.incarnation,
             }));
         }
-        Some(known) if known.lost => return Ok(Reply::Node { requeued: 0 }),
+        Some(known) if known.lost && !known.hosting.held => return Ok(Reply::Node { requeued: 0 }),
         Some(_) => {}
     }
     if let Some(node) = tx.node_mut(id) {
         node.lost = true;
+        node.hosting.held = false;
     }
-    let requeued = requeue_all(tx, id, "its node was lost")?;
+    let requeued = requeue_all(tx, id, LOST)?;
     tx.events.push(Event::NodeChanged { node: id });
     Ok(Reply::Node { requeued })
+}
+
+/// Marks a node as lost, but holds its sessions and the runs that would only fail without them.
+pub(super) fn silent<S: Store>(
+    tx: &mut Transaction<S>,
+    id: NodeId,
+    incarnation: u64,
+) -> Result<Reply, StoreError> {
+    match tx.nodes.get(&id) {
+        Some(known) if known.incarnation == incarnation && known.lost => {
+            return Ok(Reply::Node { requeued: 0 });
+        }
+        Some(known) if known.incarnation == incarnation && known.hosting.reserved_mb > 0 => {}
+        _ => return lost(tx, id, incarnation),
+    }
+    if let Some(node) = tx.node_mut(id) {
+        node.lost = true;
+        node.hosting.held = true;
+    }
+
+    let mut requeued = 0;
+    for (job, attempt) in tx.view().attempts(id)?.into_iter().rev() {
+        if !is_held(tx, id, job)? {
+            requeued += u32::from(revoke(tx, id, job, attempt, LOST)?);
+        }
+    }
+    tx.events.push(Event::NodeChanged { node: id });
+    Ok(Reply::Node { requeued })
+}
+
+/// Returns whether a job is a run that stays on a silent node. All runs of a session stay or move
+/// together: they move if a client waits for one, or one can be repeated elsewhere.
+fn is_held<S: Store>(tx: &Transaction<S>, node: NodeId, job: JobId) -> Result<bool, StoreError> {
+    let is_running = |job: &Job| job.state == JobState::Running;
+    let Some(job) = tx.view().job(job)?.filter(is_running) else {
+        return Ok(false);
+    };
+    let Some(session) = checkpoints::session_of(tx, &job)? else {
+        return Ok(false);
+    };
+    for (id, awaited) in &session.active {
+        let runs_once = session.partly_saved.contains(id)
+            || tx.view().job(*id)?.is_some_and(|run| run.max_attempts == 1);
+        if awaited.is_some() || !runs_once {
+            return Ok(false);
+        }
+    }
+    Ok(session.live.is_some_and(|live| live.node == node))
+}
+
+/// Takes the runs of a session from the silent nodes that hold them. Returns whether there were any.
+pub(super) fn revoke_held<S: Store>(
+    tx: &mut Transaction<S>,
+    session: &Session,
+) -> Result<bool, StoreError> {
+    let mut held = Vec::new();
+    for node in tx.nodes.values().filter(|node| node.hosting.held) {
+        for job in session.active.keys().rev() {
+            if let Some(attempt) = tx.view().attempt(node.id, *job)? {
+                held.push((node.id, *job, attempt));
+            }
+        }
+    }
+    for (node, job, attempt) in &held {
+        revoke(tx, *node, *job, *attempt, LOST)?;
+    }
+    Ok(!held.is_empty())
 }
 
 pub(super) fn drain<S: Store>(
@@ -175,19 +247,32 @@ fn requeue_all<S: Store>(
     }
     let mut requeued = 0;
     for (id, attempt) in tx.view().attempts(node)?.into_iter().rev() {
-        jobs::free_slot(tx, node, id)?;
-        tx.events.push(Event::Revoked {
-            job: id,
-            attempt,
-            node,
-        });
-        let Some(job) = tx.view().job(id)? else {
-            continue; // cancelled and expired since
-        };
-        if job.state == JobState::Running && job.node == Some(node) && job.attempt == attempt {
-            jobs::retry(tx, job, why)?;
-            requeued += 1;
-        }
+        requeued += u32::from(revoke(tx, node, id, attempt, why)?);
     }
     Ok(requeued)
+}
+
+/// Takes an attempt from its node. Returns whether it was the current one of its job.
+fn revoke<S: Store>(
+    tx: &mut Transaction<S>,
+    node: NodeId,
+    id: JobId,
+    attempt: u32,
+    why: &str,
+) -> Result<bool, StoreError> {
+    jobs::free_slot(tx, node, id)?;
+    tx.events.push(Event::Revoked {
+        job: id,
+        attempt,
+        node,
+    });
+    let Some(job) = tx.view().job(id)? else {
+        return Ok(false); // cancelled and expired since
+    };
+    let is_current =
+        job.state == JobState::Running && job.node == Some(node) && job.attempt == attempt;
+    if is_current {
+        jobs::retry(tx, job, why)?;
+    }
+    Ok(is_current)
 }

@@ -9,6 +9,9 @@
 //! are broken round-robin, starting after the node that was assigned a job last. Runs of sessions
 //! go back to their node, see [`machines`](super::machines) and [`runs::home`].
 //!
+//! A job does not return to a node that has given it back while another eligible node can run it.
+//! It waits for that node, and the jobs behind it pass.
+//!
 //! Placement does not read the whole queue, but the first job of each distinct
 //! [`Job::needs`](crate::Job::needs) in each level, and one more for each assignment. The number of
 //! distinct needs is limited, see [`requirements`](super::requirements).
@@ -16,7 +19,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use crate::job::JobId;
+use crate::job::{Job, JobId};
 use crate::keys;
 use crate::node::{Node, NodeId};
 use crate::priority::Priority;
@@ -26,14 +29,18 @@ use crate::view;
 
 use super::{jobs, runs};
 
+/// Maximum number of jobs that one batch passes over because they wait for another node.
+const MAX_PASSED: usize = 256;
+
 pub(super) fn place<S: Store>(
     tx: &mut Transaction<S>,
     eligible: &BTreeSet<NodeId>,
 ) -> Result<(), StoreError> {
     let mut heads: Option<Vec<Head>> = None;
-    // The head whose job was assigned last.
+    // The head whose job was assigned or passed over last.
     let mut served = None;
-    while tx.counters.queued > 0 {
+    let mut passed = 0;
+    while tx.counters.queued > 0 && passed < MAX_PASSED {
         let is_free = |node: &&Node| eligible.contains(&node.id) && node.has_room();
         let free: Vec<&Node> = tx.nodes.values().filter(is_free).collect();
         if free.is_empty() {
@@ -54,11 +61,31 @@ pub(super) fn place<S: Store>(
         let job = tx.view().job(id)?.ok_or_else(|| {
             StoreError::Inconsistent(format!("the queue names job {id}, which is not there"))
         })?;
-        let home = runs::home(tx, &job)?.filter(|home| heads[head].runners.contains(home));
-        jobs::serve(tx, job, home.unwrap_or(node), first)?;
+        let runners = &heads[head].runners;
+        let home = runs::home(tx, &job)?.filter(|home| runners.contains(home));
+        let node = if job.failed_on.contains(&node) {
+            least_busy(&free, &untried(&job, runners), tx.counters.turn)
+        } else {
+            Some(node)
+        };
+        match home.or(node) {
+            Some(node) => drop(jobs::serve(tx, job, node, first)?),
+            None => passed += 1,
+        }
         served = Some(head);
     }
     Ok(())
+}
+
+/// Returns the runners that have not given a job back, or all of them if none is left.
+fn untried(job: &Job, runners: &[NodeId]) -> Vec<NodeId> {
+    let mut untried = runners.to_vec();
+    untried.retain(|node| !job.failed_on.contains(node));
+    if untried.is_empty() {
+        runners.to_vec()
+    } else {
+        untried
+    }
 }
 
 /// The first of the queued jobs that have the same needs and level.

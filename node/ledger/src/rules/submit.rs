@@ -250,6 +250,8 @@ fn accept<S: Store>(
         rejudge: spec.rejudge,
         replaced_by: None,
         deferrals: 0,
+        declines: 0,
+        failed_on: [].into(),
         storage_wait: None,
         samples_only: spec.problem.as_ref().is_some_and(|own| own.samples_only),
     };

@@ -2,6 +2,7 @@
 
 mod attempts;
 mod callbacks;
+mod declines;
 mod gate;
 mod grades;
 mod identity;

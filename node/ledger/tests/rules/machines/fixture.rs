@@ -198,6 +198,15 @@ impl Cluster {
         });
     }
 
+    pub fn decline(&mut self, job: &Job) {
+        self.apply(Command::Decline {
+            job: job.id,
+            attempt: job.attempt,
+            node: job.node.unwrap(),
+            reason: "no container".to_owned(),
+        });
+    }
+
     pub fn save(&mut self, id: Uuid, epoch: u64, saved: Saved) -> Reply {
         let new = saved
             .checkpoint

@@ -26,7 +26,9 @@ pub fn check(ledger: &Ledger) {
     assert_eq!(table(keys::checkpoint(Uuid::nil())).count(), sessions.len());
 
     for node in view.nodes().unwrap() {
-        let live = sessions.iter().filter(|session| session.is_live_on(&node));
+        let live = sessions
+            .iter()
+            .filter(|session| session.has_machine_on(&node));
         let reserved_mb: u64 = live
             .clone()
             .map(|session| session.live.unwrap().memory_mb)
@@ -39,6 +41,8 @@ pub fn check(ledger: &Ledger) {
             .map(|(job, _)| job)
             .partition(|job| node.hosting.runs.contains(job));
         assert_eq!(node.hosting.runs, runs);
+        assert!(node.lost || !node.hosting.held);
+        assert!(!node.lost || node.hosting.held || runs.is_empty());
         assert_eq!(node.busy as usize + node.storing.len(), others.len());
     }
 

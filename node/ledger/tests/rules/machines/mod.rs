@@ -7,3 +7,4 @@ mod once;
 mod placement;
 mod random;
 mod runs;
+mod sickness;

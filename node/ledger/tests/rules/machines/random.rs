@@ -1,6 +1,7 @@
 //! Random histories of sessions.
 
 use proptest::prelude::*;
+use quorun_ledger::action::Repeat;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::InMachine;
 use quorun_ledger::{Command, Job};
@@ -22,13 +23,20 @@ fn step(cluster: &mut Cluster, id: Uuid, attempts: &[Job], kind: u8, n: u8) {
         .incarnation;
     let mut new = saved((epoch, n.into()), &[n % 5]);
     (new.checkpoint.base, new.parks) = (cluster.checkpoint(id).version, n < 50);
+    cluster.repeat = if n.is_multiple_of(3) {
+        Repeat::Never
+    } else {
+        Repeat::IfUnsaved
+    };
     match (kind, attempts.iter().rev().nth(usize::from(n % 3))) {
         (0..=2, Some(job)) => drop(cluster.complete(job, new)),
+        (3, Some(job)) if n < 128 => cluster.decline(job),
         (3, Some(job)) => cluster.release(job),
         (4, Some(job)) => drop(cluster.apply(Command::Cancel { job: job.id })),
         (5, _) => drop(cluster.save(id, epoch, new)),
         (6, _) => drop(cluster.submit(id, rewind(new.checkpoint), None)),
         (7, _) => cluster.pause(id, n < 128),
+        (8, _) if n < 160 => drop(cluster.apply(Command::NodeSilent { node, incarnation })),
         (8, _) => drop(cluster.apply(Command::NodeLost { node, incarnation })),
         (9, _) => drop(cluster.apply(node_up(node, incarnation + u64::from(n < 128), 1))),
         (10, _) => drop(cluster.apply(Command::Drain {

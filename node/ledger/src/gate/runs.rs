@@ -1,0 +1,107 @@
+//! The gate for the runs of sessions and their checkpoints.
+
+use super::{Gated, newest};
+use crate::checkpoint::{Checkpoint, Segment};
+use crate::job::action::{
+    Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Program, Provider, Repeat,
+    RunSpec,
+};
+use crate::session::InMachine;
+use crate::versions::{RULES_KEEPING, RULES_RECORDS};
+
+impl Gated for RunSpec {
+    #[rustfmt::skip] // lists of fields
+    fn rules(&self) -> u32 {
+        let Self { calls, action, user: _, cwd: _, env: _, repeat, provider } = self;
+        let Provider { language: _, is_named: _ } = provider;
+        let (Repeat::Never | Repeat::IfUnsaved | Repeat::Always) = repeat;
+        newest([calls.rules(), action.rules(), RULES_RECORDS])
+    }
+}
+
+impl Gated for Action {
+    #[rustfmt::skip] // lists of fields
+    fn rules(&self) -> u32 {
+        match self {
+            Self::Files | Self::Wake => RULES_RECORDS,
+            Self::Code(Code { context, source, stdin, is_initial_cwd: _ }) => {
+                newest([context.rules(), source.rules(), stdin.rules()])
+            }
+            Self::Reset(context) => context.rules(),
+            Self::Command(command) => command.rules(),
+        }
+    }
+}
+
+impl Gated for Context {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self { language: _, name: _ } = self;
+        RULES_RECORDS
+    }
+}
+
+impl Gated for Command {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self { program, stdin, input, mode, tag: _ } = self;
+        let (Program::Shell(source) | Program::Argv(source)) = program;
+        let (Mode::Foreground | Mode::Background | Mode::Unknown) = mode;
+        let input = match input {
+            Input::Closed | Input::Pipe => RULES_RECORDS,
+            Input::Terminal(terminal) => terminal.rules(),
+        };
+        newest([source.rules(), stdin.rules(), input, RULES_RECORDS])
+    }
+}
+
+impl Gated for FileCall {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self { path: _, action, content } = self;
+        action.rules().max(content.rules())
+    }
+}
+
+impl Gated for FileAction {
+    fn rules(&self) -> u32 {
+        match self {
+            Self::Write {
+                mode: _,
+                attributes: _,
+            }
+            | Self::Replace
+            | Self::MakeFolder
+            | Self::Link(_)
+            | Self::Move(_)
+            | Self::Remove => RULES_RECORDS,
+            Self::Each(action) => action.rules(),
+        }
+    }
+}
+
+impl Gated for InMachine {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self { ordered: _, awaited_ms: _, from, rewinds: _, instant: _ } = self;
+        from.rules().max(RULES_KEEPING)
+    }
+}
+
+impl Gated for Checkpoint {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self {
+            version: _, base: _, run: _, image: _, segments, processes: _, inexact: _, stopped: _,
+        } = self;
+        segments.rules().max(RULES_KEEPING)
+    }
+}
+
+impl Gated for Segment {
+    #[rustfmt::skip] // list of fields
+    fn rules(&self) -> u32 {
+        let Self { id: _, records_at: _, content } = self;
+        content.rules().max(RULES_KEEPING)
+    }
+}
