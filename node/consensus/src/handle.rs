@@ -292,6 +292,13 @@ impl Handle {
         }
     }
 
+    /// Returns the runtime that sends the leader's heartbeats. A task there runs for as long as
+    /// they are sent, whatever blocks the rest of the node. It must never block.
+    #[must_use]
+    pub fn runtime(&self) -> &tokio::runtime::Handle {
+        &self.shared.peers.runtime
+    }
+
     /// Returns this node's measurements since its start.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorun_ledger::{Counters, StoreError};
-use quorun_metrics::Histogram;
+use quorun_metrics::{Histogram, Pace};
 use quorun_storage::LedgerStore;
 
 use crate::clock::{ClockReport, Clocks};
@@ -27,6 +27,10 @@ pub struct Metrics {
     pub reply: Histogram,
     /// Time of one write to the log, including the sync of the write-ahead file.
     pub append: Arc<Histogram>,
+    /// Pace of the same writes.
+    pub syncs: Pace,
+    /// Number of appends and heartbeats that have arrived from leaders.
+    pub appends_received: AtomicU64,
     /// Time to apply one group of entries.
     pub apply: Histogram,
     /// Entries per such group.
@@ -47,6 +51,8 @@ impl Metrics {
             commit: Histogram::of_times(),
             reply: Histogram::of_times(),
             append,
+            syncs: Pace::default(),
+            appends_received: AtomicU64::new(0),
             apply: Histogram::of_times(),
             apply_entries: Histogram::of_amounts(),
             figures: Figures::default(),

@@ -208,7 +208,6 @@ where
         raft,
         log,
         ledger,
-        clocks,
         metrics,
         feeds,
         transfers,
@@ -290,14 +289,14 @@ where
             election: options.election_max,
             peer_progress: peer_progress.clone(),
             formation,
-            metrics,
+            metrics: metrics.clone(),
         }),
     };
     let service = ConsensusServer::new(Service::new(
         proposer,
         peer_progress,
         confirmer,
-        clocks,
+        metrics,
         guard,
         feeds,
         status,
@@ -321,7 +320,6 @@ struct Opened {
     raft: Raft,
     log: LogStore,
     ledger: LedgerStore,
-    clocks: Arc<Clocks>,
     metrics: Arc<Metrics>,
     feeds: Arc<Feeds>,
     transfers: SnapshotTransfers,
@@ -343,7 +341,10 @@ async fn open(
     let opened = blocking(move || quorun_storage::open(&location)).await;
     let (log, ledger) = opened.map_err(|error| Error::storage(&error))??;
     let clocks = Arc::new(Clocks::new(options.id));
-    let metrics = Arc::new(Metrics::new(log.appends(), clocks.clone()));
+    let metrics = Arc::new(Metrics {
+        syncs: log.pace(),
+        ..Metrics::new(log.appends(), clocks.clone())
+    });
 
     let (notify, mut notices) = mpsc::unbounded_channel();
     let transfers = SnapshotTransfers::default();
@@ -365,7 +366,7 @@ async fn open(
         Connections {
             peers: peers.clone(),
             transfers: transfers.clone(),
-            clocks: clocks.clone(),
+            clocks,
             history: log.history(),
         },
         LogStorage(log.clone()),
@@ -396,7 +397,6 @@ async fn open(
         raft,
         log,
         ledger,
-        clocks,
         metrics,
         feeds,
         transfers,

@@ -6,14 +6,17 @@
 //! - `store` is the handle: it knows which files are there, opens and removes them.
 //! - `upload` writes a new file, and verifies its hash on the way.
 //! - `reader` reads any part of a file, and verifies it.
+//! - `health` says whether the disk takes files, and `rescue` keeps those in memory that it did not.
 //! - `format` defines the layout of a file: the content, followed by the checksums of its blocks.
 //!
-//! No function here keeps more than two pieces of a file in memory. All work on the disk runs on
-//! threads that may block.
+//! Apart from that, no function keeps more than two pieces of a file in memory. All work on the disk
+//! runs on threads that may block.
 
 mod blocking;
 mod format;
+mod health;
 mod reader;
+mod rescue;
 mod store;
 mod upload;
 

@@ -36,7 +36,11 @@ fn damaged(what: impl Into<String>) -> io::Error {
 impl Reader {
     /// Opens a file. Blocks the thread.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        let file = File::open(path)?;
+        Self::of(File::open(path)?)
+    }
+
+    /// Reads the checksums of an open file. Blocks the thread.
+    pub(crate) fn of(file: File) -> io::Result<Self> {
         let whole = file.metadata()?.len();
         let length = Checksums::content_length(whole).ok_or_else(|| damaged("it is too short"))?;
         let end = usize::try_from(whole - length).map_err(io::Error::other)?;

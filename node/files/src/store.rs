@@ -9,11 +9,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorun_ledger::{FileHash, FileTotals};
+use quorun_metrics::Pace;
+use tokio::sync::watch;
 use tracing::warn;
 
 use crate::blocking::blocking;
 use crate::format::Checksums;
 use crate::reader::Reader;
+use crate::rescue::Rescued;
 
 /// Prefix of the names of files that are being written or removed.
 const TEMPORARY: &str = "tmp-";
@@ -21,11 +24,11 @@ const TEMPORARY: &str = "tmp-";
 /// Files on the disk of this node. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct FileStore {
-    inner: Arc<Inner>,
+    pub(crate) inner: Arc<Inner>,
 }
 
 #[derive(Debug)]
-struct Inner {
+pub(crate) struct Inner {
     folder: PathBuf,
     /// Space on the disk that must remain free, in bytes.
     keep_free: u64,
@@ -34,6 +37,10 @@ struct Inner {
     next: AtomicU64,
     /// Number of [`Kept`] guards.
     kept: AtomicU64,
+    pub(crate) writes: Pace,
+    /// See [`FileStore::failure`].
+    pub(crate) failure: watch::Sender<Option<String>>,
+    pub(crate) rescued: Rescued,
 }
 
 /// Keeps all files in the store until it is dropped.
@@ -102,6 +109,9 @@ impl FileStore {
                 files: Mutex::new(files),
                 next: AtomicU64::new(0),
                 kept: AtomicU64::new(0),
+                writes: Pace::default(),
+                failure: watch::Sender::new(None),
+                rescued: Rescued::new(),
             }),
         })
     }
@@ -153,6 +163,12 @@ impl FileStore {
         true
     }
 
+    /// Returns whether a file is in memory because the disk did not take it, and keeps it longer.
+    #[must_use]
+    pub fn is_rescued(&self, hash: FileHash) -> bool {
+        self.inner.rescued.open(hash).is_some()
+    }
+
     /// Returns the hashes of all files, sorted. Includes damaged ones.
     #[must_use]
     pub fn list(&self) -> Vec<FileHash> {
@@ -183,6 +199,9 @@ impl FileStore {
     /// # Errors
     /// Returns an error if the file cannot be read.
     pub async fn open_file(&self, hash: FileHash) -> io::Result<Option<Reader>> {
+        if let Some(reader) = self.inner.rescued.open(hash) {
+            return Ok(Some(reader));
+        }
         match self.files().get_mut(&hash).filter(|file| !file.damaged) {
             Some(file) => file.used = Instant::now(),
             None => return Ok(None),

@@ -1,17 +1,21 @@
 //! Writing of a new file. It appears in the store only when it is complete and on disk.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io::{self, Read as _};
 use std::mem;
+use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 
 use bytes::Bytes;
 use quorun_ledger::FileHash;
+use rustix::fs::{MemfdFlags, memfd_create};
 use sha2::{Digest as _, Sha256};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
 
 use crate::blocking::{blocking, joined};
 use crate::format::Summing;
+use crate::reader::Reader;
 use crate::store::FileStore;
 
 /// Number of bytes that are written at a time. An upload has two such pieces in memory.
@@ -96,7 +100,8 @@ impl Upload {
             .ok_or_else(|| io::Error::other("an earlier write has failed"))
     }
 
-    /// Completes the file. Once this returns, the file is on disk. Returns its hash and its size.
+    /// Completes the file. Once this returns, the file is on disk or rescued. Returns its hash and
+    /// its size.
     ///
     /// # Errors
     /// Returns an error if the content has another hash than `expected`, or if it could not be
@@ -135,6 +140,10 @@ pub struct Writer {
     sums: Summing,
     length: u64,
     unsynced: usize,
+    /// True if the content moves to memory when the disk fails.
+    may_rescue: bool,
+    /// Room of the content, once it is in memory.
+    memory: Option<OwnedSemaphorePermit>,
 }
 
 impl std::fmt::Debug for Writer {
@@ -143,31 +152,80 @@ impl std::fmt::Debug for Writer {
     }
 }
 
+fn memory_file() -> io::Result<File> {
+    Ok(memfd_create("quorun-rescued", MemfdFlags::CLOEXEC)?.into())
+}
+
 impl Writer {
-    pub(crate) fn create(store: FileStore, path: PathBuf) -> io::Result<Self> {
-        store.check_free_space()?;
+    fn create(store: FileStore, may_rescue: bool) -> io::Result<Self> {
+        let path = store.temporary();
+        let created = store
+            .check_free_space()
+            .and_then(|()| store.observed(|| File::create_new(&path)));
+        let (file, memory) = match created {
+            Ok(file) => (file, None),
+            Err(_) if may_rescue => (memory_file()?, Some(store.inner.rescued.reserve(0)?)),
+            Err(error) => return Err(error),
+        };
         Ok(Self {
-            file: File::create_new(&path)?,
+            file,
             store,
             path,
             hash: Sha256::new(),
             sums: Summing::default(),
             length: 0,
             unsynced: 0,
+            may_rescue,
+            memory,
         })
     }
 
+    /// Performs a step on the disk, unless the content is in memory. It moves there if the step
+    /// fails and that is allowed.
+    fn on_disk(&mut self, step: impl FnOnce(&Self) -> io::Result<()>) -> io::Result<()> {
+        if self.memory.is_some() {
+            return Ok(());
+        }
+        match step(self) {
+            Err(error) if self.may_rescue => self.move_to_memory().map_err(|_| error),
+            result => result,
+        }
+    }
+
+    /// Reads the content back from the disk. If that returns other bytes, the checksums show it.
+    fn move_to_memory(&mut self) -> io::Result<()> {
+        let room = self.store.inner.rescued.reserve(self.length)?;
+        let mut file = memory_file()?;
+        // All writes name their offset, so the position is still 0.
+        io::copy(&mut (&self.file).take(self.length), &mut file)?;
+        self.file = file;
+        self.memory = Some(room);
+        Ok(())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.on_disk(|this| {
+            this.store
+                .observed(|| this.file.write_all_at(bytes, this.length))
+        })?;
+        if let Some(room) = &mut self.memory {
+            room.merge(self.store.inner.rescued.reserve(bytes.len() as u64)?);
+            self.file.write_all_at(bytes, self.length)?;
+        }
+        self.length += bytes.len() as u64;
+        Ok(())
+    }
+
     fn write(&mut self, piece: &[Bytes]) -> io::Result<()> {
-        self.store.check_free_space()?;
+        self.on_disk(|this| this.store.check_free_space())?;
         for content in piece {
-            self.file.write_all(content)?;
+            self.append(content)?;
             self.hash.update(content);
             self.sums.update(content);
-            self.length += content.len() as u64;
             self.unsynced += content.len();
         }
         if self.unsynced >= SYNC {
-            self.file.sync_data()?;
+            self.on_disk(|this| this.store.observed(|| this.file.sync_data()))?;
             self.unsynced = 0;
         }
         Ok(())
@@ -178,10 +236,21 @@ impl Writer {
         if expected.is_some_and(|expected| expected != hash) {
             return Err(UploadError::WrongHash(hash));
         }
-        self.file.write_all(&mem::take(&mut self.sums).finish())?;
-        self.file.sync_all()?;
-        self.store.adopt(&self.path, hash, self.length)?;
-        Ok((hash, self.length))
+        let size = self.length;
+        let sums = mem::take(&mut self.sums).finish();
+        self.append(&sums)?;
+
+        self.on_disk(|this| {
+            this.store.observed(|| {
+                this.file.sync_all()?;
+                this.store.adopt(&this.path, hash, size)
+            })
+        })?;
+        if let Some(room) = self.memory.take() {
+            let reader = Reader::of(self.file.try_clone()?)?;
+            self.store.inner.rescued.add(hash, reader, room);
+        }
+        Ok((hash, size))
     }
 }
 
@@ -198,8 +267,21 @@ impl FileStore {
     /// # Errors
     /// Returns an error if the disk is full or has failed.
     pub async fn upload(&self) -> Result<Upload, UploadError> {
-        let (store, path) = (self.clone(), self.temporary());
-        let writer = blocking(move || Writer::create(store, path)).await?;
+        self.begin_upload(false).await
+    }
+
+    /// Like [`upload`](Self::upload), but the file is [rescued](Self::is_rescued) if the disk is
+    /// full or fails.
+    ///
+    /// # Errors
+    /// Returns an error if the memory has no room either.
+    pub async fn upload_or_rescue(&self) -> Result<Upload, UploadError> {
+        self.begin_upload(true).await
+    }
+
+    async fn begin_upload(&self, may_rescue: bool) -> Result<Upload, UploadError> {
+        let store = self.clone();
+        let writer = blocking(move || Writer::create(store, may_rescue)).await?;
         Ok(Upload::new(writer))
     }
 }

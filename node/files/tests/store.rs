@@ -220,3 +220,22 @@ async fn recent_uploads_are_not_removed() {
     only(folder.path(), &[]).await;
     assert!(read(&reader, 0).await.unwrap() == content, "it was open");
 }
+
+#[tokio::test]
+async fn output_is_rescued_when_the_disk_fails_halfway() {
+    let dir = tempfile::tempdir().unwrap();
+    let folder = dir.path().join("files");
+    let store = FileStore::open(&folder, 0).unwrap();
+    let content = content(9, 900_000);
+    let mut output = store.upload_or_rescue().await.unwrap();
+    output.write(content.slice(..300_000)).await.unwrap();
+    output.write(content.slice(300_000..600_000)).await.unwrap();
+    std::fs::remove_dir_all(&folder).unwrap();
+    output.write(content.slice(600_000..)).await.unwrap();
+    let (hash, _) = output.finish(None).await.unwrap();
+
+    assert!(store.is_rescued(hash) && !store.has(hash));
+    let reader = store.open_file(hash).await.unwrap().unwrap();
+    assert!(read(&reader, 0).await.unwrap() == content);
+    upload(&store, &content, None).await.unwrap_err();
+}

@@ -2,12 +2,18 @@
 //!
 //! The crates that measure do not depend on the one that exports: the engine's module `metrics`
 //! gives their histograms names. An observation does not allocate.
+//!
+//! `pace` measures operations that have not ended yet, which a histogram cannot show.
+
+mod pace;
 
 use std::fmt;
 use std::time::{Duration, Instant};
 
 use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::{MetricType, TypedMetric, histogram};
+
+pub use pace::{Operation, Pace, Times};
 
 /// Upper bounds of the time buckets, in nanoseconds: 1, 2.5 and 5 times each power of ten, from 10
 /// µs to 100 s.

@@ -80,7 +80,7 @@ pub(super) enum Purpose {
 pub(crate) struct Peers {
     cluster: ClusterId,
     id: NodeId,
-    runtime: tokio::runtime::Handle,
+    pub(crate) runtime: tokio::runtime::Handle,
     /// See [`Options::dial`](crate::Options::dial).
     dial: BTreeMap<String, String>,
     access: PeerAccess,

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::{Stream, StreamExt as _};
 use openraft::raft::AppendEntriesRequest;
@@ -13,9 +14,9 @@ use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::stopped;
-use crate::clock::Clocks;
 use crate::conversions::{self, entry_to_stored, log_id_to_proto};
 use crate::history_guard::HistoryGuard;
+use crate::metrics::Metrics;
 use crate::state_machine::Raft;
 use crate::types::{TypeConfig, next_index};
 
@@ -41,7 +42,7 @@ fn has_committed_entries(guard: &HistoryGuard, request: &AppendEntriesRequest<Ty
 /// Handles an append stream on the follower.
 pub(super) fn answer(
     raft: &Raft,
-    clocks: &Arc<Clocks>,
+    metrics: &Arc<Metrics>,
     guard: &HistoryGuard,
     request: Request<Streaming<v1::AppendRequest>>,
 ) -> Response<AppendReplies> {
@@ -49,6 +50,8 @@ pub(super) fn answer(
     let unanswered = Arc::new(Mutex::new(VecDeque::new()));
     let asked = unanswered.clone();
     let guard = guard.clone();
+    let clocks = Arc::clone(&metrics.clocks);
+    let metrics = Arc::clone(metrics);
     // A message that cannot be decoded ends the stream. Its sender then opens a new one.
     let requests = request.into_inner().scan((), move |(), message| {
         let message = message
@@ -62,11 +65,11 @@ pub(super) fn answer(
         });
         let request = request.filter(|request| has_committed_entries(&guard, request));
         if request.is_some() {
+            metrics.appends_received.fetch_add(1, Ordering::Relaxed);
             asked.lock().push_back(quiet);
         }
         std::future::ready(request)
     });
-    let clocks = Arc::clone(clocks);
     let replies = raft.stream_append(requests).filter_map(move |result| {
         let quiet = unanswered.lock().pop_front().unwrap_or(false);
         let reply = match result {

@@ -18,11 +18,11 @@ use tonic::{Request, Response, Status, Streaming};
 
 use self::append::AppendReplies;
 use self::propose::ProposeReplies;
-use crate::clock::Clocks;
 use crate::confirm::{Confirmer, Unconfirmed};
 use crate::conversions;
 use crate::feeds::{Feeds, News};
 use crate::history_guard::HistoryGuard;
+use crate::metrics::Metrics;
 use crate::proposer::Proposer;
 use crate::startup_check::{self, PeerProgress};
 use crate::state_machine::Raft;
@@ -39,7 +39,7 @@ pub(crate) struct Service {
     proposer: Proposer,
     peer_progress: PeerProgress,
     confirmer: Confirmer,
-    clocks: Arc<Clocks>,
+    metrics: Arc<Metrics>,
     guard: HistoryGuard,
     feeds: Arc<Feeds>,
     status: watch::Receiver<status::Status>,
@@ -54,7 +54,7 @@ impl Service {
         proposer: Proposer,
         peer_progress: PeerProgress,
         confirmer: Confirmer,
-        clocks: Arc<Clocks>,
+        metrics: Arc<Metrics>,
         guard: HistoryGuard,
         feeds: Arc<Feeds>,
         status: watch::Receiver<status::Status>,
@@ -66,7 +66,7 @@ impl Service {
             proposer,
             peer_progress,
             confirmer,
-            clocks,
+            metrics,
             snapshots: snapshot_folder(&guard.data_dir),
             guard,
             receiving: Arc::new(Semaphore::new(1)),
@@ -164,7 +164,7 @@ impl v1::consensus_server::Consensus for Service {
     ) -> Result<Response<AppendReplies>, Status> {
         Ok(append::answer(
             &self.raft,
-            &self.clocks,
+            &self.metrics,
             &self.guard,
             request,
         ))
@@ -194,7 +194,7 @@ impl v1::consensus_server::Consensus for Service {
             vote: Some(conversions::vote_to_proto(&response.vote)),
             granted: response.vote_granted,
             last_log_id: response.last_log_id.map(conversions::log_id_to_proto),
-            clock_ms: self.clocks.own_ms(),
+            clock_ms: self.metrics.clocks.own_ms(),
         }))
     }
 

@@ -30,7 +30,7 @@ use std::thread;
 
 use parking_lot::{Mutex, RwLock};
 use quorun_ledger::NodeId;
-use quorun_metrics::Histogram;
+use quorun_metrics::{Histogram, Pace};
 use tokio::sync::{oneshot, watch};
 
 use self::change::{Append, Change, Purge, Truncate};
@@ -107,6 +107,8 @@ struct Shared {
     durable: watch::Sender<u64>,
     /// Durations of the writes, including the syncs.
     appends: Arc<Histogram>,
+    /// Pace of the same writes.
+    pace: Pace,
     /// Reason for which the writer has stopped writing.
     failure: watch::Sender<Option<String>>,
 }
@@ -134,6 +136,7 @@ impl LogStore {
             durable: watch::Sender::new(next_index(inner.last.as_ref())),
             inner: Mutex::new(inner),
             appends: Arc::new(Histogram::of_times()),
+            pace: Pace::default(),
             failure: watch::Sender::new(None),
         });
         let writer = Writer::new(shared.clone(), ahead, watermark, behind);
@@ -224,6 +227,11 @@ impl LogStore {
     /// Returns the durations of the writes, including the syncs.
     pub fn appends(&self) -> Arc<Histogram> {
         self.shared.appends.clone()
+    }
+
+    /// Returns the pace of the writes, which includes one that has not ended.
+    pub fn pace(&self) -> Pace {
+        self.shared.pace.clone()
     }
 
     /// Returns a receiver of the reason for which the log can no longer be written.

@@ -6,6 +6,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use prost::Message as _;
+use quorun_metrics::Operation;
 
 use super::Shared;
 use super::ahead::WriteAhead;
@@ -92,6 +93,8 @@ pub(super) struct Writer {
 /// A batch in the write-ahead file.
 struct Written {
     started: Instant,
+    /// Lasts until the batch is on disk. `None` if it is empty.
+    operation: Option<Operation>,
     /// Callers that wait until the batch is on disk.
     waiters: Vec<Done>,
     /// Whether there is anything to sync.
@@ -196,6 +199,7 @@ impl Writer {
                 waiters.extend(done);
             }
         }
+        let mut operation = None;
         let result = if self.failed {
             // Report the reason of the first failure to callers that have not heard of it.
             let first = self.shared.failure.borrow().clone();
@@ -205,10 +209,12 @@ impl Writer {
         } else if changes.is_empty() {
             Ok(false)
         } else {
+            operation = Some(self.shared.pace.begin());
             self.write_ahead(changes).map(|()| true)
         };
         Written {
             started,
+            operation,
             waiters,
             result,
         }
@@ -256,6 +262,7 @@ impl Writer {
         let written = self.answer_early(written);
         let Written {
             started,
+            operation,
             waiters,
             result,
         } = written;
@@ -267,6 +274,7 @@ impl Writer {
             }
             Ok(())
         });
+        drop(operation);
         match synced {
             Ok(()) => {
                 {
