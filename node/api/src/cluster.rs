@@ -62,6 +62,29 @@ pub struct FilesHeld {
     pub bytes: u64,
 }
 
+/// Abilities of a node, and the reasons for those that it lacks.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+pub struct NodeHealth {
+    /// False if the node hands the leadership over.
+    pub can_lead: bool,
+    /// False if the node gets no new jobs or sessions.
+    pub can_run_jobs: bool,
+    /// False if its sessions move to other nodes, even at the cost of their processes.
+    pub can_host_sessions: bool,
+    /// Empty if the node is healthy.
+    pub ailments: Vec<Ailment>,
+}
+
+/// One thing that is wrong with a node.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct Ailment {
+    /// `disk_stalled`, `disk_slow`, `disk_full`, `file_store`, `engine`, `unreachable`, `isolated`,
+    /// `stuck`, `lagging`, `damaged`, `diverged` or `recovering`. Later versions may add causes.
+    pub cause: String,
+    /// Description for the operator.
+    pub message: String,
+}
+
 /// A member of the cluster. Unknown values are null.
 #[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
 pub struct ClusterNode {
@@ -79,6 +102,10 @@ pub struct ClusterNode {
     /// Reason why the node does not execute jobs.
     #[schema(required = true)]
     pub reason: Option<String>,
+    /// Health that the node has reported. Absent if it is silent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub health: Option<NodeHealth>,
     /// True if the node gets no new jobs.
     pub draining: bool,
     /// True if the node was declared lost.

@@ -8,8 +8,8 @@ use clap::Subcommand;
 use futures::future::LocalBoxFuture;
 use http::Method;
 use quorun_api::cluster::{
-    Admission, Admitted, Cluster, ClusterSettings, Drain, Drained, Leader, MoveLeader, Removed,
-    Settings,
+    Admission, Admitted, Ailment, Cluster, ClusterSettings, Drain, Drained, Leader, MoveLeader,
+    Removed, Settings,
 };
 use quorun_api::language::LanguageList;
 use quorun_client::parse;
@@ -334,7 +334,18 @@ fn status(cluster: &Cluster) -> String {
     let mut notes = String::new();
     for node in &cluster.nodes {
         let leads = cluster.leader == Some(node.id);
-        let state = if node.lost {
+        let ailments = Vec::from_iter(node.health.iter().flat_map(|health| &health.ailments));
+        let state = if !ailments.is_empty() {
+            for Ailment { cause, message } in ailments {
+                notes.push_str(&format!("node {}: {message} ({cause})\n", node.id));
+            }
+            if node.lost {
+                "lost, sick"
+            } else {
+                "not ready, sick"
+            }
+            .to_owned()
+        } else if node.lost {
             "lost".to_owned()
         } else if !node.alive && leads {
             // A new leader has not received its own first report yet.

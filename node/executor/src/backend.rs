@@ -74,6 +74,14 @@ impl Backend {
         }
     }
 
+    /// Returns the pace of the requests that create and start containers.
+    pub(crate) fn creations(&self) -> quorun_metrics::Times {
+        match self {
+            Self::Docker(docker) => docker.creations.times(),
+            _ => quorun_metrics::Times::default(),
+        }
+    }
+
     /// Returns whether sandboxes run in gVisor.
     pub(crate) fn is_gvisor(&self) -> bool {
         matches!(self, Self::Docker(docker) if docker.is_gvisor())

@@ -32,6 +32,8 @@ struct Limits {
     progress: Instant,
     /// Times at which the limits of the current steps run out.
     steps: Vec<Instant>,
+    /// See [`has_begun`].
+    has_begun: bool,
 }
 
 impl Limits {
@@ -88,6 +90,19 @@ impl Drop for Step {
     }
 }
 
+/// Notes that the current attempt is about to have an effect, such as starting its program.
+pub fn note_begun() {
+    let _ = LIMITS.try_with(|limits| limits.borrow_mut().has_begun = true);
+}
+
+/// Returns whether the current attempt may have had an effect. If not, it can be repeated freely.
+#[must_use]
+pub fn has_begun() -> bool {
+    LIMITS
+        .try_with(|limits| limits.borrow().has_begun)
+        .unwrap_or(true)
+}
+
 /// Runs an attempt, and drops it if it passes its deadline or ignores `cancel`.
 ///
 /// # Errors
@@ -99,6 +114,7 @@ pub async fn supervise<T>(
     let limits = RefCell::new(Limits {
         progress: Instant::now(),
         steps: Vec::new(),
+        has_begun: false,
     });
     let supervised = async {
         tokio::select! {

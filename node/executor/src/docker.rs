@@ -31,6 +31,7 @@ use bollard::query_parameters::{
     StartContainerOptions, WaitContainerOptions,
 };
 use futures::StreamExt;
+use quorun_metrics::Pace;
 use tokio_util::io::StreamReader;
 
 pub use self::connection::ContainerEngine;
@@ -91,6 +92,8 @@ pub(crate) struct Docker {
     /// Random part of every container's name, different for each start of a node.
     tag: u64,
     next: AtomicU64,
+    /// Pace of the requests that create and start containers.
+    pub(crate) creations: Pace,
 }
 
 impl Docker {
@@ -122,6 +125,7 @@ impl Docker {
             leftovers: Mutex::default(),
             tag: RandomState::new().build_hasher().finish(),
             next: AtomicU64::new(1),
+            creations: Pace::default(),
         })
     }
 
@@ -305,7 +309,10 @@ impl Docker {
             .unwrap_or_else(PoisonError::into_inner)
             .adapt(&mut body)
             .map_err(CreateFailure::NotReady)?;
-        let created = client.create_container(Some(options), body).await;
+        let created = self
+            .creations
+            .measure(client.create_container(Some(options), body))
+            .await;
         let id = match created {
             Ok(created) => {
                 if let Some(warning) = host::discarded(&created.warnings) {
@@ -361,6 +368,7 @@ impl Docker {
             // Podman would otherwise take Ctrl-P Ctrl-Q out of the frames.
             .detach_keys("")
             .build();
+        let starting = self.creations.begin();
         let attached = client.attach_container(id, Some(options)).await?;
         client
             .start_container(id, None::<StartContainerOptions>)
@@ -373,6 +381,7 @@ impl Docker {
                 }
                 _ => CreateFailure::Docker(error),
             })?;
+        drop(starting);
         let short = id.get(..12).unwrap_or(id).to_owned();
         // The engine labels each chunk with its stream. The warden uses stderr for its own log.
         let stdout = attached.output.filter_map(move |piece| {

@@ -1,6 +1,7 @@
 //! Executor, which runs jobs and returns their results.
 
 mod execution;
+mod probe;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -126,7 +127,7 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
     let artefacts = Artefacts::open(folder.clone(), options.artefact_bytes)
         .map_err(|source| Error::Folder { folder, source })?;
     let config = pool_config(&backend, &options);
-    let health = HealthState::not_ready("starting: the container engine has not been asked yet");
+    let health = HealthState::new();
     let pool = Pool::new(backend, config);
     // A template pays off with its second program.
     let has_templates = options.templates
@@ -135,7 +136,7 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
     let servers = has_templates.then(|| Servers::new(pool.clone()));
     let executor = Executor {
         cores: options.cores.iter().map(u32::to_string).collect(),
-        machines: MachineSupply::new(pool.clone(), &options),
+        machines: MachineSupply::new(pool.clone(), health.clone(), &options),
         sandboxes: Sandboxes::new(pool, artefacts, servers, health),
         slots: Slots::new(options.slots),
         // Without containers, waiting interpreters would run directly on the node's machine.
@@ -179,14 +180,35 @@ fn pool_config(backend: &Backend, options: &Options) -> PoolConfig {
 impl Executor {
     async fn run(self) {
         let Sandboxes { pool, health, .. } = &self.sandboxes;
-        let (mut next_sweep, mut sweep_pause) = (Instant::now(), CHECK_EVERY);
+        tokio::select! {
+            () = pool.closed() => {}
+            () = self.maintain() => {}
+            () = self.sweep() => {}
+            () = self.machines.tidy() => {}
+            () = probe::run(pool, health) => {}
+        }
+    }
+
+    /// Repeats the search for sandboxes of earlier incarnations. Never returns.
+    async fn sweep(&self) {
+        let mut health = self.health();
+        let mut pause = CHECK_EVERY;
+        loop {
+            pause = (2 * pause).min(MAX_SWEEP_PAUSE);
+            drop(health.wait_for(|health| *health == Health::Ready).await);
+            tokio::time::sleep(pause).await;
+            self.sandboxes.pool.backend().remove_orphans().await;
+        }
+    }
+
+    /// Checks that the engine answers, and keeps sandboxes warm. Never returns.
+    async fn maintain(&self) {
+        let Sandboxes { pool, health, .. } = &self.sandboxes;
+        let mut is_swept = false;
         let mut tick = tokio::time::interval(CHECK_EVERY);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut tidying = Box::pin(self.machines.tidy());
         loop {
             tokio::select! {
-                () = pool.closed() => return,
-                () = &mut tidying => {}
                 () = pool.work() => {}
                 _ = tick.tick() => {
                     let found = match pool.backend().check().await {
@@ -195,10 +217,9 @@ impl Executor {
                         Err(reason) => Health::NotReady { reason },
                     };
                     let ready = found == Health::Ready;
-                    if ready && Instant::now() >= next_sweep {
+                    if ready && !is_swept {
                         pool.backend().remove_orphans().await;
-                        sweep_pause = (2 * sweep_pause).min(MAX_SWEEP_PAUSE);
-                        next_sweep = Instant::now() + sweep_pause;
+                        is_swept = true;
                     }
                     if health.set(found) && ready {
                         pool.reset_backoff();

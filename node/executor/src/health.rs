@@ -1,16 +1,15 @@
 //! Readiness of the executor to run jobs.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
-
-/// Time for which no jobs are accepted after the creation of sandboxes has failed.
-const SUSPENSION: Duration = Duration::from_secs(5);
 
 /// Readiness of the executor to run jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
+    /// The container engine has not been asked yet.
+    Starting,
     /// Jobs can run.
     Ready,
     /// Jobs cannot run.
@@ -18,6 +17,18 @@ pub enum Health {
         /// Human-readable reason.
         reason: String,
     },
+}
+
+impl Health {
+    /// Returns the reason why jobs cannot run, if they cannot.
+    #[must_use]
+    pub fn reason(&self) -> Option<&str> {
+        match self {
+            Self::Starting => Some("starting: the container engine has not been asked yet"),
+            Self::Ready => None,
+            Self::NotReady { reason } => Some(reason),
+        }
+    }
 }
 
 /// Error of an attempt that this node cannot execute now. The attempt should be given back.
@@ -40,19 +51,19 @@ impl Unavailable {
 #[derive(Clone, Debug)]
 pub(crate) struct HealthState {
     current: watch::Sender<Health>,
-    /// Time until which the executor stays not ready, even if its engine answers.
-    not_ready_until: Arc<Mutex<Option<Instant>>>,
+    /// True while the executor stays not ready, even if its engine answers.
+    is_suspended: Arc<AtomicBool>,
+    /// True if a container could not be created, and no probe has followed.
+    is_doubted: Arc<AtomicBool>,
 }
 
 impl HealthState {
-    /// Creates the state of an executor that is not ready, for the given reason.
-    pub(crate) fn not_ready(reason: &str) -> Self {
-        let (current, _) = watch::channel(Health::NotReady {
-            reason: reason.to_owned(),
-        });
+    /// Creates the state of an executor that is starting.
+    pub(crate) fn new() -> Self {
         Self {
-            current,
-            not_ready_until: Arc::default(),
+            current: watch::Sender::new(Health::Starting),
+            is_suspended: Arc::default(),
+            is_doubted: Arc::default(),
         }
     }
 
@@ -62,11 +73,23 @@ impl HealthState {
 
     /// Returns an error with the reason if jobs cannot run now.
     pub(crate) fn check(&self) -> Result<(), Unavailable> {
-        match &*self.current.borrow() {
-            Health::Ready => Ok(()),
-            Health::NotReady { reason } => Err(Unavailable {
-                reason: reason.clone(),
+        match self.current.borrow().reason() {
+            None => Ok(()),
+            Some(reason) => Err(Unavailable {
+                reason: reason.to_owned(),
             }),
+        }
+    }
+
+    /// Waits until the executor is not ready, and returns the reason.
+    pub(crate) async fn failure(&self) -> Unavailable {
+        let mut changes = self.subscribe();
+        loop {
+            if let Health::NotReady { reason } = changes.borrow_and_update().clone() {
+                return Unavailable { reason };
+            }
+            // This cannot fail, because `self` holds the sender.
+            let _ = changes.changed().await;
         }
     }
 
@@ -76,11 +99,9 @@ impl HealthState {
             if *current == health {
                 return false;
             }
-            match &health {
-                Health::Ready => tracing::info!("the executor is ready"),
-                Health::NotReady { reason } => {
-                    tracing::warn!("the executor is not ready: {reason}");
-                }
+            match health.reason() {
+                None => tracing::info!("the executor is ready"),
+                Some(reason) => tracing::warn!("the executor is not ready: {reason}"),
             }
             *current = health;
             true
@@ -95,24 +116,30 @@ impl HealthState {
         Unavailable { reason }
     }
 
-    /// Rejects jobs for a while, and returns the reason as the error of the current job.
+    /// Rejects jobs until a probe has succeeded, and returns the reason as the error of the current
+    /// job.
     pub(crate) fn suspend(&self, reason: String) -> Unavailable {
-        let mut until = self
-            .not_ready_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        *until = Some(Instant::now() + SUSPENSION);
-        drop(until);
+        self.is_suspended.store(true, Ordering::Release);
         self.set_unavailable(reason)
     }
 
-    /// Returns whether the creation of sandboxes has failed recently.
+    /// Ends a suspension. The next check of the engine makes the executor ready.
+    pub(crate) fn resume(&self) {
+        self.is_suspended.store(false, Ordering::Release);
+    }
+
     pub(crate) fn is_suspended(&self) -> bool {
-        let until = *self
-            .not_ready_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        until.is_some_and(|until| Instant::now() < until)
+        self.is_suspended.load(Ordering::Acquire)
+    }
+
+    /// Asks for a probe, after a failure that may be the fault of one image.
+    pub(crate) fn doubt(&self) {
+        self.is_doubted.store(true, Ordering::Release);
+    }
+
+    /// Returns whether a probe was asked for since the last call.
+    pub(crate) fn take_doubt(&self) -> bool {
+        self.is_doubted.swap(false, Ordering::AcqRel)
     }
 
     /// Rejects all further jobs.

@@ -130,6 +130,7 @@ impl Sandboxes {
                 }));
             }
             lease = self.pool.acquire(&key, &owner) => lease,
+            unavailable = self.health.failure() => return Err(RunResult::Unavailable(unavailable)),
         };
         self.waits.since(began);
         let mut lease = lease.map_err(|error| match error {

@@ -138,7 +138,7 @@ pub fn of_process(run: &RunReport, details: &Details) -> Value {
     let mut report = Report::new(details);
     let is_running = report.verdict.is_none();
     report.notes.extend(losses::of(run, details));
-    if details.job.attempt > 1 {
+    if details.job.is_repeated() {
         report.notes.push("the command was started again, because its machine was lost; this is the output since then".to_owned());
     }
     report.notes.push(

@@ -568,6 +568,7 @@ export const texts = {
     draining: "Draining",
     silent: "No answer",
     notReady: "Not ready",
+    sick: "Sick",
     warm: (warm: number) => `${warm} warm`,
     starting: (starting: number) => `${starting} starting`,
     load: (busy: number, slots: number) => `${busy} of ${count(slots, "slot")} busy`,

@@ -3,7 +3,7 @@
 //! A node whose disk is full has to shut down, because it can no longer store what it acknowledges.
 //! To avoid this, a node with little free space stops accepting jobs and submissions. The remaining
 //! space is left for work that was already accepted. A leader also hands over to a voter that has
-//! enough space ([`reconciler`](crate::cluster::reconciler)). The node resumes automatically when space
+//! enough space ([`health`](crate::cluster::health)). The node resumes automatically when space
 //! becomes available.
 
 use std::io;

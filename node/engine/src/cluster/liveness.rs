@@ -4,7 +4,9 @@
 //! This state is not persistent. A leader only uses reports that it received in its current term,
 //! and gives every node one full timeout before it declares it lost. It does the same after it was
 //! suspended itself (a laptop that slept, a machine without CPU time), because the apparent silence
-//! of the other nodes was then its own.
+//! of the other nodes was then its own, and after it has not heard from a majority of the voters.
+//!
+//! A node that reports being [stalled](Health::is_stalled) counts as silent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,6 +16,11 @@ use quorun_ledger::{Node, NodeId};
 use quorun_proto::v1::{NodeReport, PeerReport};
 use tokio::sync::Notify;
 use tokio::time::Instant;
+
+use crate::cluster::health::Health;
+
+/// Time beyond the timeout for which the sessions of a silent node are held.
+const HELD_FOR: Duration = Duration::from_secs(6);
 
 #[derive(Debug, Default)]
 struct State {
@@ -25,6 +32,14 @@ struct State {
     awake: Option<Instant>,
     /// Last report of each node in the current term, with the time of its arrival.
     received: BTreeMap<NodeId, (Instant, NodeReport)>,
+    /// Time of each node's last report in which it was not stalled.
+    working: BTreeMap<NodeId, Instant>,
+    /// Last time at which this leader lacked the reports of a majority.
+    deaf: Option<Instant>,
+    /// Nodes that were drained when the ledger was last read.
+    draining: BTreeSet<NodeId>,
+    /// True if the leader had a majority when it last answered.
+    leader_has_quorum: bool,
     /// Time of the last change of each node's record. A node that has just announced itself has one
     /// timeout to report.
     announced: BTreeMap<NodeId, Instant>,
@@ -45,7 +60,9 @@ pub struct Liveness {
 pub struct Judgement {
     /// Nodes that may be given work.
     pub eligible: BTreeSet<NodeId>,
-    /// Nodes that have been silent for too long, with their incarnation.
+    /// Nodes that have been silent for too long, but whose sessions are held, with their incarnation.
+    pub silent: Vec<(NodeId, u64)>,
+    /// Nodes that lose all their work, with their incarnation.
     pub lost: Vec<(NodeId, u64)>,
 }
 
@@ -68,6 +85,7 @@ impl Liveness {
             (true, None) => {
                 state.leading_since = Some(Instant::now());
                 state.awake = state.leading_since;
+                state.from_leader = None;
                 state.received.clear();
             }
             (false, Some(_)) => {
@@ -109,6 +127,9 @@ impl Liveness {
         let changed = state.received.get(&report.id).is_none_or(|(_, old)| {
             (old.ready, old.incarnation) != (report.ready, report.incarnation)
         });
+        if !Health::of(&report).is_stalled() {
+            state.working.insert(report.id, Instant::now());
+        }
         state.received.insert(report.id, (Instant::now(), report));
         drop(state);
         if changed {
@@ -120,12 +141,15 @@ impl Liveness {
     pub fn forget(&self, node: NodeId) {
         let mut state = self.lock();
         state.received.remove(&node);
+        state.working.remove(&node);
         state.announced.remove(&node);
     }
 
     /// Records the leader's answer to this node's report.
-    pub fn remember_peers(&self, peers: Vec<PeerReport>) {
-        self.lock().from_leader = Some((Instant::now(), peers));
+    pub fn remember_peers(&self, peers: Vec<PeerReport>, has_quorum: bool) {
+        let mut state = self.lock();
+        state.leader_has_quorum = has_quorum;
+        state.from_leader = Some((Instant::now(), peers));
     }
 
     /// Returns the last reports of some nodes. Only meaningful on the leader.
@@ -143,6 +167,48 @@ impl Liveness {
         state.leading_since.is_some() || self.fresh(&state)
     }
 
+    /// Returns whether another node has answered within the timeout, as a leader with a majority.
+    #[must_use]
+    pub fn has_working_leader(&self) -> bool {
+        let state = self.lock();
+        self.fresh(&state) && state.leader_has_quorum
+    }
+
+    /// Returns the time since which enough voters have reported to be a majority with `leader`.
+    #[must_use]
+    pub fn majority_heard_at(&self, leader: NodeId, voters: &BTreeSet<NodeId>) -> Option<Instant> {
+        let state = self.lock();
+        let heard_at = |id: &NodeId| match *id == leader {
+            true => state.leading_since.map(|_| Instant::now()),
+            false => state.received.get(id).map(|(at, _)| *at),
+        };
+        let mut times = Vec::from_iter(voters.iter().filter_map(heard_at));
+        times.sort_unstable();
+        times.into_iter().nth_back(voters.len() / 2)
+    }
+
+    /// Restarts the timeouts of all nodes unless this leader hears a majority. Their silence may be
+    /// the fault of its own network.
+    pub fn check_hearing(&self, leader: NodeId, voters: &BTreeSet<NodeId>) {
+        let heard_at = self.majority_heard_at(leader, voters);
+        if heard_at.is_none_or(|at| at.elapsed() > self.timeout / 2) {
+            self.lock().deaf = Some(Instant::now());
+        }
+    }
+
+    /// Returns the voter that is best suited to take over from a sick leader, if any can lead.
+    #[must_use]
+    pub fn successor(&self, leader: NodeId, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
+        let draining = self.lock().draining.clone();
+        let mut reports =
+            self.live_reports(|id| id != leader && voters.contains(&id) && !draining.contains(&id));
+        reports.retain(|report| Health::of(report).can_lead());
+        let best = reports
+            .iter()
+            .max_by_key(|report| (report.ready, report.applied_index));
+        best.map(|report| report.id)
+    }
+
     fn fresh(&self, state: &State) -> bool {
         state
             .from_leader
@@ -150,12 +216,16 @@ impl Liveness {
             .is_some_and(|(at, _)| at.elapsed() < self.timeout)
     }
 
-    /// Returns whether a node has reported within the timeout. Only meaningful on the leader.
+    /// Returns whether a node has reported within the timeout, and is not stalled. Only meaningful
+    /// on the leader.
     #[must_use]
     pub fn reports_recently(&self, node: NodeId) -> bool {
         let state = self.lock();
         let received = state.received.get(&node);
-        state.leading_since.is_some() && received.is_some_and(|(at, _)| at.elapsed() < self.timeout)
+        state.leading_since.is_some()
+            && received.is_some_and(|(at, report)| {
+                at.elapsed() < self.timeout && !Health::of(report).is_stalled()
+            })
     }
 
     /// Returns whether a node has reported at all in the current term. Only meaningful on the leader.
@@ -164,22 +234,12 @@ impl Liveness {
         self.lock().received.contains_key(&node)
     }
 
-    /// Returns whether a node has reported that its disk has little free space. Only meaningful on
-    /// the leader.
+    /// Returns the health that a node has reported last. Only meaningful on the leader.
     #[must_use]
-    pub fn disk_low(&self, node: NodeId) -> bool {
+    pub fn health(&self, node: NodeId) -> Health {
         let state = self.lock();
         let received = state.received.get(&node);
-        received.is_some_and(|(_, report)| report.disk_low)
-    }
-
-    /// Returns whether a node has reported that its ledger differs from the others. Only meaningful
-    /// on the leader.
-    #[must_use]
-    pub fn diverged(&self, node: NodeId) -> bool {
-        let state = self.lock();
-        let received = state.received.get(&node);
-        received.is_some_and(|(_, report)| report.diverged)
+        received.map_or_else(Health::default, |(_, report)| Health::of(report))
     }
 
     /// Returns whether every node that is not lost runs a program that knows these rules. Always
@@ -211,8 +271,8 @@ impl Liveness {
         if self.stood_still(state, now) {
             return Some(Duration::ZERO);
         }
-        let received = state.received.get(&node).map(|(at, _)| *at);
-        Some(now.saturating_duration_since(received.map_or(since, |at| at.max(since))))
+        let last = state.working.get(&node).copied().max(state.deaf);
+        Some(now.saturating_duration_since(last.map_or(since, |at| at.max(since))))
     }
 
     /// Returns for how long this node has led without a pause. Zero if it does not lead.
@@ -232,13 +292,33 @@ impl Liveness {
     /// alive.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerReport> {
+        self.peers_among(|_| true)
+    }
+
+    /// Returns the reports of some nodes, as far as they are alive.
+    #[must_use]
+    pub fn live_reports(&self, is_wanted: impl Fn(NodeId) -> bool) -> Vec<NodeReport> {
+        let alive = self
+            .peers_among(is_wanted)
+            .into_iter()
+            .filter(|peer| peer.alive);
+        alive.filter_map(|peer| peer.report).collect()
+    }
+
+    fn peers_among(&self, is_wanted: impl Fn(NodeId) -> bool) -> Vec<PeerReport> {
         let state = self.lock();
-        if state.leading_since.is_some() {
-            return self.reports(&state, |_| true);
-        }
         let fresh = self.fresh(&state);
+        // A stalled node can believe that it leads, and have an answer of its successor.
+        if state.leading_since.is_some() && !(fresh && state.leader_has_quorum) {
+            return self.reports(&state, is_wanted);
+        }
         let from_leader = state.from_leader.as_ref().map(|(_, peers)| peers.clone());
         let mut peers = from_leader.unwrap_or_default();
+        peers.retain(|peer| {
+            peer.report
+                .as_ref()
+                .is_some_and(|report| is_wanted(report.id))
+        });
         for peer in &mut peers {
             peer.alive &= fresh;
         }
@@ -249,18 +329,32 @@ impl Liveness {
     /// node does not lead.
     #[must_use]
     pub fn judge(&self, nodes: &[Node]) -> Option<Judgement> {
-        let state = self.lock();
+        let mut state = self.lock();
         state.leading_since?;
+        state.draining = nodes
+            .iter()
+            .filter(|node| node.draining)
+            .map(|node| node.id)
+            .collect();
+
         // Use one time for all comparisons, because this node may be suspended between two of them.
         let now = Instant::now();
         let mut judgement = Judgement::default();
-        for node in nodes.iter().filter(|node| !node.lost) {
+        for node in nodes.iter().filter(|node| !node.lost || node.hosting.held) {
             let received = state.received.get(&node.id);
             let announced = state.announced.get(&node.id);
             let is_new =
                 announced.is_some_and(|at| now.saturating_duration_since(*at) < self.timeout);
-            if self.silence_at(&state, node.id, now)? >= self.timeout && !is_new {
-                judgement.lost.push((node.id, node.incarnation));
+            let silence = self.silence_at(&state, node.id, now)?;
+            if node.lost {
+                if silence >= self.timeout + HELD_FOR {
+                    judgement.lost.push((node.id, node.incarnation));
+                }
+            } else if silence >= self.timeout && !is_new {
+                match node.hosting.reserved_mb {
+                    0 => judgement.lost.push((node.id, node.incarnation)),
+                    _ => judgement.silent.push((node.id, node.incarnation)),
+                }
             } else if received.is_some_and(|(_, r)| r.ready && r.incarnation == node.incarnation) {
                 judgement.eligible.insert(node.id);
             }
@@ -294,6 +388,7 @@ mod tests {
     use quorun_ledger::Labels;
 
     use super::*;
+    use crate::cluster::health::{Ailment, Cause};
 
     fn node(id: NodeId) -> Node {
         Node {
@@ -354,11 +449,11 @@ mod tests {
         }];
         let liveness = Liveness::new(Duration::from_secs(3600));
         assert!(!liveness.in_touch(), "nobody has said anything yet");
-        liveness.remember_peers(from_leader.clone());
+        liveness.remember_peers(from_leader.clone(), true);
         assert!(liveness.in_touch());
         assert!(liveness.peers()[0].alive);
         let forgetful = Liveness::new(Duration::ZERO);
-        forgetful.remember_peers(from_leader);
+        forgetful.remember_peers(from_leader, true);
         assert!(!forgetful.in_touch());
         assert!(!forgetful.peers()[0].alive);
         forgetful.leading(true);
@@ -391,6 +486,83 @@ mod tests {
         };
         let judged = liveness.judge(&[gone]).unwrap();
         assert_eq!(judged, Judgement::default(), "is not lost twice");
+    }
+
+    fn sick(id: NodeId, cause: Cause) -> NodeReport {
+        let ailments = vec![Ailment {
+            cause,
+            message: String::new(),
+        }];
+        NodeReport {
+            health: Some(Health { ailments }.to_proto(Duration::ZERO)),
+            ..report(id, 1, false)
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_node_counts_as_silent() {
+        let liveness = Liveness::new(Duration::from_secs(2));
+        liveness.leading(true);
+        receive_nothing(&liveness).await;
+        liveness.received(sick(2, Cause::DiskStalled));
+        liveness.received(sick(3, Cause::DiskSlow));
+        let judged = liveness.judge(&[node(1), node(2), node(3)]).unwrap();
+        assert_eq!(judged.lost, [(2, 1)]);
+        assert_eq!(judged.eligible, [1].into());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leader_that_hears_no_majority_blames_nobody() {
+        let liveness = Liveness::new(Duration::from_secs(2));
+        let nodes = [node(1), node(2), node(3)];
+        let voters = [1, 2, 3].into();
+        liveness.leading(true);
+        receive_nothing(&liveness).await;
+        liveness.check_hearing(1, &voters);
+        assert_eq!(liveness.judge(&nodes).unwrap().lost, []);
+
+        receive_nothing(&liveness).await;
+        liveness.received(report(2, 1, true));
+        liveness.check_hearing(1, &voters);
+        assert_eq!(liveness.judge(&nodes).unwrap().lost, [(3, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn sessions_of_a_silent_node_are_held_for_a_while() {
+        let liveness = Liveness::new(Duration::from_secs(2));
+        let mut nodes = [node(2)];
+        nodes[0].hosting.reserved_mb = 1;
+        liveness.leading(true);
+        receive_nothing(&liveness).await;
+        assert_eq!(liveness.judge(&nodes).unwrap().silent, [(2, 1)]);
+
+        nodes[0].lost = true;
+        nodes[0].hosting.held = true;
+        for _ in 0..3 {
+            assert_eq!(liveness.judge(&nodes).unwrap(), Judgement::default());
+            receive_nothing(&liveness).await;
+        }
+        assert_eq!(liveness.judge(&nodes).unwrap().lost, [(2, 1)]);
+    }
+
+    #[test]
+    fn successor_is_a_voter_that_can_lead() {
+        let liveness = Liveness::new(Duration::from_secs(3600));
+        let voters = [1, 2, 3].into();
+        liveness.leading(true);
+        liveness.received(sick(2, Cause::DiskFull));
+        liveness.received(report(4, 1, true));
+        assert_eq!(liveness.successor(1, &voters), None);
+
+        liveness.received(sick(3, Cause::Engine));
+        assert_eq!(liveness.successor(1, &voters), Some(3));
+        liveness
+            .judge(&[Node {
+                draining: true,
+                ..node(3)
+            }])
+            .unwrap();
+        assert_eq!(liveness.successor(1, &voters), None);
     }
 
     #[test]

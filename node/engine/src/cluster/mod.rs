@@ -2,13 +2,14 @@
 //!
 //! - [`Cluster`] answers operators: it shows the state (`overview`), and changes `members` and
 //!   `settings` through the ledger.
-//! - On every node, `membership` announces the node and reports its health, and `agreement` notices
+//! - On every node, `membership` announces the node and reports its `health`, and `agreement` notices
 //!   if its ledger differs from the others. `liveness` keeps what the nodes have reported.
 //! - On the leader, `scheduler` decides which nodes may be given work, and `reconciler` which of
 //!   them belong to the Raft group and vote.
 
 pub mod agreement;
 mod error;
+pub mod health;
 pub mod liveness;
 mod members;
 pub mod membership;

@@ -8,6 +8,7 @@ use quorun_ledger::{Counters, FileTotals, Node, NodeId, StateHash};
 use quorun_proto::v1::PeerReport;
 use uuid::Uuid;
 
+use super::health::Health;
 use super::{Cluster, Error};
 use crate::{jobs, ledger};
 
@@ -28,6 +29,8 @@ pub struct Overview {
     pub records: BTreeMap<NodeId, Node>,
     /// Latest reports of the nodes.
     pub reports: BTreeMap<NodeId, PeerReport>,
+    /// Health of the nodes that are alive.
+    pub health: BTreeMap<NodeId, Health>,
     /// Numbers and sizes of the jobs.
     pub counters: Counters,
     /// Number and size of the stored files.
@@ -69,8 +72,17 @@ impl Cluster {
             let state = state.ok().and_then(Result::ok);
             let (applied_index, state_hash) = state.ok_or(jobs::Error::Stopped)?;
             let status = inner.status();
-            let peers = inner.membership.peers().await.into_iter();
-            let reports = peers.filter_map(|peer| Some((peer.report.as_ref()?.id, peer)));
+            let peers = inner.membership.peers().await;
+            let alive = peers
+                .iter()
+                .filter(|peer| peer.alive)
+                .filter_map(|peer| peer.report.as_ref());
+            let mut health =
+                BTreeMap::from_iter(alive.map(|report| (report.id, Health::of(report))));
+            health.insert(inner.membership.id(), inner.membership.health());
+            let reports = peers
+                .into_iter()
+                .filter_map(|peer| Some((peer.report.as_ref()?.id, peer)));
             Ok(Overview {
                 node: inner.membership.id(),
                 identity,
@@ -79,6 +91,7 @@ impl Cluster {
                 waits_for: inner.consensus.waits_for(),
                 records: nodes.into_iter().map(|node| (node.id, node)).collect(),
                 reports: reports.collect(),
+                health,
                 counters,
                 files,
                 applied_index,
@@ -123,17 +136,19 @@ impl Cluster {
                     "this node has not caught up with the ledger, or was declared lost".to_owned(),
                 );
             }
-            let report = inner.membership.own_report();
-            if !report.ready {
-                reasons.push(format!(
-                    "this node takes no work: {}",
-                    report.not_ready_reason
-                ));
+            let health = inner.membership.health();
+            if let Some(reason) = inner.membership.refusal(&health) {
+                reasons.push(format!("this node takes no work: {reason}"));
+            } else if inner.consensus.metrics().syncs.times().pending > ledger::DEADLINE {
+                reasons.push(
+                    "the disk does not finish a sync, and no majority does better".to_owned(),
+                );
             }
             let id = inner.membership.id();
             let own = ledger::read_few(&inner.consensus, move |view| view.node(id));
-            // Without a leader, an executor node may wait in vain.
-            let can_read = !inner.consensus.is_executor() || inner.liveness.in_touch();
+            // Without a leader, an executor node may wait in vain. So may a stalled member.
+            let can_read = !health.is_stalled()
+                && (!inner.consensus.is_executor() || inner.liveness.in_touch());
             if can_read && matches!(own.await, Ok(Some(own)) if own.draining) {
                 reasons.push("this node takes no work: it was drained by request".to_owned());
             }

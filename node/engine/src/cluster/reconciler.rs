@@ -21,6 +21,7 @@ use quorun_consensus::{Handle, Member, Status};
 use quorun_ledger::NodeId;
 use tracing::{debug, info, warn};
 
+use crate::cluster::health::Cause;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::membership::Membership;
 use crate::cluster::settings::ClusterSettings;
@@ -70,8 +71,8 @@ struct ClusterView {
     /// Nodes that are shutting down, accept no work, or do not serve clients because their ledger
     /// differs.
     draining: BTreeSet<NodeId>,
-    /// Nodes whose disk has little free space.
-    low: BTreeSet<NodeId>,
+    /// Nodes whose health does not let them lead.
+    sick: BTreeSet<NodeId>,
     /// Nodes that may lack stored files.
     lacking: BTreeSet<NodeId>,
 }
@@ -87,8 +88,8 @@ enum Change {
     Voters(BTreeSet<NodeId>),
     /// Remove a learner.
     Remove(NodeId),
-    /// Transfer the leadership to this node, because the current leader is draining, loses its
-    /// vote, or has a nearly full disk.
+    /// Transfer the leadership to this node, because the current leader is draining or loses its
+    /// vote.
     HandOver(NodeId),
 }
 
@@ -124,15 +125,14 @@ impl ClusterView {
             && has_majority(voters, |id| !self.lacking.contains(&id))
     }
 
-    /// Returns the best voter to take over the leadership. Voters with free disk space are
-    /// preferred.
+    /// Returns the best voter to take over the leadership. Healthy voters are preferred.
     fn successor(&self) -> Option<NodeId> {
         self.voters
             .iter()
             .copied()
             .filter(|id| *id != self.me && self.alive.contains(id) && self.caught_up.contains(id))
             .filter(|id| !self.draining.contains(id) && !self.removed.contains(id))
-            .min_by_key(|id| self.low.contains(id))
+            .min_by_key(|id| self.sick.contains(id))
     }
 }
 
@@ -160,13 +160,6 @@ fn next_change(now: &ClusterView) -> Option<Change> {
     }
     if (now.removed.contains(&now.me) || now.draining.contains(&now.me))
         && let Some(successor) = now.successor()
-    {
-        return Some(Change::HandOver(successor));
-    }
-    // The leader writes first, and an election follows if its disk is full. If no successor has
-    // free space, a transfer would not help.
-    if now.low.contains(&now.me)
-        && let Some(successor) = now.successor().filter(|id| !now.low.contains(id))
     {
         return Some(Change::HandOver(successor));
     }
@@ -256,17 +249,11 @@ impl MembershipReconciler {
         }
         let me = self.membership.id();
         alive.insert(me);
-        let mut low: BTreeSet<NodeId> = alive
+        let sick = alive
             .iter()
             .copied()
-            .filter(|id| self.liveness.disk_low(*id))
+            .filter(|id| !self.liveness.health(*id).can_lead())
             .collect();
-        // This node's last report may be older than what it knows itself.
-        if self.membership.disk_low() {
-            low.insert(me);
-        } else {
-            low.remove(&me);
-        }
         let caught_up = self.consensus.behind().into_iter();
         let caught_up = caught_up.filter(|(_, behind)| *behind <= MAX_BEHIND);
         Ok(ClusterView {
@@ -286,10 +273,10 @@ impl MembershipReconciler {
             caught_up: caught_up.map(|(id, _)| id).collect(),
             draining: nodes
                 .iter()
-                .filter(|n| n.draining || self.liveness.diverged(n.id))
+                .filter(|n| n.draining || self.liveness.health(n.id).has(Cause::Diverged))
                 .map(|n| n.id)
                 .collect(),
-            low,
+            sick,
             lacking: BTreeSet::new(),
             voters: status.voters,
             learners: status.learners,
@@ -400,18 +387,10 @@ mod tests {
     }
 
     #[test]
-    fn leader_with_full_disk_hands_over() {
+    fn draining_leader_prefers_a_healthy_successor() {
         let mut now = cluster_view(&[1, 2, 3], &[4]);
-        now.low.insert(1);
-        assert_eq!(next_change(&now), Some(Change::HandOver(2)));
-        now.low.insert(2);
-        assert_eq!(next_change(&now), Some(Change::HandOver(3)));
+        now.sick.insert(2);
         now.alive.remove(&3);
-        assert_eq!(
-            next_change(&now),
-            None,
-            "2 has no more room, and 4 does not vote"
-        );
         now.draining.insert(1);
         assert_eq!(
             next_change(&now),
@@ -419,7 +398,7 @@ mod tests {
             "better than nobody"
         );
         let mut now = cluster_view(&[1, 2, 3], &[]);
-        now.low.insert(2);
+        now.sick.insert(2);
         assert_eq!(next_change(&now), None, "a follower keeps its vote");
         now.draining.insert(1);
         assert_eq!(next_change(&now), Some(Change::HandOver(3)), "not to 2");

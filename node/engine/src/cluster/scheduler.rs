@@ -87,8 +87,14 @@ impl Scheduler {
 
     /// Updates the set of eligible nodes and declares silent nodes lost.
     async fn check(&self) -> Result<(), ledger::ReadFailed> {
-        let (nodes, needed) =
-            ledger::read(&self.consensus, |view| Ok((view.nodes()?, view.needed()?))).await?;
+        let (nodes, needed, rules) = ledger::read(&self.consensus, |view| {
+            Ok((view.nodes()?, view.needed()?, view.counters()?.rules))
+        })
+        .await?;
+        let status = self.consensus.status().borrow().clone();
+        if let Some(leader) = status.leader {
+            self.liveness.check_hearing(leader, &status.voters);
+        }
         let Some(judgement) = self.liveness.judge(&nodes) else {
             return Ok(());
         };
@@ -115,21 +121,32 @@ impl Scheduler {
             self.consensus.schedule();
         }
         let is_new = self.liveness.leading_for() < EXECUTOR_FINDS_LEADER + self.node_timeout;
-        let executors = self.consensus.status().borrow().executors.clone();
-        for (node, incarnation) in judgement.lost {
-            // It may still report to the former leader.
-            if is_new && executors.contains_key(&node) && !self.liveness.has_reported(node) {
-                continue;
+        let mut losses = Vec::new();
+        for (node, incarnation) in judgement.silent {
+            let command = Command::NodeSilent { node, incarnation };
+            match command.needed_rules() <= rules {
+                true => losses.push((node, command)),
+                false => losses.push((node, Command::NodeLost { node, incarnation })),
             }
-            warn!(node, incarnation, "node lost");
-            let command = Command::NodeLost { node, incarnation };
+        }
+        for (node, incarnation) in judgement.lost {
+            losses.push((node, Command::NodeLost { node, incarnation }));
+        }
+
+        // An executor node may still report to the former leader.
+        losses.retain(|(node, _)| {
+            !is_new || !status.executors.contains_key(node) || self.liveness.has_reported(*node)
+        });
+        let declared = losses.into_iter().map(|(node, command)| async move {
+            warn!(node, ?command, "node lost");
             match self.propose(command).await {
                 Some(Reply::Node { requeued }) => {
                     info!(node, requeued, "its jobs went back to the queue");
                 }
                 other => debug!(node, ?other, "loss not committed"),
             }
-        }
+        });
+        futures::future::join_all(declared).await;
         Ok(())
     }
 

@@ -82,7 +82,7 @@ impl Files {
     }
 
     /// Returns once a majority of the voters has a file on disk, or the object storage has it. It is
-    /// on this node's disk already.
+    /// on this node's disk already, or rescued.
     pub(super) async fn replicate(&self, hash: FileHash) -> Result<(), Error> {
         if let Some(objects) = &self.inner.objects {
             self.store_object(&objects.storage, hash).await?;
@@ -91,10 +91,17 @@ impl Files {
         }
         loop {
             let began = Instant::now();
-            if !self.inner.store.renew(hash) {
+            let is_rescued = self.inner.store.is_rescued(hash);
+            if !self.inner.store.renew(hash) && !is_rescued {
                 return Err(Error::Unavailable(hash));
             }
-            self.copy_to_majority(hash).await?;
+            match self.copy_to_majority(hash, !is_rescued).await {
+                // No healthy majority is left, and a result does not wait for one in memory.
+                Err(error @ Error::TooFewCopies { .. }) if is_rescued => {
+                    return Err(Error::Disk(io::Error::other(error.to_string())));
+                }
+                copied => copied?,
+            }
             // The copies must last until the record is written. If this took long, all nodes
             // confirm again, which is fast because they have the file.
             if began.elapsed() < self.report_within() {
@@ -104,7 +111,7 @@ impl Files {
         }
     }
 
-    async fn copy_to_majority(&self, hash: FileHash) -> Result<(), Error> {
+    async fn copy_to_majority(&self, hash: FileHash, is_on_disk: bool) -> Result<(), Error> {
         let inner = &self.inner;
         let mut status = inner.consensus.status();
         // While the voters change, there are two majorities.
@@ -114,7 +121,7 @@ impl Files {
             _ => return Err(jobs::Error::NoLeader.into()),
         };
         let needed = voters.len() / 2 + 1;
-        let mut copies = usize::from(voters.contains(&inner.node));
+        let mut copies = usize::from(is_on_disk && voters.contains(&inner.node));
         let mut reason = String::new();
         let (answer, mut answers) = mpsc::unbounded_channel();
         for node in voters.into_iter().filter(|node| *node != inner.node) {
@@ -287,6 +294,7 @@ impl Files {
                 self.check_all(),
                 self.bound_cache(),
                 self.sweep_while_leading(),
+                self.inner.store.maintain(),
                 self.draw_identity()
             );
         })

@@ -42,6 +42,18 @@ impl Files {
         })
     }
 
+    /// Begins to write an output file or a segment. It does not need this node's disk if the object
+    /// storage or the other voters can keep it.
+    pub(super) async fn upload_output(&self, owner: &str) -> Result<Upload, Error> {
+        let inner = &self.inner;
+        let voters = inner.consensus.status().borrow().voters.clone();
+        let is_dispensable = voters.len() > 2 || !voters.contains(&inner.node);
+        if is_dispensable || inner.objects.is_some() {
+            return Ok(inner.store.upload_or_rescue().await?);
+        }
+        Ok(self.upload(owner, None).await?.0)
+    }
+
     /// Makes sure that the output files of a result survive the loss of this node, for at least
     /// [`Self::report_within`]. Says so in the result if one still cannot be stored after
     /// `limit`. Returns the maximum total size of an owner's files.
@@ -61,6 +73,14 @@ impl Files {
                 let Err(error) = stored else { continue };
                 let reason = error.to_string();
                 warn!(%hash, reason, "an output file was not stored");
+                if let Some(saved) = &mut result.output.saved
+                    && saved
+                        .checkpoint
+                        .stored_files()
+                        .any(|file| file.hash == hash)
+                {
+                    saved.failure = Some(reason.clone());
+                }
                 let has_it = |file: &&mut OutputFile| file.stored == Some(hash);
                 for file in files.iter_mut().filter(has_it) {
                     file.stored = None;
@@ -109,8 +129,8 @@ impl OutputStore for Outputs {
             if size > limit {
                 return Err(format!("a stored file may have {limit} bytes"));
             }
-            let created = self.files.upload(&self.owner, None).await;
-            let (upload, _) = created.map_err(|error| error.to_string())?;
+            let created = self.files.upload_output(&self.owner).await;
+            let upload = created.map_err(|error| error.to_string())?;
             Ok(Box::new(NewOutput {
                 files: self.files.clone(),
                 owner: self.owner.clone(),

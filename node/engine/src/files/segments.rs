@@ -42,7 +42,8 @@ impl Segments {
         let inner = &self.files.inner;
         let hashes = Vec::from_iter(self.written().keys().copied());
         for hash in hashes {
-            if !inner.store.has(hash) || inner.find(None, hash).await?.is_some() {
+            let is_here = inner.store.has(hash) || inner.store.is_rescued(hash);
+            if !is_here || inner.find(None, hash).await?.is_some() {
                 self.written().remove(&hash);
             }
         }
@@ -54,7 +55,8 @@ impl Segments {
         let written = self.written();
         for hash in hashes.iter().filter(|hash| written.contains_key(hash)) {
             // A checkpoint reports a segment that is gone.
-            let _ = self.files.inner.store.renew(*hash);
+            let store = &self.files.inner.store;
+            let _ = store.renew(*hash) || store.is_rescued(*hash);
         }
     }
 
@@ -72,8 +74,8 @@ impl Segments {
 impl OutputStore for Segments {
     fn create(&self, _size: u64) -> BoxFuture<'_, Result<Box<dyn NewFile>, String>> {
         Box::pin(async move {
-            let created = self.files.upload(&self.owner, None).await;
-            let (upload, _) = created.map_err(|error| error.to_string())?;
+            let created = self.files.upload_output(&self.owner).await;
+            let upload = created.map_err(|error| error.to_string())?;
             let segments = self.clone();
             Ok(Box::new(NewSegment { segments, upload }) as Box<dyn NewFile>)
         })

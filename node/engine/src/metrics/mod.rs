@@ -161,6 +161,7 @@ pub struct Inner {
     given_back: Counter,
     aborted: Counters,
     session_runs: Counters,
+    failed_checkpoints: Counter,
     /// Stays for the dashboards that read it.
     _started_early: Counter,
     retries: Counter,
@@ -230,6 +231,10 @@ impl Default for Metrics {
             ),
             aborted,
             session_runs,
+            failed_checkpoints: counter(
+                "quorun_session_checkpoints_failed",
+                "Checkpoints that this node could not take or store, after runs and between them",
+            ),
             _started_early: counter(
                 "quorun_runs_started_early",
                 "Always 0: no run starts before it is committed",
@@ -277,6 +282,11 @@ impl Inner {
     pub fn session_run(&self, has_checkpoint: bool) {
         self.session_runs
             .inc(if has_checkpoint { "taken" } else { "failed" });
+    }
+
+    /// Counts a checkpoint that could not be taken or stored.
+    pub fn checkpoint_failed(&self) {
+        self.failed_checkpoints.inc();
     }
 
     /// Counts an attempt that this node could not run.

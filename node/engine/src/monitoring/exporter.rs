@@ -65,7 +65,7 @@ impl Exporter {
                 executor: self.executor.clone(),
                 id: self.membership.id(),
                 status: self.consensus.status().borrow().clone(),
-                diverged: self.membership.diverged().is_some(),
+                health: self.membership.health(),
                 files: self.files.figures(),
                 ledger,
             };

@@ -12,6 +12,7 @@ use quorun_executor::Executor;
 use quorun_ledger::{FileTotals, Node, NodeId};
 
 use crate::admission::{AdmissionControl, Resource};
+use crate::cluster::health::{Cause, Health};
 use crate::files::FileFigures;
 use crate::metrics::Metrics;
 use crate::monitoring::process::{self, Process};
@@ -31,8 +32,8 @@ pub(super) struct Scrape {
     pub id: NodeId,
     /// Consensus status of this node.
     pub status: Status,
-    /// True if this node does not serve clients because its ledger differs from the others.
-    pub diverged: bool,
+    /// Health of this node.
+    pub health: Health,
     /// Files on this node's disk.
     pub files: FileFigures,
     /// Values from the ledger. `None` on an executor node that reaches no member.
@@ -348,7 +349,23 @@ impl Scrape {
         page.gauge(
             "quorun_diverged",
             "1 while this node serves nobody because its ledger differs from those of the others",
-            u64::from(self.diverged),
+            u64::from(self.health.has(Cause::Diverged)),
+        )?;
+        page.family(
+            "quorun_node_sick",
+            "1 while this node has an ailment with this cause",
+            "cause",
+            Cause::ALL.map(|cause| {
+                (
+                    cause.as_str(),
+                    ConstGauge::new(u64::from(self.health.has(cause))),
+                )
+            }),
+        )?;
+        page.metric(
+            "quorun_sync_pending_seconds",
+            "Age of the write to the log that is not on disk yet; 0 if there is none",
+            &ConstGauge::new(metrics.syncs.times().pending.as_secs_f64()),
         )?;
         page.gauge(
             "quorun_raft_leader_id",

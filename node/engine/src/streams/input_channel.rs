@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ struct InputChannel {
     sizes: watch::Sender<Terminal>,
     /// Number of attached clients.
     attached: watch::Sender<usize>,
+    /// True if a client has ever attached.
+    was_attached: AtomicBool,
     /// True if the attempt is over.
     closed: watch::Sender<bool>,
 }
@@ -85,6 +88,7 @@ impl InputChannels {
             signals: to_signals,
             sizes: to_sizes,
             attached: watch::Sender::new(0),
+            was_attached: AtomicBool::new(false),
             closed: watch::Sender::new(false),
         });
         self.lock().insert(attempt, Arc::clone(&channel));
@@ -106,7 +110,9 @@ impl InputChannels {
     /// interactive.
     #[must_use]
     pub fn attach(&self, attempt: Attempt) -> Option<ClientEnd> {
-        let channel = self.lock().get(&attempt).map(Arc::clone)?;
+        let open = self.lock();
+        let channel = Arc::clone(open.get(&attempt)?);
+        channel.was_attached.store(true, Ordering::Release);
         channel.attached.send_modify(|count| *count += 1);
         let closed = channel.closed.subscribe();
         Some(ClientEnd { channel, closed })
@@ -133,6 +139,14 @@ pub struct WorkerEnd {
 }
 
 impl WorkerEnd {
+    /// Closes the channel, and returns whether a client has ever attached.
+    #[must_use]
+    pub fn close(self) -> bool {
+        let channel = Arc::clone(&self.channel);
+        drop(self);
+        channel.was_attached.load(Ordering::Acquire)
+    }
+
     /// Waits until a client is attached, for at most [`CLIENT_TIMEOUT`].
     pub async fn wait_for_client(&self) {
         let mut attached = self.channel.attached.subscribe();

@@ -16,6 +16,7 @@ use super::{Controls, Inner, NotRun, Report};
 use crate::files;
 use crate::languages::images::wording;
 use crate::metrics::Abort;
+use crate::streams::input_channel::WorkerEnd;
 use crate::streams::output_log::Attempt;
 use crate::traces::Context;
 
@@ -42,6 +43,10 @@ impl Inner {
         let cancel = controls.cancel.clone();
         // Boxed, because the guards would each reserve room for a copy.
         let execution = Box::pin(self.execute(attempt, spec, assigned, controls, trace));
+        let execution = execution.map(|report| match report {
+            Report::Release(reason) if !deadline::has_begun() => Report::Decline(reason),
+            report => report,
+        });
         let execution = deadline::supervise(execution, &cancel);
         let execution = execution.map(|ended| ended.unwrap_or_else(|why| self.aborted(why)));
         let report = AssertUnwindSafe(execution).catch_unwind().await;
@@ -210,7 +215,10 @@ impl Inner {
             never = abandoned => match never {},
             never = self.vacate_at_prompt((job, attempt), &printed, memory_kb), if is_interactive => match never {},
         };
-        drop(input);
+        // What a client has sent to this attempt would not reach the next one.
+        if input.is_some_and(WorkerEnd::close) {
+            deadline::note_begun();
+        }
         // The ledger moves a session whose machine does not start.
         if !in_session
             && let Ok(result) = &result

@@ -195,7 +195,7 @@ impl<'a> ImageSearch<'a> {
     /// Vacates the slot and records the reason, unless that is done or not possible.
     async fn announce(&mut self, image: &str) {
         if self.place.is_none()
-            && self.worker.can_wait_for_storage().await
+            && self.worker.has_rules(quorun_ledger::RULES_KEEPING).await
             && let Ok(place) = self.worker.vacated.places.try_acquire()
         {
             self.place = Some(place);

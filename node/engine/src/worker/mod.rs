@@ -24,7 +24,8 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
 use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
 use quorun_ledger::{
-    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, Reply, Verdict,
+    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES_HEALTH, RULES_KEEPING,
+    Reply, Verdict, View,
 };
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -50,7 +51,7 @@ const SHUTTING_DOWN: &str = "the node was told to end";
 /// Reason why an attempt has no result.
 #[derive(Clone, Debug)]
 pub enum NotRun {
-    /// This node cannot execute the job now. The attempt counts.
+    /// This node cannot execute the job now. The attempt counts if it has begun.
     Node(String),
     /// The file storage fails. The job waits for it.
     Storage(String),
@@ -143,6 +144,8 @@ enum Report {
     Result(Box<JobResult>),
     /// This node cannot execute the job now. The text is the reason.
     Release(String),
+    /// The same, for an attempt that has not begun.
+    Decline(String),
     /// The job must wait for the file storage. The text is the reason.
     Defer(String),
 }
@@ -399,7 +402,12 @@ impl Inner {
             {
                 Report::Release(SHUTTING_DOWN.to_owned())
             }
-            Report::Defer(reason) if !self.can_wait_for_storage().await => Report::Release(reason),
+            Report::Defer(reason) if !self.has_rules(RULES_KEEPING).await => {
+                Report::Release(reason)
+            }
+            Report::Decline(reason) if !self.has_rules(RULES_HEALTH).await => {
+                Report::Release(reason)
+            }
             report => report,
         };
         let completion = match report {
@@ -430,27 +438,47 @@ impl Inner {
                 self.report(command).await
             }
             Report::Release(reason) => {
-                warn!(reason, "attempt given back");
-                self.metrics.given_back();
-                if let Some(span) = &mut span {
-                    span.set("quorun.given_back", reason.as_str());
-                    span.has_failed = true;
-                }
-                // The leader must know that this node accepts no work before the job can be
-                // assigned again.
-                self.membership.report_now(REPORT_DEADLINE).await;
-                let command = Command::Release {
+                self.giving_back(&reason, span.as_mut()).await;
+                self.report(Command::Release {
                     job,
                     attempt,
-                    node: self.node,
+                    node,
                     reason,
-                };
-                self.report(command).await
+                })
+                .await
+            }
+            Report::Decline(reason) => {
+                self.giving_back(&reason, span.as_mut()).await;
+                self.report(Command::Decline {
+                    job,
+                    attempt,
+                    node,
+                    reason,
+                })
+                .await
             }
         };
         if completion == Some(Completion::Fenced) {
             info!("the report was fenced: the job has another attempt or has ended");
         }
+    }
+
+    /// Returns whether these rules have begun in the ledger.
+    async fn has_rules(&self, rules: u32) -> bool {
+        let counters = ledger::read_few(&self.consensus, View::counters).await;
+        counters.is_ok_and(|counters| counters.rules >= rules)
+    }
+
+    /// Counts and logs an attempt that is about to be given back.
+    async fn giving_back(&self, reason: &str, span: Option<&mut Span>) {
+        warn!(reason, "attempt given back");
+        self.metrics.given_back();
+        if let Some(span) = span {
+            span.set("quorun.given_back", reason);
+            span.has_failed = true;
+        }
+        // The leader must know that this node accepts no work before the job can be assigned again.
+        self.membership.report_now(REPORT_DEADLINE).await;
     }
 
     /// Counts and logs a result after it was reported.

@@ -5,15 +5,15 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorun_ledger::{Command, Completion, JobResult, RULES_KEEPING, View};
+use quorun_ledger::{Command, Completion, JobResult, RULES_KEEPING};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{Inner, SHUTTING_DOWN};
 use crate::files;
+use crate::jobs;
 use crate::streams::output_log::Attempt;
-use crate::{jobs, ledger};
 
 /// Time for which an attempt keeps its slot while its output files are being stored.
 const VACATE_AFTER: Duration = Duration::from_millis(500);
@@ -53,13 +53,12 @@ pub(super) fn has_stored_files(result: &JobResult) -> bool {
     result.output.files.iter().any(|file| file.stored.is_some())
 }
 
-impl Inner {
-    /// Returns whether the ledger lets jobs wait for the storage.
-    pub(super) async fn can_wait_for_storage(&self) -> bool {
-        let counters = ledger::read_few(&self.consensus, View::counters).await;
-        counters.is_ok_and(|counters| counters.rules >= RULES_KEEPING)
-    }
+fn has_checkpoint(result: &JobResult) -> bool {
+    let saved = result.output.saved.as_ref();
+    saved.is_some_and(|saved| saved.failure.is_none())
+}
 
+impl Inner {
     /// Reports a result as [`Self::report`] does, once its output files are stored.
     pub(super) async fn report_result(
         &self,
@@ -69,7 +68,7 @@ impl Inner {
     ) -> Option<Completion> {
         let node = self.node;
         while has_stored_files(&result) {
-            let can_wait = self.can_wait_for_storage().await;
+            let can_wait = self.has_rules(RULES_KEEPING).await;
             let limit = match can_wait {
                 true => STORE_TIMEOUT,
                 false => STORE_TIMEOUT_IN_SLOT,
@@ -79,6 +78,7 @@ impl Inner {
                 cancel.cancelled().await;
                 sleep(VACATE_AFTER).await;
             };
+            let had_checkpoint = has_checkpoint(&result);
             let stored = tokio::select! {
                 biased;
                 stored = self.executor.store_outputs(&mut result, limit) => stored,
@@ -89,6 +89,9 @@ impl Inner {
                     return self.report(Command::Release { job, attempt, node, reason }).await;
                 }
             };
+            if had_checkpoint && !has_checkpoint(&result) {
+                self.metrics.checkpoint_failed();
+            }
             let max_bytes = match stored {
                 Ok(max_bytes) => max_bytes,
                 Err(files::Error::Cluster(jobs::Error::Stopped)) => return None,

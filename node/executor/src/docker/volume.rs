@@ -87,7 +87,11 @@ impl Docker {
         let mut waited = Duration::ZERO;
         loop {
             let options = CreateContainerOptionsBuilder::default().name(&name).build();
-            match client.create_container(Some(options), body.clone()).await {
+            match self
+                .creations
+                .measure(client.create_container(Some(options), body.clone()))
+                .await
+            {
                 // Podman reports the conflict with status 500.
                 Err(DockerError::DockerResponseServerError {
                     status_code,

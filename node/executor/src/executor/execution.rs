@@ -21,7 +21,7 @@ use crate::pool::Lease;
 use crate::program::JobProgram;
 use crate::sandboxes::{RunResult, TRIES};
 use crate::task::Task;
-use crate::{java, noop};
+use crate::{deadline, java, noop};
 
 /// Connections to the clients that follow a job or interact with it.
 #[derive(Debug, Default)]
@@ -290,6 +290,7 @@ impl Executor {
         cancel: &CancellationToken,
     ) -> RunResult {
         let (task, output) = (job_run.task(), job_run.output());
+        deadline::note_begun();
         loop {
             let sandbox = lease.id().to_owned();
             tracing::debug!(job = %task.job, attempt = task.attempt, sandbox, "running");

@@ -162,7 +162,7 @@ impl Machine {
     }
 
     /// Reason for the [end](Self::end) of a machine after which runs that clients wait for are given back.
-    pub const NODE_LEAVES: &str = "the session's node is drained or stops";
+    pub const NODE_LEAVES: &str = "the session's node is drained or stops, or is sick";
 
     /// Returns whether its processes were told to end. If so, waits until it has ended.
     pub async fn has_stopped(&self) -> bool {

@@ -22,7 +22,7 @@ use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, cause, within};
 use crate::backend::Backend;
 use crate::backend_types::MachineSize;
 use crate::files::JobFiles;
-use crate::health::Unavailable;
+use crate::health::{HealthState, Unavailable};
 use crate::options::Options;
 use crate::own_images;
 use crate::pool::Pool;
@@ -71,6 +71,7 @@ pub struct MachineSupply(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     pool: Pool,
+    health: HealthState,
     images: ImageCache,
     layers: Layers,
     spares: Mutex<VecDeque<Spare>>,
@@ -110,9 +111,10 @@ struct Spare {
 }
 
 impl MachineSupply {
-    pub(crate) fn new(pool: Pool, options: &Options) -> Self {
+    pub(crate) fn new(pool: Pool, health: HealthState, options: &Options) -> Self {
         Self(Arc::new(Inner {
             pool,
+            health,
             images: ImageCache::open(
                 options.data_dir.join("pulled-images.json"),
                 options.session_image_bytes,
@@ -124,6 +126,11 @@ impl MachineSupply {
             output_room: Arc::new(Semaphore::new(OUTPUT_BYTES)),
             closing: CancellationToken::new(),
         }))
+    }
+
+    /// Waits until the engine cannot create machines, and returns the reason.
+    pub async fn failure(&self) -> Unavailable {
+        self.0.health.failure().await
     }
 
     /// Returns the ID of an image, which it pulls first if that is necessary and allowed.
@@ -303,6 +310,7 @@ impl MachineSupply {
                 .backend()
                 .create_machine(kind.source(), kind.size)
                 .await
+                .inspect_err(|_| inner.health.doubt())
                 .map_err(io::Error::other)?;
             let (reader, writer) = handle.link.take_streams();
             let (connection, upcalls, moving) = Connection::new(reader, writer, Side::Client);

@@ -80,7 +80,7 @@ impl Pool {
     }
 
     /// Returns the current configuration.
-    fn config(&self) -> Arc<PoolConfig> {
+    pub(crate) fn config(&self) -> Arc<PoolConfig> {
         let config = self.shared.config.read();
         Arc::clone(&config.unwrap_or_else(PoisonError::into_inner))
     }
@@ -262,7 +262,8 @@ impl Pool {
         });
     }
 
-    fn remove(&self, handle: SandboxHandle) {
+    /// Removes a sandbox in the background.
+    pub(crate) fn remove(&self, handle: SandboxHandle) {
         let pool = self.clone();
         self.shared.tasks.spawn(async move {
             pool.shared.backend.remove(handle).await;

@@ -6,6 +6,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{Method, StatusCode};
 use quorun_engine::cluster::Cluster;
+use quorun_engine::cluster::health::Cause;
 use quorun_engine::cluster::membership::Membership;
 use quorun_engine::languages::Catalogue;
 use serde::Serialize;
@@ -80,7 +81,8 @@ pub async fn readyz(
 }
 
 /// Middleware that rejects the requests of clients while this node's ledger differs from the
-/// others. `GET /v1/cluster` still works.
+/// others. A node that cannot follow the log rejects them too, so that clients try another node at
+/// once, unless they ask for stale data. `GET /v1/cluster` still works.
 pub async fn serving(
     State(membership): State<Membership>,
     request: Request,
@@ -89,11 +91,20 @@ pub async fn serving(
     let path = request.uri().path();
     let is_status = path == "/v1/cluster" && request.method() == Method::GET;
     let is_clients = path.starts_with("/v1/") || path.starts_with("/lang/");
-    match membership.diverged() {
-        Some(why) if is_clients && !is_status => {
-            let detail = format!("this node does not serve clients: {why}");
-            ApiError::new(ErrorType::LedgerDiffers, detail).into_response()
-        }
-        _ => next.run(request).await,
+    if !is_clients || is_status {
+        return next.run(request).await;
     }
+
+    let query = request.uri().query().unwrap_or_default();
+    let is_stale = query.split('&').any(|pair| pair == "consistency=stale");
+    for ailment in membership.health().ailments {
+        let error = match ailment.cause {
+            Cause::Diverged => ErrorType::LedgerDiffers,
+            Cause::DiskStalled | Cause::Unreachable if !is_stale => ErrorType::NodeFailing,
+            _ => continue,
+        };
+        let detail = format!("this node does not serve clients: {}", ailment.message);
+        return ApiError::new(error, detail).into_response();
+    }
+    next.run(request).await
 }

@@ -75,7 +75,15 @@ impl Services {
         let (history, sampling) = History::new(consensus.clone());
         tasks.spawn(sampling);
 
-        let executor = job_executor(config, base, &files, &problems, &membership, tasks);
+        let executor = job_executor(
+            config,
+            base,
+            &files,
+            &problems,
+            &membership,
+            &metrics,
+            tasks,
+        );
         let host = executor.host.clone();
         let worker = Worker::new(worker::Parts {
             max_prompts: config.settings.max_prompts,
@@ -277,6 +285,7 @@ fn job_executor(
     files: &Files,
     problems: &Problems,
     membership: &Membership,
+    metrics: &Metrics,
     tasks: &mut Tasks,
 ) -> ExecutorWithFiles {
     let storage = StorageWatch::new(files.clone());
@@ -289,6 +298,7 @@ fn job_executor(
         node: config.id,
         consensus: base.consensus.clone(),
         membership: membership.clone(),
+        metrics: metrics.clone(),
         supply: base.executor.machines().clone(),
         files: files.clone(),
         storage: storage.clone(),

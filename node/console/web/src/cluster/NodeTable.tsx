@@ -97,16 +97,20 @@ export function NodeTable({ cluster, onChange }: NodeTableProps) {
 
 function State({ node, isLeader }: { node: ClusterNode; isLeader: boolean }) {
   const names = texts.cluster;
-  const { alive, ready, draining, reason, role, labels } = node;
+  const { alive, ready, draining, reason, role, labels, health } = node;
+  const ailments = health?.ailments.map(({ message }) => message).join("; ");
+  const isPlain = alive && !draining && !ailments;
   return (
     <span class="row">
       {!alive && <Badge tone="bad">{names.silent}</Badge>}
       {alive && draining && <Badge tone="warn">{names.draining}</Badge>}
-      {alive && !draining && ready && <Badge tone="good">{names.ready}</Badge>}
-      {alive && !draining && !ready && <Badge tone="warn">{names.notReady}</Badge>}
+      {ailments && <Badge tone="bad">{names.sick}</Badge>}
+      {isPlain && ready && <Badge tone="good">{names.ready}</Badge>}
+      {isPlain && !ready && <Badge tone="warn">{names.notReady}</Badge>}
       <span class={isLeader ? "leader" : "soft"}>{isLeader ? names.leader : names[role]}</span>
       {labels.length > 0 && <span class="soft">{labels.join(", ")}</span>}
-      {alive && !draining && reason && <span class="soft reason">{reason}</span>}
+      {ailments && <span class="soft reason">{ailments}</span>}
+      {isPlain && reason && <span class="soft reason">{reason}</span>}
     </span>
   );
 }

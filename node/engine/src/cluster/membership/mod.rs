@@ -9,17 +9,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_consensus::{EXECUTOR_REPORTS_EVERY, Handle, ProposeError};
-use quorun_executor::{Executor, Health};
+use quorun_consensus::{Handle, ProposeError};
+use quorun_executor::Executor;
 use quorun_files::FileStore;
-use quorun_ledger::{Command, FileTotals, Labels, Node, NodeId, RULES_FILES, Rejection, Reply};
-use quorun_proto::v1::{HelloRequest, NodeReport, StoredFiles};
+use quorun_ledger::{Command, Labels, Node, NodeId, RULES_FILES, Rejection, Reply};
+use quorun_proto::v1::HelloRequest;
 use tokio::sync::{Notify, watch};
 use tonic::Code;
 use tracing::{debug, error, info, warn};
 
 use crate::admission::disk_space::DiskSpace;
 use crate::cluster::agreement::Agreement;
+use crate::cluster::health::{Health, Monitor, Sources};
 use crate::cluster::liveness::Liveness;
 use crate::ledger;
 
@@ -118,6 +119,10 @@ struct Inner {
     liveness: Liveness,
     disk: DiskSpace,
     agreement: Agreement,
+    monitor: Arc<Monitor>,
+    /// Voter to which a stalled node reports instead of the leader that it knows, and the term in
+    /// which it was chosen.
+    detour: watch::Sender<Option<(u64, NodeId)>>,
     draining: watch::Sender<bool>,
     /// True if this process has announced itself and has not been declared lost since.
     announced: watch::Sender<bool>,
@@ -161,6 +166,18 @@ impl Membership {
         let announce = Notify::new();
         announce.notify_one();
         let agreement = Agreement::new(options.id, consensus.clone(), &options.data);
+        let draining = watch::Sender::new(false);
+        let monitor = Monitor::new(Sources {
+            id: options.id,
+            node_timeout: options.node_timeout,
+            consensus: consensus.clone(),
+            liveness: liveness.clone(),
+            agreement: agreement.clone(),
+            disk: disk.clone(),
+            files: options.files.as_ref().map(|(store, _)| store.clone()),
+            executor: executor.health(),
+            draining: draining.subscribe(),
+        });
         Self {
             inner: Arc::new(Inner {
                 options,
@@ -170,7 +187,9 @@ impl Membership {
                 liveness,
                 disk,
                 agreement,
-                draining: watch::Sender::new(false),
+                monitor,
+                detour: watch::Sender::new(None),
+                draining,
                 announced: watch::Sender::new(false),
                 announce,
                 news: Notify::new(),
@@ -200,16 +219,21 @@ impl Membership {
         *self.inner.draining.borrow()
     }
 
-    /// Returns whether the disk of this node's data folder has too little free space.
-    #[must_use]
-    pub fn disk_low(&self) -> bool {
-        self.inner.disk.low().is_some()
+    /// Waits until the ledger lists this process as alive.
+    pub async fn until_announced(&self) {
+        // This cannot fail, because `self` holds the sender.
+        let _ = self
+            .inner
+            .announced
+            .subscribe()
+            .wait_for(|announced| *announced)
+            .await;
     }
 
-    /// Returns the reason why this node does not serve clients. `None` if it does.
+    /// Returns the health of this node.
     #[must_use]
-    pub fn diverged(&self) -> Option<String> {
-        self.inner.agreement.refusal()
+    pub fn health(&self) -> Health {
+        self.inner.monitor.health()
     }
 
     /// Makes this node report that it accepts no more work.
@@ -281,7 +305,7 @@ impl Membership {
             .swept
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if !lost {
+        if !lost || node.hosting.held {
             swept.remove(&id);
             return;
         }
@@ -325,6 +349,10 @@ impl Membership {
                     Ok(()) = runnable.changed() => {}
                 }
                 loop {
+                    // An announcement would undo the loss of a stalled node.
+                    while self.health().is_stalled() {
+                        tokio::time::sleep(RETRY).await;
+                    }
                     let languages = runnable.borrow_and_update().clone();
                     let counters = ledger::read(&inner.consensus, |view| view.counters()).await;
                     let rules = counters.map_or(0, |counters| counters.rules);
@@ -361,87 +389,6 @@ impl Membership {
                 }
             }
         })
-    }
-
-    /// Reports to the leader periodically, and whenever the leader or this node's state changes.
-    pub fn report(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let mut status = self.inner.consensus.status();
-            let mut health = self.inner.executor.health();
-            let mut draining = self.inner.draining.subscribe();
-            let mut disk = self.inner.disk.clone();
-            let mut every = self.inner.options.node_timeout / 5;
-            if self.inner.consensus.is_executor() {
-                every = every.min(EXECUTOR_REPORTS_EVERY);
-            }
-            let mut tick = tokio::time::interval(every);
-            tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-            let mut leader = None;
-            loop {
-                tokio::select! {
-                    _ = tick.tick() => {}
-                    changed = status.changed() => {
-                        if changed.is_err() {
-                            return;
-                        }
-                        let now = status.borrow_and_update().leader;
-                        if now == leader {
-                            continue;
-                        }
-                        leader = now;
-                    }
-                    Ok(()) = health.changed() => {}
-                    Ok(()) = draining.changed() => {}
-                    () = disk.changed() => {}
-                }
-                let time_limit = PEER_DEADLINE.min(self.inner.options.node_timeout / 2);
-                self.report_now(time_limit).await;
-                if !self.announced() && leader.is_some() {
-                    // Announce again, in case the event that made it necessary was missed.
-                    self.inner.announce.notify_one();
-                }
-            }
-        })
-    }
-
-    /// Returns this node's report about itself.
-    #[must_use]
-    pub fn own_report(&self) -> NodeReport {
-        let inner = &self.inner;
-        let low = inner.disk.low();
-        let diverged = self.diverged();
-        let reason = match &*inner.executor.health().borrow() {
-            _ if diverged.is_some() => diverged.clone(),
-            _ if *inner.draining.borrow() => Some("draining".to_owned()),
-            Health::Ready if low.is_some() => low.map(|low| low.to_string()),
-            Health::Ready => None,
-            Health::NotReady { reason } => Some(reason.clone()),
-        };
-        let applied = inner.consensus.status().borrow().applied_index;
-        NodeReport {
-            id: inner.options.id,
-            incarnation: inner.incarnation,
-            ready: reason.is_none(),
-            not_ready_reason: reason.unwrap_or_default(),
-            sandboxes: inner.executor.sandboxes().into_iter().collect(),
-            version: crate::VERSION.to_owned(),
-            applied_index: applied,
-            disk_low: low.is_some(),
-            disk_short: inner.disk.is_short(),
-            rules: quorun_ledger::RULES,
-            states: inner.agreement.states(),
-            diverged: diverged.is_some(),
-            disk_free_mib: inner.disk.free_mib(),
-            files: inner.options.files.as_ref().map(|(there, store)| {
-                let FileTotals { files, bytes } = there.totals();
-                let store = store.clone();
-                StoredFiles {
-                    files,
-                    bytes,
-                    store,
-                }
-            }),
-        }
     }
 
     /// Checks that this process is the one that answers at this node's address.

@@ -1,15 +1,17 @@
-//! One report of this node to the leader, and the leader's answer.
+//! The reports of this node to the leader, and the leader's answers.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_ledger::NodeId;
-use quorun_proto::v1::{HeartbeatRequest, PeerReport};
+use quorun_consensus::{EXECUTOR_REPORTS_EVERY, Status};
+use quorun_ledger::{FileTotals, NodeId};
+use quorun_proto::v1::{HeartbeatRequest, NodeReport, PeerReport, StoredFiles};
 use tonic::Code;
 use tracing::debug;
 
-use super::Membership;
+use super::{Membership, PEER_DEADLINE};
+use crate::cluster::health::{Cause, Health};
 
 /// Time for which a client waits for the reports of the executor nodes.
 const ALL_REPORTS: Duration = Duration::from_millis(500);
@@ -17,8 +19,127 @@ const ALL_REPORTS: Duration = Duration::from_millis(500);
 const MAX_WAIT_FOR_REPORTS: Duration = Duration::from_secs(10);
 /// Interval at which the reports are checked meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Bounds of the growing pause between two probes of a slow disk.
+const FIRST_PROBE: Duration = Duration::from_secs(1);
+const LAST_PROBE: Duration = Duration::from_secs(16);
 
 impl Membership {
+    /// Watches this node's health and reports it, until the consensus ends.
+    pub fn report(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let _monitor = self.inner.monitor.start();
+            tokio::select! {
+                () = self.keep_reporting() => {}
+                () = self.probe_slow_disk() => {}
+            }
+        })
+    }
+
+    /// Makes all members write an entry while this node's disk is slow, because an idle log shows
+    /// no recovery. A repeated announcement changes nothing else.
+    async fn probe_slow_disk(&self) {
+        let mut causes = self.inner.monitor.causes();
+        while causes.changed().await.is_ok() {
+            let mut pause = FIRST_PROBE;
+            while self.health().has(Cause::DiskSlow) {
+                tokio::time::sleep(pause).await;
+                self.inner.announce.notify_one();
+                pause = (2 * pause).min(LAST_PROBE);
+            }
+        }
+    }
+
+    /// Reports to the leader periodically, and whenever the leader or this node's state changes.
+    async fn keep_reporting(&self) {
+        let mut status = self.inner.consensus.status();
+        let mut health = self.inner.executor.health();
+        let mut draining = self.inner.draining.subscribe();
+        let mut causes = self.inner.monitor.causes();
+        let mut disk = self.inner.disk.clone();
+        let mut every = self.inner.options.node_timeout / 5;
+        if self.inner.consensus.is_executor() {
+            every = every.min(EXECUTOR_REPORTS_EVERY);
+        }
+        let mut tick = tokio::time::interval(every);
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut leader = None;
+        loop {
+            tokio::select! {
+                _ = tick.tick() => {}
+                changed = status.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                    let now = status.borrow_and_update().leader;
+                    if now == leader {
+                        continue;
+                    }
+                    leader = now;
+                }
+                Ok(()) = health.changed() => {}
+                Ok(()) = draining.changed() => {}
+                Ok(()) = causes.changed() => {}
+                () = disk.changed() => {}
+            }
+            let time_limit = PEER_DEADLINE.min(self.inner.options.node_timeout / 2);
+            self.report_now(time_limit).await;
+            self.inner.monitor.note_report();
+            if !self.announced() && leader.is_some() {
+                // Announce again, in case the event that made it necessary was missed.
+                self.inner.announce.notify_one();
+            }
+        }
+    }
+
+    /// Returns the reason why this node takes no work, if it takes none.
+    pub(crate) fn refusal(&self, health: &Health) -> Option<String> {
+        if self.draining() {
+            return Some("draining".to_owned());
+        }
+        let starting = || {
+            self.inner
+                .executor
+                .health()
+                .borrow()
+                .reason()
+                .map(str::to_owned)
+        };
+        health.reason().or_else(starting)
+    }
+
+    /// Returns this node's report about itself.
+    fn own_report(&self) -> NodeReport {
+        let inner = &self.inner;
+        let health = self.health();
+        let reason = self.refusal(&health);
+        let applied = inner.consensus.status().borrow().applied_index;
+        NodeReport {
+            id: inner.options.id,
+            incarnation: inner.incarnation,
+            ready: reason.is_none(),
+            not_ready_reason: reason.unwrap_or_default(),
+            sandboxes: inner.executor.sandboxes().into_iter().collect(),
+            version: crate::VERSION.to_owned(),
+            applied_index: applied,
+            disk_low: health.has(Cause::DiskFull),
+            disk_short: inner.disk.is_short(),
+            rules: quorun_ledger::RULES,
+            states: inner.agreement.states(),
+            diverged: health.has(Cause::Diverged),
+            health: Some(health.to_proto(inner.monitor.slowest_sync())),
+            disk_free_mib: inner.disk.free_mib(),
+            files: inner.options.files.as_ref().map(|(there, store)| {
+                let FileTotals { files, bytes } = there.totals();
+                let store = store.clone();
+                StoredFiles {
+                    files,
+                    bytes,
+                    store,
+                }
+            }),
+        }
+    }
+
     /// Sends one report to the current leader.
     pub fn report_now(&self, time_limit: Duration) -> BoxFuture<'_, ()> {
         // Answers with all reports would cost the leader the square of the number of nodes.
@@ -34,6 +155,16 @@ impl Membership {
             }
             self.inner.liveness.peers()
         })
+    }
+
+    /// Returns the other nodes that take work.
+    pub(crate) async fn ready_peers(&self) -> BTreeSet<NodeId> {
+        let alive = self.peers().await.into_iter().filter(|peer| peer.alive);
+        let reports = alive.filter_map(|peer| peer.report);
+        reports
+            .filter(|report| report.ready && report.id != self.id())
+            .map(|report| report.id)
+            .collect()
     }
 
     /// Returns the nodes that are known to be alive, as soon as they are `enough`. A new leader has
@@ -57,22 +188,60 @@ impl Membership {
     async fn send_report(&self, time_limit: Duration, brief: bool) -> Option<Vec<PeerReport>> {
         let inner = &self.inner;
         let report = self.own_report();
-        let mut status = inner.consensus.status();
-        let (leading, leader, executors) = {
-            let status = status.borrow();
-            (status.leading, status.leader, status.executors.clone())
-        };
-        if leading {
-            inner.liveness.received_own(report);
-            let members = inner.liveness.reports_of(|id| !executors.contains_key(&id));
+        let status = inner.consensus.status().borrow().clone();
+        if status.leading {
+            inner.liveness.received_own(report.clone());
+            let members = inner
+                .liveness
+                .reports_of(|id| !status.executors.contains_key(&id));
             inner.agreement.compare(&members);
+        }
+        if status.quorum {
             return None;
         }
-        let mut client = inner.consensus.peer(leader?)?;
+
+        let target = match *inner.detour.borrow() {
+            Some((term, voter)) if term == status.term => Some(voter),
+            _ => status.leader,
+        };
         let request = HeartbeatRequest {
             report: Some(report),
             brief,
         };
+        let mut peers = None;
+        if let Some(target) = target.filter(|target| *target != self.id()) {
+            peers = self
+                .call_leader(target, status.leader, request, time_limit)
+                .await;
+        }
+        if peers.is_none() {
+            inner.detour.send_replace(self.next_detour(&status, target));
+        }
+        peers
+    }
+
+    /// Returns the voter to try after one has not answered as the leader. A stalled member does not
+    /// learn of a new leader from Raft, and must still be able to say what is wrong with it.
+    fn next_detour(&self, status: &Status, tried: Option<NodeId>) -> Option<(u64, NodeId)> {
+        if self.inner.consensus.is_executor() || !self.health().is_stalled() {
+            return None;
+        }
+        let others = status.voters.iter().copied().filter(|id| *id != self.id());
+        let next = others.min_by_key(|id| Some(*id) <= tried)?;
+        Some((status.term, next))
+    }
+
+    /// Sends a report to `target`, unless Raft learns of another leader than `leader` meanwhile.
+    async fn call_leader(
+        &self,
+        target: NodeId,
+        leader: Option<NodeId>,
+        request: HeartbeatRequest,
+        time_limit: Duration,
+    ) -> Option<Vec<PeerReport>> {
+        let inner = &self.inner;
+        let mut status = inner.consensus.status();
+        let mut client = inner.consensus.peer(target)?;
         let answered = tokio::select! {
             answered = tokio::time::timeout(time_limit, client.heartbeat(request)) => answered,
             // The old leader may be cut off, and the new one must receive a report in time.
@@ -102,7 +271,9 @@ impl Membership {
             inner.consensus.remember(known.id, known.applied_index);
         }
         inner.agreement.compare(&reply.peers);
-        inner.liveness.remember_peers(reply.peers.clone());
+        inner
+            .liveness
+            .remember_peers(reply.peers.clone(), reply.applied_index > 0);
         Some(reply.peers)
     }
 }

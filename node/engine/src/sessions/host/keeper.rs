@@ -14,7 +14,7 @@ use quorun_executor::machines::Machine;
 use quorun_executor::machines::protocol::Status;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
-use quorun_ledger::{Command, JobResult, RULES_KEEPING, RULES_RECORDS, Reply, View};
+use quorun_ledger::{Command, JobResult, Reply, View};
 use tokio::time::sleep;
 use tracing::{debug, info};
 
@@ -30,7 +30,7 @@ const MEASURE_EVERY: Duration = Duration::from_millis(500);
 /// Time that runs have to end by themselves on a node that is drained.
 const DRAIN_GRACE: Duration = Duration::from_secs(8);
 /// Time that processes have to end after SIGTERM.
-const STOP_GRACE: Duration = Duration::from_secs(3);
+pub(super) const STOP_GRACE: Duration = Duration::from_secs(3);
 /// Time for which the segments of a checkpoint are offered to a storage that fails.
 const STORE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const GIVEN_UP: &str = "the session was removed, rewound, paused or moved";
@@ -123,7 +123,7 @@ impl Host {
                     .active
                     .retain(|job, _| own.hosting.runs.contains(job));
             }
-            Ok((session.epoch == epoch && session.is_live_on(&own)).then_some(session))
+            Ok((session.epoch == epoch && session.has_machine_on(&own)).then_some(session))
         });
         Ok(read.await?)
     }
@@ -178,7 +178,7 @@ impl Host {
             activity.idle = Duration::from_secs(session.settings.idle_s.into());
             activity.clone()
         };
-        let is_draining = self.is_draining().await;
+        let is_draining = self.is_draining().await || self.must_leave(&session).await;
         memory.draining_since =
             is_draining.then(|| memory.draining_since.unwrap_or_else(Instant::now));
         if let Some(reason) = self.reason_to_stop(hosted, &session, &status, memory) {
@@ -290,12 +290,15 @@ impl Host {
             file.stored
                 .ok_or_else(|| anyhow::Error::msg(file.not_stored.unwrap_or_default()))
         });
+        let new = new
+            .collect::<Result<_>>()
+            .inspect_err(|_| node.metrics.checkpoint_failed())?;
         let reason = saved.failure.clone();
         let command = Command::SaveSession {
             id: hosted.id,
             epoch: hosted.epoch,
             saved: Box::new(saved),
-            new: new.collect::<Result<_>>()?,
+            new,
             max_bytes,
         };
         if self.propose(command).await? != (Reply::Session { more: true }) {
@@ -378,21 +381,18 @@ impl Host {
         };
         let offering = async move {
             let mut offered = None;
+            self.0.node.membership.until_announced().await;
             loop {
-                sleep(MEASURE_EVERY).await;
-                // A cluster without sessions needs no offer.
-                if self.live().is_empty() {
-                    continue;
-                }
-                if self.is_draining().await {
+                if !self.live().is_empty() && self.is_draining().await {
                     self.alert();
                 }
-                if let Ok(Some(offer)) = self.offer().await
-                    && offered.as_ref() != Some(&offer)
-                    && matches!(self.propose(offer.clone()).await, Ok(Reply::Node { .. }))
+                let cached = self.cached();
+                if offered.as_ref() != Some(&cached)
+                    && matches!(self.offer(cached.clone()).await, Ok(true))
                 {
-                    offered = Some(offer);
+                    offered = Some(cached);
                 }
+                sleep(MEASURE_EVERY).await;
             }
         };
         Box::pin(async move {
@@ -405,19 +405,20 @@ impl Host {
         cached.iter().copied().collect()
     }
 
-    /// Returns what the node offers, as far as the ledger's rules know it.
-    async fn offer(&self) -> Result<Option<Command>> {
+    /// Tells the ledger what the node offers. Returns whether that is recorded.
+    async fn offer(&self, cached: BTreeSet<u32>) -> Result<bool> {
         let node = &self.0.node;
-        let rules = ledger::read_few(&node.consensus, View::counters)
-            .await?
-            .rules;
-        let millicpus = 1000 * u64::from(node.processors);
-        Ok((rules >= RULES_KEEPING).then(|| Command::OfferMachines {
+        let offer = Command::OfferMachines {
             node: node.node,
             memory_mb: node.memory_bytes >> 20,
-            millicpus: if rules >= RULES_RECORDS { millicpus } else { 0 },
-            cached: self.cached(),
-        }))
+            millicpus: 1000 * u64::from(node.processors),
+            cached,
+        };
+        let counters = ledger::read_few(&node.consensus, View::counters).await?;
+        if counters.rules < offer.needed_rules() {
+            return Ok(false);
+        }
+        Ok(matches!(self.propose(offer).await?, Reply::Node { .. }))
     }
 }
 

@@ -2,11 +2,12 @@
 //!
 //! The ledger says which session is live here, and in which epoch. A run finds the machine of its epoch
 //! or restores one. `keeper` saves, parks and ends machines between runs, `room` shares the node among
-//! the owners, and `asks` serves the calls that need no entry in the log.
+//! the owners, `sickness` moves sessions away, and `asks` serves the calls that need no entry in the log.
 
 pub(super) mod asks;
 mod keeper;
 mod room;
+mod sickness;
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::AtomicBool;
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorun_consensus::Handle;
-use quorun_executor::deadline::Step;
+use quorun_executor::deadline::{self, Step};
 use quorun_executor::kernel::{PARTS, RESULT};
 use quorun_executor::machines::{Machine, MachineSupply, Order, Ran, Work};
 use quorun_executor::{DOWNLOAD_LIMIT, JobFiles, JobStreams, Task, own_images};
@@ -24,7 +25,7 @@ use quorun_ledger::checkpoint::{Checkpoint, Saved};
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::Session;
 use quorun_ledger::{
-    JobId, JobResult, NodeId, Outcome, Output, OutputFile, RULES_RECORDS, Verdict,
+    Job, JobId, JobResult, NodeId, Outcome, Output, OutputFile, RULES_RECORDS, Verdict,
 };
 use tokio::sync::{Notify, RwLock, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
@@ -35,6 +36,7 @@ use crate::cluster::membership::Membership;
 use crate::files::{Files, Segments, StorageWatch};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::ledger;
+use crate::metrics::Metrics;
 use crate::network::{JobNetwork, Proxy};
 use crate::streams::input_channel::InputChannels;
 use crate::worker::NotRun;
@@ -53,6 +55,8 @@ pub struct HostParts {
     pub consensus: Handle,
     /// Membership of this node.
     pub membership: Membership,
+    /// Metrics of this node.
+    pub metrics: Metrics,
     /// Source of machines.
     pub supply: MachineSupply,
     /// Stored files, which the segments of checkpoints are.
@@ -246,15 +250,24 @@ impl Host {
             });
         };
         let place = self.place_of(&task).await?;
-        let Some(in_use) = cancel
-            .run_until_cancelled(self.enter(&place.session, &task))
-            .await
-        else {
-            return Ok(cancelled);
+        let session = &place.session;
+        let in_use = tokio::select! {
+            biased;
+            () = cancel.cancelled() => return Ok(cancelled),
+            in_use = self.enter(session, &task) => in_use?,
+            failure = self.engine_failure(session.id) => return Err(failure),
         };
-        let in_use = in_use?;
-        self.run_in(&in_use.0, (&place, &spec), task, streams, &cancel)
-            .await
+
+        deadline::note_begun();
+        // The run notices by itself when this ends its machine.
+        let watching = async {
+            self.engine_failure(session.id).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            result = self.run_in(&in_use.0, (&place, &spec), task, streams, &cancel) => result,
+            never = watching => never,
+        }
     }
 
     /// Returns the machine of a session, which is started if necessary.
@@ -266,6 +279,14 @@ impl Host {
             ledger::catch_up(&self.0.node.consensus)
                 .await
                 .map_err(not_run)?;
+        }
+        if !self.0.node.membership.health().is_well() {
+            let _step = Step::begin(DOWNLOAD_LIMIT);
+            let host = self.clone();
+            let session = session.clone();
+            // In a task, because a machine whose processes are stopped must also be ended.
+            let leaving = tokio::spawn(async move { host.leave_if_sick(&session).await });
+            leaving.await.map_err(not_run)??;
         }
         self.wait_for_room(session.id, task).await?;
         let _step = Step::begin(DOWNLOAD_LIMIT);
@@ -348,9 +369,9 @@ impl Host {
 
     async fn place_of(&self, task: &Task) -> Result<Place, NotRun> {
         let id = task.job;
-        let is_repeated = task.attempt > 1;
         let read = ledger::read_few(&self.0.node.consensus, move |view| {
             let job = view.job(id)?;
+            let is_repeated = job.as_ref().is_some_and(Job::is_repeated);
             let Some((run, machine)) = job.and_then(|job| job.run_id().zip(job.in_machine()))
             else {
                 return Ok(None);
@@ -513,6 +534,9 @@ impl Host {
         checkpoint: Result<Checkpoint, String>,
         parks: bool,
     ) -> Result<(Saved, Vec<OutputFile>), ledger::ReadFailed> {
+        if checkpoint.is_err() {
+            self.0.node.metrics.checkpoint_failed();
+        }
         if checkpoint.is_err()
             && !hosted.machine.ended().is_cancelled()
             && let Err(error) = hosted.segments.discard(&hosted.machine.last_files()).await

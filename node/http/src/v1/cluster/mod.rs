@@ -7,8 +7,11 @@ pub(crate) mod members;
 use std::collections::{BTreeMap, HashMap};
 
 use axum::extract::State;
-use quorun_api::cluster::{Cluster, ClusterNode, FilesHeld, JobsHeld, Sandboxes};
+use quorun_api::cluster::{
+    Ailment, Cluster, ClusterNode, FilesHeld, JobsHeld, NodeHealth, Sandboxes,
+};
 use quorun_api::words::Role;
+use quorun_engine::cluster::health::Health;
 use quorun_engine::cluster::{self, Overview};
 use quorun_ledger::NodeId;
 use quorun_ledger::requirement::format_label;
@@ -30,6 +33,7 @@ const _: () =
         "nodes": [{
             "id": 1, "http": "127.0.0.1:8080", "peer": "127.0.0.1:7000", "role": "voter", "alive": true, "ready": true,
             "reason": null, "draining": false, "lost": false, "labels": ["gpu", "memory=64g"], "slots": 2, "busy": 0,
+            "health": { "can_lead": true, "can_run_jobs": true, "can_host_sessions": true, "ailments": [] },
             "sandboxes": { "warm": 2, "busy": 0, "starting": 0, "discarded": 3, "discarded_by": { "worn": 3 } },
             "disk_free_mb": 51_200, "disk_short": false, "files": { "files": 3, "bytes": 52_428_800 }, "applied_index": 117, "version": "0.3.0",
         }],
@@ -94,6 +98,7 @@ fn render_node(overview: &Overview, id: NodeId, address: &str) -> ClusterNode {
         reason: report
             .map(|r| r.not_ready_reason.clone())
             .filter(|r| !r.is_empty()),
+        health: overview.health.get(&id).map(render_health),
         draining: node.is_some_and(|n| n.draining),
         lost: node.is_some_and(|n| n.lost),
         labels: node
@@ -113,6 +118,19 @@ fn render_node(overview: &Overview, id: NodeId, address: &str) -> ClusterNode {
         }),
         applied_index: report.map(|r| r.applied_index),
         version: node.map(|n| n.version.clone()),
+    }
+}
+
+fn render_health(health: &Health) -> NodeHealth {
+    let ailments = health.ailments.iter().map(|ailment| Ailment {
+        cause: ailment.cause.as_str().to_owned(),
+        message: ailment.message.clone(),
+    });
+    NodeHealth {
+        can_lead: health.can_lead(),
+        can_run_jobs: health.is_well(),
+        can_host_sessions: health.can_host_sessions(),
+        ailments: ailments.collect(),
     }
 }
 
