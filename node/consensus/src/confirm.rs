@@ -1,11 +1,9 @@
 //! Read index for linearizable reads, from a leader that has confirmed its leadership.
 //!
-//! openraft's own ReadIndex does not guarantee this. It treats an acknowledgement of a log position
-//! as the reply to the last request that ended at that position, and a request without entries ends
-//! where the previous one did. A leader that was paused and then finds old acknowledgements waiting
-//! can therefore believe that it was confirmed just now, although the others have elected a new
-//! leader (`replication/inflight_append_queue.rs` of openraft 0.10.0-alpha.37). The simulation of a
-//! stale read in `quorun-engine` reproduces this.
+//! openraft's own ReadIndex infers this from acknowledgements of log positions, which do not say
+//! which request they answer. If a leader that was paused credits an old one to a new request, it
+//! serves stale data although the others have elected a new leader. The simulation of a stale read
+//! in `quorun-engine` has this scenario.
 //!
 //! This module therefore reads the position first and then asks the voters whether they have voted
 //! in a later term. Votes only increase. If most voters have not voted in a later term by then, no

@@ -103,9 +103,6 @@ impl Options {
             election_timeout_min: millis(self.election_min),
             election_timeout_max: millis(self.election_max),
             enable_pre_vote: Some(true),
-            // A leader that hears no majority falls silent for long enough that the others can
-            // elect a new one. This is the shortest time that openraft accepts.
-            quorum_loss_probe_interval: Some(millis(2 * self.election_max)),
             // After a restart, the leader's ledger may be behind the replies that it gave. It must
             // be elected again.
             enable_leader_restore: Some(false),

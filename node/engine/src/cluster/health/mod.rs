@@ -37,7 +37,7 @@ pub enum Cause {
     Engine,
     /// Other nodes cannot call this one.
     Unreachable,
-    /// This node cannot call the leader.
+    /// This node cannot call the leader, or leads and cannot call a majority.
     Isolated,
     /// The node applies no entries although others do, or its services stand still.
     Stuck,

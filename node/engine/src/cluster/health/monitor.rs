@@ -62,7 +62,7 @@ impl Monitor {
             ailments.push(Cause::Diverged.because(reason));
         }
         if let Some(ailment) = self.diagnosis.borrow().clone()
-            && !(ailment.cause == Cause::Isolated && sources.liveness.in_touch())
+            && (ailment.cause != Cause::Isolated || self.is_unanswered())
         {
             ailments.push(ailment);
         }
@@ -85,6 +85,14 @@ impl Monitor {
     pub fn slowest_sync(&self) -> Duration {
         let syncs = self.sources.consensus.metrics().syncs.times();
         syncs.slowest.max(syncs.pending).max(self.files_stalled())
+    }
+
+    fn is_unanswered(&self) -> bool {
+        let status = self.sources.consensus.status().borrow().clone();
+        if status.leading {
+            return !status.quorum;
+        }
+        status.leader.is_some() && !self.sources.liveness.in_touch()
     }
 
     fn files_stalled(&self) -> Duration {
@@ -160,7 +168,7 @@ impl Monitor {
             },
             was_called,
             expects_calls: is_member && (status.quorum || liveness.has_working_leader()),
-            is_unanswered: status.leader.is_some() && !liveness.in_touch(),
+            is_unanswered: self.is_unanswered(),
             has_reported: self.has_reported.swap(false, Ordering::Relaxed),
         }
     }
@@ -199,10 +207,12 @@ impl Monitor {
         while causes.wait_for(|causes| !causes.is_empty()).await.is_ok() {
             let health = self.health();
             let status = consensus.status().borrow().clone();
-            if status.quorum && !health.can_lead() {
-                // A leader that nobody can call has no reports, and takes the longest log.
+            // Such a leader has no reports, and chooses the longest log. The transfer ends its
+            // heartbeats, so the others elect a leader even if the request does not arrive.
+            let is_deaf = health.has(Cause::Unreachable) || health.has(Cause::Isolated);
+            if status.quorum && !health.can_lead() || status.leading && is_deaf {
                 let successor = liveness.successor(*id, &status.voters);
-                if (successor.is_some() || health.has(Cause::Unreachable))
+                if (successor.is_some() || is_deaf)
                     && let Err(error) = consensus.transfer_leadership(successor).await
                 {
                     // A stalled node does not learn that its successor leads.

@@ -38,7 +38,8 @@ pub(super) struct Observation {
     pub(super) was_called: bool,
     /// True if this node's own calls are answered, so that those nodes are alive.
     pub(super) expects_calls: bool,
-    /// True if a leader is known, but does not answer this node's reports.
+    /// True if a leader is known, but does not answer this node's reports. On the leader, true if
+    /// no majority answers its heartbeats.
     pub(super) is_unanswered: bool,
     /// True if the node's services have made a report since the last tick.
     pub(super) has_reported: bool,
@@ -111,9 +112,11 @@ impl Progress {
         if self.well >= FORGIVEN_AFTER {
             self.probation = Duration::ZERO;
         }
-        // The leader may be at fault, so this has no probation.
+        // The others may be at fault, so this has no probation.
         if self.unanswered >= self.limit {
-            return Some(Cause::Isolated.because("the leader does not answer its reports"));
+            return Some(
+                Cause::Isolated.because("neither a leader nor a majority answers its calls"),
+            );
         }
         let before = &self.last.as_ref()?.message;
         Some(Cause::Recovering.because(format!("it is recovering from this: {before}")))
