@@ -18,10 +18,10 @@ impl FileStore {
         self.inner.failure.borrow().clone()
     }
 
-    /// Returns the time for which writes have been pending while none has finished. Never blocks.
+    /// Returns the age of the oldest unfinished write. Never blocks.
     #[must_use]
     pub fn stalled(&self) -> Duration {
-        self.inner.writes.times().stalled
+        self.inner.writes.times().pending
     }
 
     /// Probes the disk after a failure, and frees rescued files. Never returns.

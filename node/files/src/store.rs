@@ -32,7 +32,10 @@ pub(crate) struct Inner {
     folder: PathBuf,
     /// Space on the disk that must remain free, in bytes.
     keep_free: u64,
+    /// Never locked during I/O, so that a stalled disk blocks only those who use it.
     files: Mutex<BTreeMap<FileHash, Entry>>,
+    /// Held while a file gets or loses its name.
+    naming: Mutex<()>,
     /// Number of the next temporary file.
     next: AtomicU64,
     /// Number of [`Kept`] guards.
@@ -107,6 +110,7 @@ impl FileStore {
                 folder: folder.to_owned(),
                 keep_free,
                 files: Mutex::new(files),
+                naming: Mutex::default(),
                 next: AtomicU64::new(0),
                 kept: AtomicU64::new(0),
                 writes: Pace::default(),
@@ -119,6 +123,13 @@ impl FileStore {
     fn files(&self) -> MutexGuard<'_, BTreeMap<FileHash, Entry>> {
         let files = self.inner.files.lock();
         files.unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn naming(&self) -> MutexGuard<'_, ()> {
+        self.inner
+            .naming
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn path(&self, hash: FileHash) -> PathBuf {
@@ -246,6 +257,7 @@ impl FileStore {
         let removed = blocking(move || {
             let path = store.temporary();
             {
+                let _naming = store.naming();
                 let mut files = store.files();
                 let Some(file) = files.get(&hash) else {
                     return Ok(true);
@@ -254,9 +266,11 @@ impl FileStore {
                 if kept || file.uploaded.elapsed() < recent {
                     return Ok(false);
                 }
+                let entry = files.remove_entry(&hash);
+                drop(files);
+
                 // Renaming is fast. An upload of the same file can follow at once.
-                fs::rename(store.path(hash), &path)?;
-                files.remove(&hash);
+                fs::rename(store.path(hash), &path).inspect_err(|_| store.files().extend(entry))?;
             }
             fs::remove_file(&path)?;
             Ok(true)
@@ -267,9 +281,9 @@ impl FileStore {
     /// Gives a complete file its name. Blocks the thread.
     pub(crate) fn adopt(&self, path: &Path, hash: FileHash, size: u64) -> io::Result<()> {
         {
-            let mut files = self.files();
+            let _naming = self.naming();
             fs::rename(path, self.path(hash))?;
-            files.insert(hash, Entry::new(size));
+            self.files().insert(hash, Entry::new(size));
         }
         File::open(&self.inner.folder)?.sync_all()
     }

@@ -17,7 +17,7 @@ use quorun_proto::v1::{NodeReport, PeerReport};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::cluster::health::Health;
+use crate::cluster::health::{Cause, Health};
 
 /// Time beyond the timeout for which the sessions of a silent node are held.
 const HELD_FOR: Duration = Duration::from_secs(6);
@@ -196,17 +196,30 @@ impl Liveness {
         }
     }
 
-    /// Returns the voter that is best suited to take over from a sick leader, if any can lead.
+    /// Returns the voter that is best suited to take over from a sick leader, if any can lead. If the
+    /// leader `is_stalled`, any voter that makes progress is better.
     #[must_use]
-    pub fn successor(&self, leader: NodeId, voters: &BTreeSet<NodeId>) -> Option<NodeId> {
+    pub fn successor(
+        &self,
+        leader: NodeId,
+        voters: &BTreeSet<NodeId>,
+        is_stalled: bool,
+    ) -> Option<NodeId> {
         let draining = self.lock().draining.clone();
-        let mut reports =
-            self.live_reports(|id| id != leader && voters.contains(&id) && !draining.contains(&id));
-        reports.retain(|report| Health::of(report).can_lead());
-        let best = reports
-            .iter()
-            .max_by_key(|report| (report.ready, report.applied_index));
-        best.map(|report| report.id)
+        let mut best = None;
+        for report in self.live_reports(|id| id != leader && voters.contains(&id)) {
+            let health = Health::of(&report);
+            let is_fit = health.can_lead() && !draining.contains(&report.id);
+            if is_fit || is_stalled && !health.is_stalled() && !health.has(Cause::Diverged) {
+                best = best.max(Some((
+                    is_fit,
+                    report.ready,
+                    report.applied_index,
+                    report.id,
+                )));
+            }
+        }
+        best.map(|(.., id)| id)
     }
 
     fn fresh(&self, state: &State) -> bool {
@@ -388,7 +401,7 @@ mod tests {
     use quorun_ledger::Labels;
 
     use super::*;
-    use crate::cluster::health::{Ailment, Cause};
+    use crate::cluster::health::Ailment;
 
     fn node(id: NodeId) -> Node {
         Node {
@@ -552,17 +565,18 @@ mod tests {
         liveness.leading(true);
         liveness.received(sick(2, Cause::DiskFull));
         liveness.received(report(4, 1, true));
-        assert_eq!(liveness.successor(1, &voters), None);
+        assert_eq!(liveness.successor(1, &voters, false), None);
+        assert_eq!(liveness.successor(1, &voters, true), Some(2));
 
         liveness.received(sick(3, Cause::Engine));
-        assert_eq!(liveness.successor(1, &voters), Some(3));
+        assert_eq!(liveness.successor(1, &voters, false), Some(3));
         liveness
             .judge(&[Node {
                 draining: true,
                 ..node(3)
             }])
             .unwrap();
-        assert_eq!(liveness.successor(1, &voters), None);
+        assert_eq!(liveness.successor(1, &voters, false), None);
     }
 
     #[test]

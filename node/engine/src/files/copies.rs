@@ -91,17 +91,11 @@ impl Files {
         }
         loop {
             let began = Instant::now();
-            let is_rescued = self.inner.store.is_rescued(hash);
-            if !self.inner.store.renew(hash) && !is_rescued {
+            let is_on_disk = self.inner.store.renew(hash);
+            if !is_on_disk && !self.inner.store.is_rescued(hash) {
                 return Err(Error::Unavailable(hash));
             }
-            match self.copy_to_majority(hash, !is_rescued).await {
-                // No healthy majority is left, and a result does not wait for one in memory.
-                Err(error @ Error::TooFewCopies { .. }) if is_rescued => {
-                    return Err(Error::Disk(io::Error::other(error.to_string())));
-                }
-                copied => copied?,
-            }
+            self.copy_to_majority(hash, is_on_disk).await?;
             // The copies must last until the record is written. If this took long, all nodes
             // confirm again, which is fast because they have the file.
             if began.elapsed() < self.report_within() {

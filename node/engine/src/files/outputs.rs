@@ -21,6 +21,8 @@ use super::{Error, Files};
 
 /// Pause between two tries to store a file.
 const PAUSE: Duration = Duration::from_secs(2);
+/// Time for which files that are only in memory wait for a healthy majority.
+const RESCUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Place for the output files of a job.
 pub struct Outputs {
@@ -68,6 +70,12 @@ impl Files {
         Box::pin(async move {
             let files = &mut result.output.files;
             let hashes: BTreeSet<FileHash> = files.iter().filter_map(|file| file.stored).collect();
+            let is_rescued = hashes.iter().any(|hash| self.inner.store.is_rescued(*hash));
+            let limit = if is_rescued {
+                limit.min(RESCUE_TIMEOUT)
+            } else {
+                limit
+            };
             let stored = self.store_until(&hashes, Instant::now() + limit).await?;
             for (hash, stored) in stored {
                 let Err(error) = stored else { continue };

@@ -48,6 +48,15 @@ impl Sessions {
         self.read(move |view| view.home(&session)).await
     }
 
+    /// Returns whether a session's machine may still be there, although its node is silent.
+    async fn may_return(&self, session: Session) -> Result<bool, Error> {
+        let Some(live) = session.live else {
+            return Ok(false);
+        };
+        let node = self.read(move |view| view.node(live.node)).await?;
+        Ok(node.is_some_and(|node| session.has_machine_on(&node)))
+    }
+
     /// Makes a call to the machine of a session, or returns `None` if it has none. If the node does not
     /// answer, it waits until the ledger has given that up.
     pub(super) async fn ask(&self, session: &Session, ask: &Ask) -> Result<Option<Channel>, Error> {
@@ -57,6 +66,16 @@ impl Sessions {
                 return Ok(None);
             };
             let Some(node) = self.home(&session).await? else {
+                // A process that is said to be gone must not come back with its node.
+                let is_for_process =
+                    matches!(ask, Ask::Input(..) | Ask::Warden(Call::Signal { .. }));
+                if is_for_process && self.may_return(session).await? {
+                    if began.elapsed() > LOST_WITHIN {
+                        return Err(Error::Machine("its node is silent".to_owned()));
+                    }
+                    sleep(RETRY_AFTER).await;
+                    continue;
+                }
                 return Ok(None);
             };
             match self.node.host.ask(node, (id, session.epoch), ask).await {

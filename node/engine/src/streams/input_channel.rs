@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorun_executor::Interaction;
+use quorun_executor::{Interaction, deadline};
 use quorun_ledger::Terminal;
 use tokio::sync::{mpsc, watch};
 
@@ -139,14 +139,6 @@ pub struct WorkerEnd {
 }
 
 impl WorkerEnd {
-    /// Closes the channel, and returns whether a client has ever attached.
-    #[must_use]
-    pub fn close(self) -> bool {
-        let channel = Arc::clone(&self.channel);
-        drop(self);
-        channel.was_attached.load(Ordering::Acquire)
-    }
-
     /// Waits until a client is attached, for at most [`CLIENT_TIMEOUT`].
     pub async fn wait_for_client(&self) {
         let mut attached = self.channel.attached.subscribe();
@@ -172,6 +164,10 @@ impl WorkerEnd {
 impl Drop for WorkerEnd {
     fn drop(&mut self) {
         self.channels.lock().remove(&self.attempt);
+        // What a client has sent to this attempt would not reach the next one.
+        if self.channel.was_attached.load(Ordering::Acquire) {
+            deadline::note_begun();
+        }
         self.channel.end_stdin();
         self.channel.closed.send_replace(true);
     }

@@ -16,7 +16,6 @@ use super::{Controls, Inner, NotRun, Report};
 use crate::files;
 use crate::languages::images::wording;
 use crate::metrics::Abort;
-use crate::streams::input_channel::WorkerEnd;
 use crate::streams::output_log::Attempt;
 use crate::traces::Context;
 
@@ -215,10 +214,7 @@ impl Inner {
             never = abandoned => match never {},
             never = self.vacate_at_prompt((job, attempt), &printed, memory_kb), if is_interactive => match never {},
         };
-        // What a client has sent to this attempt would not reach the next one.
-        if input.is_some_and(WorkerEnd::close) {
-            deadline::note_begun();
-        }
+        drop(input);
         // The ledger moves a session whose machine does not start.
         if !in_session
             && let Ok(result) = &result

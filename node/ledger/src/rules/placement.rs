@@ -64,7 +64,7 @@ pub(super) fn place<S: Store>(
         let runners = &heads[head].runners;
         let home = runs::home(tx, &job)?.filter(|home| runners.contains(home));
         let node = if job.failed_on.contains(&node) {
-            least_busy(&free, &untried(&job, runners), tx.counters.turn)
+            least_busy(&free, &untried(tx, &job, runners), tx.counters.turn)
         } else {
             Some(node)
         };
@@ -78,9 +78,10 @@ pub(super) fn place<S: Store>(
 }
 
 /// Returns the runners that have not given a job back, or all of them if none is left.
-fn untried(job: &Job, runners: &[NodeId]) -> Vec<NodeId> {
+fn untried<S>(tx: &Transaction<S>, job: &Job, runners: &[NodeId]) -> Vec<NodeId> {
     let mut untried = runners.to_vec();
-    untried.retain(|node| !job.failed_on.contains(node));
+    let takes_jobs = |node: &Node| !node.lost && !node.draining && node.slots > 0;
+    untried.retain(|id| !job.failed_on.contains(id) && tx.nodes.get(id).is_some_and(takes_jobs));
     if untried.is_empty() {
         runners.to_vec()
     } else {

@@ -72,6 +72,17 @@ fn retry_returns_when_no_other_node_is_left() {
 }
 
 #[test]
+fn retry_does_not_wait_for_a_drained_node() {
+    let mut ledger = with_nodes(2);
+    ledger.run(Command::Drain {
+        node: 2,
+        draining: true,
+    });
+    give_back(&mut ledger, false);
+    assert_eq!(job(&ledger, 1).node, Some(1));
+}
+
+#[test]
 fn job_that_no_node_can_begin_ends() {
     for (nodes, attempts) in [(1, 3), (5, 6), (40, 16)] {
         let mut ledger = with_nodes(nodes);

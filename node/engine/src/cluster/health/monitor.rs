@@ -164,7 +164,8 @@ impl Monitor {
             others: if is_member {
                 self.reference(&status.voters)
             } else {
-                None
+                // An executor node has no log to compare, so its limits are absolute.
+                Some(Reference::default())
             },
             was_called,
             expects_calls: is_member && (status.quorum || liveness.has_working_leader()),
@@ -211,7 +212,7 @@ impl Monitor {
             // heartbeats, so the others elect a leader even if the request does not arrive.
             let is_deaf = health.has(Cause::Unreachable) || health.has(Cause::Isolated);
             if status.quorum && !health.can_lead() || status.leading && is_deaf {
-                let successor = liveness.successor(*id, &status.voters);
+                let successor = liveness.successor(*id, &status.voters, health.is_stalled());
                 if (successor.is_some() || is_deaf)
                     && let Err(error) = consensus.transfer_leadership(successor).await
                 {

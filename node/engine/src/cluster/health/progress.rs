@@ -29,7 +29,7 @@ const FORGIVEN_AFTER: Duration = Duration::from_secs(60);
 pub(super) struct Observation {
     /// Pace of the log's syncs.
     pub(super) syncs: Times,
-    /// Time for which the file store has finished no write.
+    /// Age of the oldest unfinished write of the file store.
     pub(super) files_stalled: Duration,
     pub(super) applied_index: u64,
     /// Progress of the other voters, if any have reported lately.

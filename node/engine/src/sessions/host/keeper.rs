@@ -111,7 +111,7 @@ impl Host {
 
     /// Returns the record of a machine's session, unless the ledger has given the machine up. On a draining
     /// node it lacks the queued runs, which wait until the session is parked.
-    async fn record(&self, hosted: &Hosted) -> Result<Option<Session>> {
+    pub(super) async fn record(&self, hosted: &Hosted) -> Result<Option<Session>> {
         let Hosted { id, epoch, .. } = *hosted;
         let node = self.0.node.node;
         let read = ledger::read_few(&self.0.node.consensus, move |view| {
@@ -168,6 +168,8 @@ impl Host {
     }
 
     async fn check(&self, hosted: &Hosted, memory: &mut Memory) -> Result<()> {
+        // This comes first, because it can wait.
+        let must_leave = self.must_leave(hosted).await;
         let status = hosted.status().await;
         let status = status.inspect_err(|_| hosted.machine.ended().cancel())?;
         let Some(session) = self.follow_ledger(hosted).await? else {
@@ -178,7 +180,7 @@ impl Host {
             activity.idle = Duration::from_secs(session.settings.idle_s.into());
             activity.clone()
         };
-        let is_draining = self.is_draining().await || self.must_leave(&session).await;
+        let is_draining = must_leave || self.is_draining().await;
         memory.draining_since =
             is_draining.then(|| memory.draining_since.unwrap_or_else(Instant::now));
         if let Some(reason) = self.reason_to_stop(hosted, &session, &status, memory) {

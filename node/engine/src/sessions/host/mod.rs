@@ -255,13 +255,13 @@ impl Host {
             biased;
             () = cancel.cancelled() => return Ok(cancelled),
             in_use = self.enter(session, &task) => in_use?,
-            failure = self.engine_failure(session.id) => return Err(failure),
+            failure = self.engine_failure(session) => return Err(failure),
         };
 
         deadline::note_begun();
         // The run notices by itself when this ends its machine.
         let watching = async {
-            self.engine_failure(session.id).await;
+            self.engine_failure(session).await;
             std::future::pending().await
         };
         tokio::select! {

@@ -11,15 +11,17 @@ use quorun_ledger::session::Session;
 use quorun_ledger::{Node, RULES_HEALTH};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
-use uuid::Uuid;
 
 use super::keeper::STOP_GRACE;
-use super::{Host, Losses, not_run};
+use super::{Host, Hosted, Losses, not_run};
 use crate::ledger;
 use crate::worker::NotRun;
 
 /// Time in which a machine must answer while the container engine fails.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for which the disk must fail before processes are ended for it. By then it has been probed,
+/// and the nodes that share it have reported too.
+const LASTING: Duration = Duration::from_secs(2);
 
 impl Host {
     /// Returns whether a healthy node can take a session. If all nodes are sick, it stays.
@@ -37,7 +39,12 @@ impl Host {
         let needs = job.needs_of_language();
         let ready = node.membership.ready_peers().await;
         let is_suitable = |other: &Node| {
-            !other.lost
+            let is_large_enough = session.live.is_none_or(|live| {
+                live.memory_mb <= other.hosting.memory_mb
+                    && live.millicpus <= other.hosting.millicpus
+            });
+            is_large_enough
+                && !other.lost
                 && !other.draining
                 && other.can_run(&needs)
                 && !job.failed_on.contains(&other.id)
@@ -49,8 +56,16 @@ impl Host {
 
     /// Returns whether a session leaves even at the cost of its processes, because this node cannot
     /// save it.
-    pub(super) async fn must_leave(&self, session: &Session) -> bool {
-        !self.0.node.membership.health().can_save() && self.has_other_home(session).await
+    pub(super) async fn must_leave(&self, hosted: &Hosted) -> bool {
+        let can_save = || self.0.node.membership.health().can_save();
+        if can_save() {
+            return false;
+        }
+        sleep(LASTING).await;
+        match self.record(hosted).await {
+            Ok(Some(session)) if !can_save() => self.has_other_home(&session).await,
+            _ => false,
+        }
     }
 
     /// Saves and ends a session's machine before a run, if the run is better off on another node.
@@ -75,7 +90,7 @@ impl Host {
         // Other runs may finish here. The keeper moves their session afterwards.
         let activity = hosted.activity().clone();
         let is_in_use = session.active.len() > 1 || activity.users > 0;
-        if is_in_use || health.can_save() && activity.loses != Losses::default() {
+        if is_in_use || activity.loses != Losses::default() && !self.must_leave(&hosted).await {
             return Ok(());
         }
         if let Err(error) = self.evict(&hosted, Machine::NODE_LEAVES, STOP_GRACE).await {
@@ -84,12 +99,14 @@ impl Host {
         Err(not_run(reason))
     }
 
-    /// Returns when the container engine has failed, unless the session has a machine that answers.
-    pub(super) async fn engine_failure(&self, session: Uuid) -> NotRun {
+    /// Returns when the container engine has failed. A machine that the session has here is ended
+    /// first, but only if it does not answer and another node can take the session.
+    pub(super) async fn engine_failure(&self, session: &Session) -> NotRun {
         loop {
             let unavailable = self.0.node.supply.failure().await;
-            if let Some(hosted) = self.find(session) {
-                if let Ok(Ok(_)) = timeout(ANSWER_TIMEOUT, hosted.machine.status()).await {
+            if let Some(hosted) = self.find(session.id) {
+                let status = timeout(ANSWER_TIMEOUT, hosted.machine.status()).await;
+                if status.is_ok() || !self.has_other_home(session).await {
                     sleep(ANSWER_TIMEOUT).await;
                     continue;
                 }
