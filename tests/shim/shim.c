@@ -65,6 +65,7 @@ enum {
     F_UNDONE = 39,      /* sectors and names that power loss has taken back */
     F_PID = 40,         /* the process */
     F_BENT = 41,        /* readings of the wall clock that were not the true time */
+    F_DELAYED = 42,     /* syncs that were made to wait */
 
     F_FILTER = 128, /* 256 bytes: if there are any, only files whose path contains them are counted and have faults */
 };
@@ -788,6 +789,7 @@ int fallocate64(int fd, int mode, off64_t offset, off64_t length) { return fallo
 
 static void wait_like_a_slow_disk(void) {
     int64_t waited = 0;
+    if (field(F_SYNC_DELAY) > 0) count(F_DELAYED, 1);
     while (waited < field(F_SYNC_DELAY)) {
         int64_t left = field(F_SYNC_DELAY) - waited;
         int64_t now = left < 10000 ? left : 10000;

@@ -13,6 +13,7 @@ pub mod chaos;
 pub mod client;
 pub mod cluster;
 pub mod engine;
+pub mod engine_proxy;
 pub mod events;
 pub mod execution_recorder;
 pub mod failover_client;

@@ -5,6 +5,8 @@
 //! A to node B, the data that A sends uses the link from A to B, and the data that B answers uses
 //! the link from B to A. Data on a cut link waits until the link is open again, as if TCP had
 //! resent it. Nothing is changed, duplicated or reordered.
+//!
+//! Each node also has a firewall, which can hold the connections to its port but not those from it.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -42,17 +44,27 @@ pub struct BackgroundFaults {
 }
 
 /// The link from one node to another.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Link {
     faults: watch::Sender<BackgroundFaults>,
     /// Number of chunks affected by a cut, delay or loss.
     hit: AtomicU64,
 }
 
+/// The way of the connections that one node opens to another.
+#[derive(Clone, Debug)]
+struct Route {
+    port: u16,
+    there: Arc<Link>,
+    back: Arc<Link>,
+    firewall: Arc<Link>,
+}
+
 /// All links between the nodes of a cluster. Dropping this value closes them.
 #[derive(Debug)]
 pub struct Network {
     links: BTreeMap<(u64, u64), Arc<Link>>,
+    firewalls: BTreeMap<u64, Arc<Link>>,
     ports: BTreeMap<(u64, u64), u16>,
     servers: Vec<JoinHandle<()>>,
 }
@@ -71,15 +83,9 @@ impl Network {
                     .map(move |to| (from, to))
             })
         };
-        let links: BTreeMap<_, _> = pairs()
-            .map(|pair| {
-                let link = Link {
-                    faults: watch::Sender::new(BackgroundFaults::default()),
-                    hit: AtomicU64::new(0),
-                };
-                (pair, Arc::new(link))
-            })
-            .collect();
+        let links: BTreeMap<_, Arc<Link>> = pairs().map(|pair| (pair, Arc::default())).collect();
+        let firewalls: BTreeMap<_, Arc<Link>> =
+            peers.keys().map(|id| (*id, Arc::default())).collect();
         let mut ports = BTreeMap::new();
         let mut servers = Vec::new();
         for (from, to) in pairs() {
@@ -88,11 +94,17 @@ impl Network {
                 .expect("a port for a proxy");
             let port = listener.local_addr().expect("the proxy's address").port();
             ports.insert((from, to), port);
-            let (there, back) = (links[&(from, to)].clone(), links[&(to, from)].clone());
-            servers.push(tokio::spawn(serve(listener, peers[&to], there, back)));
+            let route = Route {
+                port: peers[&to],
+                there: Arc::clone(&links[&(from, to)]),
+                back: Arc::clone(&links[&(to, from)]),
+                firewall: Arc::clone(&firewalls[&to]),
+            };
+            servers.push(tokio::spawn(serve(listener, route)));
         }
         Self {
             links,
+            firewalls,
             ports,
             servers,
         }
@@ -137,9 +149,21 @@ impl Network {
         }
     }
 
+    /// Blocks the port of a node, or opens it.
+    pub fn block(&self, node: u64, is_blocked: bool) {
+        let faults = &self.firewalls[&node].faults;
+        faults.send_modify(|faults| faults.cuts = is_blocked.into());
+    }
+
+    /// Returns the number of chunks and connections that the firewall of a node has held.
+    #[must_use]
+    pub fn blocked(&self, node: u64) -> u64 {
+        self.firewalls[&node].hit.load(Ordering::Relaxed)
+    }
+
     /// Removes all faults from all links.
     pub fn heal(&self) {
-        for link in self.links.values() {
+        for link in self.links.values().chain(self.firewalls.values()) {
             link.faults.send_replace(BackgroundFaults::default());
         }
     }
@@ -162,26 +186,28 @@ impl Drop for Network {
 }
 
 /// Accepts connections for one ordered pair. The connections close when this task ends.
-async fn serve(listener: TcpListener, target: u16, there: Arc<Link>, back: Arc<Link>) {
+async fn serve(listener: TcpListener, route: Route) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let Ok((stream, _)) = accepted else { continue };
-                connections.spawn(connection(stream, target, there.clone(), back.clone()));
+                connections.spawn(connection(stream, route.clone()));
             }
             Some(_) = connections.join_next() => {}
         }
     }
 }
 
-async fn connection(near: TcpStream, target: u16, there: Arc<Link>, back: Arc<Link>) {
+async fn connection(near: TcpStream, route: Route) {
     let _ = near.set_nodelay(true);
     // Establishing a connection takes a packet in each direction.
-    if open(&there).await.is_err() || open(&back).await.is_err() {
-        return;
+    for link in [&route.there, &route.firewall, &route.back] {
+        if open(link).await.is_err() {
+            return;
+        }
     }
-    let Ok(far) = TcpStream::connect((Ipv4Addr::LOCALHOST, target)).await else {
+    let Ok(far) = TcpStream::connect((Ipv4Addr::LOCALHOST, route.port)).await else {
         return;
     };
     let _ = far.set_nodelay(true);
@@ -189,8 +215,8 @@ async fn connection(near: TcpStream, target: u16, there: Arc<Link>, back: Arc<Li
     let (far_read, far_write) = far.into_split();
     // The connection ends when either direction has ended.
     tokio::select! {
-        _ = carry(near_read, far_write, &there) => {}
-        _ = carry(far_read, near_write, &back) => {}
+        _ = carry(near_read, far_write, &route.there, &route.firewall) => {}
+        _ = carry(far_read, near_write, &route.back, &route.firewall) => {}
     }
 }
 
@@ -213,7 +239,12 @@ async fn open(link: &Link) -> io::Result<()> {
 }
 
 /// Forwards data over a link until the connection ends.
-async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, link: &Link) -> io::Result<()> {
+async fn carry(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    link: &Link,
+    firewall: &Link,
+) -> io::Result<()> {
     let (send, mut under_way) = mpsc::channel::<(Instant, Vec<u8>)>(UNDER_WAY);
     let read = async move {
         let mut buffer = vec![0; CHUNK];
@@ -244,6 +275,7 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, link: &Link) -> 
                 tokio::time::sleep(RESEND).await;
             }
             open(link).await?;
+            open(firewall).await?;
             to.write_all(&chunk).await?;
         }
         Ok(())
@@ -298,6 +330,23 @@ mod tests {
             assert_eq!(&buffer, b"one two ");
             assert_eq!(network.hit(to, from), 0, "the other way was open");
         }
+    }
+
+    #[tokio::test]
+    async fn blocked_port_holds_only_incoming_connections() {
+        let (network, mut near) = echo().await;
+        network.block(1, true);
+        says(&mut near, b"open").await;
+
+        network.block(2, true);
+        near.write_all(b"held").await.unwrap();
+        while network.blocked(2) == 0 {
+            tokio::task::yield_now().await;
+        }
+        let mut buffer = [0; 4];
+        assert!(near.try_read(&mut buffer).is_err(), "nothing comes through");
+        network.block(2, false);
+        near.read_exact(&mut buffer).await.unwrap();
     }
 
     #[tokio::test]

@@ -43,6 +43,7 @@ const FIRED: u64 = 38;
 const UNDONE: u64 = 39;
 const PID: u64 = 40;
 const BENT: u64 = 41;
+const DELAYED: u64 = 42;
 const FILTER: u64 = 128;
 
 /// Reason for which the shim has ended its process.
@@ -149,6 +150,12 @@ impl Shim {
             SYNC_DELAY,
             i64::try_from(delay.as_micros()).unwrap_or(i64::MAX),
         );
+    }
+
+    /// Returns the number of syncs that were made to wait.
+    #[must_use]
+    pub fn delayed_syncs(&self) -> u64 {
+        self.count(DELAYED)
     }
 
     /// Makes writes and the creation of files fail as if the disk were full.

@@ -3,114 +3,25 @@
 //!
 //! Each node reaches the machine's engine through a socket of the test that can be cut or blocked.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-
+use quorun_tests::engine_proxy::{EngineProxy, EngineState};
 use quorun_tests::{Cluster, Engine, Executor, Plan, eventually};
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-
-const ENGINE: &str = "/var/run/docker.sock";
-
-/// State of a socket to the engine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
-    Open,
-    /// Data is neither forwarded nor refused.
-    Stuck,
-    /// Connections break, and new ones are refused.
-    Cut,
-}
-
-/// A socket that forwards to the engine while its state allows it.
-struct Socket {
-    path: PathBuf,
-    way: Arc<watch::Sender<Way>>,
-    _task: JoinSet<()>,
-}
-
-impl Socket {
-    fn new(path: &Path) -> Self {
-        let listener = UnixListener::bind(path).expect("a socket");
-        let way = Arc::new(watch::Sender::new(Way::Open));
-        let mut task = JoinSet::new();
-        task.spawn(serve(listener, way.clone()));
-        Self {
-            path: path.to_owned(),
-            way,
-            _task: task,
-        }
-    }
-
-    fn set(&self, way: Way) {
-        self.way.send_replace(way);
-    }
-
-    fn url(&self) -> String {
-        format!("unix://{}", self.path.display())
-    }
-}
-
-async fn serve(listener: UnixListener, way: Arc<watch::Sender<Way>>) {
-    let mut connections = JoinSet::new();
-    while let Ok((near, _)) = listener.accept().await {
-        let way = way.subscribe();
-        connections.spawn(async move {
-            if *way.borrow() == Way::Cut {
-                return;
-            }
-            let Ok(far) = UnixStream::connect(ENGINE).await else {
-                return;
-            };
-            let ((from_near, to_near), (from_far, to_far)) = (near.into_split(), far.into_split());
-            let passing = async {
-                tokio::join!(
-                    pass(from_near, to_far, way.clone()),
-                    pass(from_far, to_near, way.clone())
-                );
-            };
-            let mut cut = way.clone();
-            tokio::select! {
-                () = passing => {}
-                _ = cut.wait_for(|way| *way == Way::Cut) => {}
-            }
-        });
-    }
-}
-
-async fn pass(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut way: watch::Receiver<Way>) {
-    let mut buffer = vec![0; 64 * 1024];
-    while let Ok(length @ 1..) = from.read(&mut buffer).await {
-        if way.wait_for(|way| *way == Way::Open).await.is_err()
-            || to.write_all(&buffer[..length]).await.is_err()
-        {
-            break;
-        }
-    }
-    // One side may have finished sending while the other continues.
-    let _ = to.shutdown().await;
-}
 
 fn job(source: &str) -> Value {
     json!({ "language": "bash", "source": source })
 }
 
-async fn an_engine_fails(how: Way) {
+async fn an_engine_fails(how: EngineState) {
     Engine::find().await;
     let folder = tempfile::tempdir().expect("a folder");
-    let sockets: Vec<Socket> = (1..=3)
-        .map(|n| Socket::new(&folder.path().join(format!("engine{n}.sock"))))
+    let sockets: Vec<_> = (1..=3)
+        .map(|n| EngineProxy::new(&folder.path().join(format!("engine{n}.sock"))))
         .collect();
     let mut cluster = Cluster::start_unready(Plan::new(Executor::Docker)).await;
     cluster.ready().await;
     // Restart each node with its own socket to the engine.
     for (id, socket) in (1..).zip(&sockets) {
-        let way = ("DOCKER_HOST".to_owned(), socket.url());
-        cluster.node(id).settings().env.push(way);
+        cluster.node(id).settings().env.push(socket.env());
         cluster.node(id).stop().await;
         cluster.node(id).restart().await;
     }
@@ -166,7 +77,7 @@ async fn an_engine_fails(how: Way) {
         assert_eq!(done["verdict"], "accepted", "{done}");
         assert_ne!(done["node"], victim, "{done}");
     }
-    socket.set(Way::Open);
+    socket.set(EngineState::Works);
     cluster.ready().await;
     eventually("the node works again", async || {
         let done = client.run(&job("true")).await;
@@ -183,10 +94,10 @@ async fn an_engine_fails(how: Way) {
 
 #[test]
 async fn dead_engine_disables_only_its_node() {
-    an_engine_fails(Way::Cut).await;
+    an_engine_fails(EngineState::Refuses).await;
 }
 
 #[test]
 async fn hanging_engine_disables_only_its_node() {
-    an_engine_fails(Way::Stuck).await;
+    an_engine_fails(EngineState::Hangs).await;
 }
