@@ -197,13 +197,7 @@ impl Cluster {
     /// Waits until every running node applies the newest rules that it knows.
     pub async fn known_rules_apply(&self) {
         for client in self.clients() {
-            eventually("the newest rules apply", async || {
-                let figures = client.figures().await;
-                let rules = figures.sum("quorun_ledger_rules", &[]);
-                let known = figures.sum("quorun_known_rules", &[]);
-                (rules >= known).then_some(()).ok_or(rules)
-            })
-            .await;
+            client.known_rules_apply().await;
         }
     }
 

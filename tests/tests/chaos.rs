@@ -7,19 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorun_harness::by_profile;
-use quorun_tests::chaos::cluster::{ChaosCluster, PowerLossTargets, Shape};
+use quorun_tests::chaos::cluster::{ChaosCluster, Shape};
 use quorun_tests::chaos::history::History;
-use quorun_tests::chaos::plan::{FaultPlan, Kind};
+use quorun_tests::chaos::plan::{FaultPlan, Kind, Sickness};
 use quorun_tests::chaos::report::Report;
 use quorun_tests::chaos::{self, Settings};
-use quorun_tests::{LONG, eventually};
+use quorun_tests::{Engine, Executor, LONG, eventually};
 
 fn usual() -> Settings {
     Settings {
         seed: 20_260_801,
         length: Duration::from_secs(45),
         nodes: 3,
-        kinds: FaultPlan::usual(),
+        executor: Executor::Process,
+        kinds: FaultPlan::usual(Executor::Process),
         pause: Duration::from_millis(1500),
         // The machine may be busy.
         rate: 8.0,
@@ -62,7 +63,13 @@ async fn invariants_hold_under_all_faults() {
         "answer accepted, by MCP",
         "purge of the last run",
     ];
-    let report = passes(&usual(), &checks).await;
+    let mut settings = usual();
+    // A lasting fault takes long, so the short run has only one. `sick.rs` has the others.
+    settings.kinds.retain(|kind| match kind {
+        Kind::Lasting(sickness) => by_profile(*sickness == Sickness::StalledDisk, true),
+        _ => true,
+    });
+    let report = passes(&settings, &checks).await;
     // The run must also have observed enough.
     assert!(report.acknowledged > 100, "{} jobs", report.acknowledged);
     assert!(report.samples.1 > 50, "{:?} states", report.samples);
@@ -70,12 +77,29 @@ async fn invariants_hold_under_all_faults() {
     assert!(report.sessions.commands > 0, "{:?}", report.sessions);
 }
 
+fn long_run() -> Result<(), String> {
+    by_profile(
+        Err("is part of the long run: ./deploy.sh test --long".to_owned()),
+        Ok(()),
+    )
+}
+
+#[test(needs = long_run())]
+async fn invariants_hold_in_containers() {
+    Engine::find().await;
+    let settings = Settings {
+        executor: Executor::Docker,
+        kinds: FaultPlan::usual(Executor::Docker),
+        rate: 2.0,
+        mix_rate: 0.5,
+        ..usual()
+    };
+    passes(&settings, &["git after a fork", "mmap after a backup"]).await;
+}
+
 /// Returns the folder in which Debian has the programs of PostgreSQL.
 fn postgres() -> Result<PathBuf, String> {
-    by_profile(
-        Err("is part of the long run: ./deploy.sh test --long"),
-        Ok(()),
-    )?;
+    long_run()?;
     // The server refuses root, which therefore starts it in a user namespace.
     let namespace = Command::new("unshare")
         .args(["--map-user=1", "true"])
@@ -115,14 +139,7 @@ async fn postgres_stays_whole_under_faults() {
 
 #[test]
 async fn initial_node_rejoins_after_others_are_replaced() {
-    let shape = Shape {
-        nodes: 3,
-        slots: 2,
-        power_loss: PowerLossTargets::None,
-        args: Vec::new(),
-        env: Vec::new(),
-    };
-    let cluster = ChaosCluster::start(&shape, Arc::new(History::default())).await;
+    let cluster = ChaosCluster::start(&Shape::default(), Arc::new(History::default())).await;
     for place in [1, 2] {
         let _reserved = cluster.reserve([place]);
         cluster.node(place).kill();

@@ -4,10 +4,11 @@
 //! ```text
 //! cargo run -p quorun-tests --bin chaos -- --seed 7 --minutes 2 --nodes 3
 //! cargo run -p quorun-tests --bin chaos -- --validate
+//! cargo run -p quorun-tests --bin chaos -- --recovery --containers
 //! ```
 //!
 //! The second command validates the harness: it enables known bugs and expects each of them to be
-//! found.
+//! found. The third measures how soon the cluster works around each lasting fault.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,8 +16,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Parser;
 use quorun_tests::chaos::plan::{FaultPlan, Kind};
-use quorun_tests::chaos::{self, Settings, validate};
-use quorun_tests::say;
+use quorun_tests::chaos::{self, Settings, sick, validate};
+use quorun_tests::{Executor, say};
 
 /// Inject faults into a cluster of local nodes while clients submit jobs, and check the invariants
 #[derive(Debug, Parser)]
@@ -30,9 +31,15 @@ struct Args {
     /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(3..=5))]
     nodes: u16,
-    /// Faults by name (comma-separated); start with + to add to the usual ones [default: the usual ones]
+    /// Faults by name (comma-separated); start with + to add to the usual ones; with `none`, the run fails on a false alarm [default: the usual ones]
     #[arg(long, value_delimiter = ',')]
     faults: Vec<String>,
+    /// Run programs in containers, and add the faults of the container engine
+    #[arg(long)]
+    containers: bool,
+    /// Only give each lasting fault to a leader and a follower, and print the times to recovery
+    #[arg(long, conflicts_with_all = ["validate", "plan", "json", "minutes"])]
+    recovery: bool,
     /// Maximum number of plain jobs
     #[arg(long, default_value_t = u64::MAX)]
     jobs: u64,
@@ -52,7 +59,7 @@ struct Args {
     #[arg(long, default_value_t = 30)]
     sweep_s: u64,
     /// Add PostgreSQL under pgbench to the writers in sessions, from this folder of its programs
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "FOLDER", conflicts_with = "containers")]
     postgres: Option<PathBuf>,
     /// Additional option for every node (repeatable)
     #[arg(long, allow_hyphen_values = true)]
@@ -112,6 +119,9 @@ async fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
+    if args.recovery {
+        return measure_recovery(&settings).await;
+    }
     say(&format!("seed {}", settings.seed));
     let report = chaos::run(&settings).await;
     println!("{}", report.table());
@@ -130,17 +140,42 @@ async fn main() -> ExitCode {
     }
 }
 
+async fn measure_recovery(settings: &Settings) -> ExitCode {
+    let (recoveries, violations) = sick::measure(settings).await;
+    println!("{}", sick::table(&recoveries));
+    for violation in &violations {
+        println!("{}: {}", violation.invariant, violation.what);
+    }
+
+    if violations.is_empty() {
+        println!("PASSED");
+        ExitCode::SUCCESS
+    } else {
+        println!("FAILED");
+        ExitCode::FAILURE
+    }
+}
+
 fn settings(args: &Args) -> Result<Settings, String> {
+    let executor = if args.containers {
+        Executor::Docker
+    } else {
+        Executor::Process
+    };
     let mut kinds: Vec<Kind> = Vec::new();
     let mut names = args.faults.iter().map(String::as_str).peekable();
     let added = names.peek().is_none_or(|first| first.starts_with('+'));
     if added {
-        kinds = FaultPlan::usual();
+        kinds = FaultPlan::usual(executor);
     }
-    for name in names {
+    for name in names.filter(|name| *name != "none") {
         let kind: Kind = name.trim_start_matches('+').parse()?;
         if kind == Kind::Bridge && args.nodes < 5 {
             return Err("a bridge needs --nodes 5".to_owned());
+        }
+        if !kind.suits(executor) {
+            let verb = if args.containers { "excludes" } else { "needs" };
+            return Err(format!("{} {verb} --containers", kind.name()));
         }
         if !kinds.contains(&kind) {
             kinds.push(kind);
@@ -158,6 +193,7 @@ fn settings(args: &Args) -> Result<Settings, String> {
             .unwrap_or_else(|| now.map_or(0, |now| u64::from(now.subsec_nanos()) ^ now.as_secs())),
         length: Duration::from_secs_f64(args.minutes * 60.0),
         nodes: args.nodes,
+        executor,
         kinds,
         pause: Duration::from_millis(args.pause_ms),
         rate: args.rate,

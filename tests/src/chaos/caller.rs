@@ -24,6 +24,16 @@ pub(super) fn path_of(id: &Value) -> String {
     format!("/v1/sessions/{}", id.as_str().unwrap_or_default())
 }
 
+/// Returns the path of the job or run in an answer.
+pub(super) fn job_of(shown: &Value) -> String {
+    format!("/v1/jobs/{}", shown["id"].as_str().unwrap_or_default())
+}
+
+/// Returns an unused idempotency key.
+pub(super) fn new_key() -> String {
+    fastrand::u64(..).to_string()
+}
+
 /// A request that can be repeated.
 #[derive(Debug)]
 pub(super) struct Request<'a> {
@@ -61,12 +71,14 @@ impl<'a> Request<'a> {
 
 /// A client of the whole cluster. Its methods return `None` after they have reported a violation.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Caller<'a> {
+pub struct Caller<'a> {
     pub(super) cluster: &'a ChaosCluster,
     /// Set once the faults are over.
     pub(super) stop: &'a AtomicBool,
     /// Node that gets all requests in place of the cluster.
-    pub(super) twin: Option<&'a Client>,
+    only: Option<&'a Client>,
+    /// Place of a node that gets no requests.
+    avoided: Option<u64>,
 }
 
 impl<'a> Caller<'a> {
@@ -74,15 +86,30 @@ impl<'a> Caller<'a> {
         Self {
             cluster,
             stop,
-            twin: None,
+            only: None,
+            avoided: None,
         }
     }
 
     /// Creates the client of a fault. It waits only for a limited time, because the faults are not
     /// over before it has its answers.
-    pub(super) fn of_fault(cluster: &'a ChaosCluster) -> Self {
+    #[must_use]
+    pub fn of_fault(cluster: &'a ChaosCluster) -> Self {
         static STOP: AtomicBool = AtomicBool::new(true);
         Self::new(cluster, &STOP)
+    }
+
+    /// Returns a client that sends nothing to the node in this place.
+    #[must_use]
+    pub const fn avoiding(mut self, place: u64) -> Self {
+        self.avoided = Some(place);
+        self
+    }
+
+    /// Returns a client that sends everything to one node, which may be of another cluster.
+    pub(super) const fn only(mut self, client: &'a Client) -> Self {
+        self.only = Some(client);
+        self
     }
 
     /// Returns whether the faults are over.
@@ -101,10 +128,11 @@ impl<'a> Caller<'a> {
     /// Returns a client of a random node. The choice does not follow from the seed, because the
     /// number of repetitions does not either.
     pub(super) fn any_node(self) -> (u64, Client) {
-        if let Some(twin) = self.twin {
-            return (0, twin.patience(PATIENCE));
+        if let Some(client) = self.only {
+            return (0, client.patience(PATIENCE));
         }
-        let ids = self.cluster.ids();
+        let mut ids = self.cluster.ids();
+        ids.retain(|id| Some(*id) != self.avoided);
         let node = ids[fastrand::usize(..ids.len())];
         (node, self.cluster.client(node, PATIENCE))
     }
@@ -124,7 +152,7 @@ impl<'a> Caller<'a> {
     }
 
     /// Reads a resource that must exist.
-    pub(super) async fn get(self, path: &str) -> Option<Value> {
+    pub async fn get(self, path: &str) -> Option<Value> {
         let request = Request::new(Method::GET, path, &[200]);
         Some(self.send(request).await?.json())
     }
@@ -154,7 +182,7 @@ impl<'a> Caller<'a> {
         let body = json!({ "command": command, "limits": { "wall_ms": 180_000 } });
         let mut since = Instant::now();
         loop {
-            let key = fastrand::u64(..).to_string();
+            let key = new_key();
             let shown = self.run(session, &key, &body).await?;
             if shown["verdict"] == "accepted" && shown["not_saved"].is_null() {
                 return Some(shown);

@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use reqwest::Method;
@@ -16,6 +17,8 @@ use tempfile::TempDir;
 
 use super::history::{History, Invariant};
 use crate::client::Client;
+use crate::engine::Sweep;
+use crate::engine_proxy::EngineProxy;
 use crate::node::{Executor, Join, Node, Settings};
 use crate::proxy::Network;
 use crate::shim::Shim;
@@ -24,6 +27,8 @@ use crate::{LONG, ports, say};
 /// Part of the folder's name of a node that was restored from a backup. It is another cluster, so its
 /// executions do not count.
 pub(super) const TWIN: &str = "restored-twin-";
+/// Free space that a node finds on a disk without a fault, in MiB.
+pub(super) const AMPLE_MB: u64 = 100_000;
 /// Request timeout of a status query.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(20);
@@ -35,12 +40,33 @@ pub struct Shape {
     pub nodes: u16,
     /// Number of concurrent jobs on each node.
     pub slots: u32,
+    /// Executor of the nodes.
+    pub executor: Executor,
     /// Nodes whose power can fail.
     pub power_loss: PowerLossTargets,
     /// Additional options for every node.
     pub args: Vec<String>,
     /// Additional environment variables for every node.
     pub env: Vec<(String, String)>,
+}
+
+impl Default for Shape {
+    fn default() -> Self {
+        Self {
+            nodes: 3,
+            slots: 2,
+            executor: Executor::Process,
+            power_loss: PowerLossTargets::None,
+            args: Vec::new(),
+            env: Vec::new(),
+        }
+    }
+}
+
+/// Returns the label that only the node in this place has.
+#[must_use]
+pub fn label_of(place: u64) -> String {
+    format!("place-{place}")
 }
 
 /// Nodes whose unsynced writes are tracked so that their power can fail. Tracking costs memory and
@@ -61,6 +87,9 @@ pub struct ChaosCluster {
     nodes: BTreeMap<u64, Mutex<Node>>,
     clients: BTreeMap<u64, Client>,
     shims: BTreeMap<u64, Shim>,
+    engines: BTreeMap<u64, EngineProxy>,
+    pub(super) executor: Executor,
+    sweep: OnceLock<Sweep>,
     /// The proxies between the nodes.
     pub network: Network,
     /// Everything that was observed.
@@ -73,6 +102,7 @@ pub struct ChaosCluster {
     resumed: Mutex<BTreeMap<u64, Instant>>,
     peers: BTreeMap<u64, u16>,
     folder: Option<TempDir>,
+    is_kept: AtomicBool,
 }
 
 impl ChaosCluster {
@@ -97,17 +127,25 @@ impl ChaosCluster {
         let mut nodes = BTreeMap::new();
         let mut clients = BTreeMap::new();
         let mut shims = BTreeMap::new();
+        let mut engines = BTreeMap::new();
         for (n, id) in (0..).zip(peers.keys().copied()) {
             let mut args = shape.args.clone();
             args.extend([
                 "--dial-override".to_owned(),
                 network.dial_override(id, &peers),
+                format!("--label={}", label_of(id)),
+                format!("--free-mb-file={}", free_path(folder.path(), id).display()),
             ]);
             let data = folder.path().join(format!("node{id}"));
             let shim = Shim::new(&folder.path().join(format!("node{id}.shim")), &data);
             let mut env = shape.env.clone();
             env.extend(shim.env());
             shims.insert(id, shim);
+            if shape.executor == Executor::Docker {
+                let engine = EngineProxy::new(&folder.path().join(format!("engine{id}.sock")));
+                env.push(engine.env());
+                engines.insert(id, engine);
+            }
             let settings = Settings {
                 id,
                 join: None,
@@ -115,7 +153,7 @@ impl ChaosCluster {
                 peers: list.join(","),
                 http: first + n,
                 cluster: format!("chaos-{}", std::process::id()),
-                executor: Executor::Process,
+                executor: shape.executor,
                 slots: shape.slots,
                 data,
                 args,
@@ -130,6 +168,9 @@ impl ChaosCluster {
             nodes,
             clients,
             shims,
+            engines,
+            executor: shape.executor,
+            sweep: OnceLock::new(),
             network,
             history,
             reserved: Mutex::default(),
@@ -137,14 +178,23 @@ impl ChaosCluster {
             node_ids: Mutex::new(peers.keys().map(|id| (*id, vec![*id])).collect()),
             peers,
             folder: Some(folder),
+            is_kept: AtomicBool::new(std::env::var_os("QUORUN_KEEP").is_some()),
         });
         for id in cluster.ids() {
+            cluster.set_free_mb(id, AMPLE_MB);
             cluster.node(id).start();
         }
         for id in cluster.ids() {
             let ready = cluster.until_ready(id, LONG).await;
             ready.unwrap_or_else(|why| panic!("node {id} is not ready: {why}"));
         }
+        if let Some(sweep) = cluster.sweep_of(&cluster.clients[&1]).await {
+            cluster.sweep.get_or_init(|| sweep);
+        }
+        for client in cluster.clients.values() {
+            client.known_rules_apply().await;
+        }
+
         let power_loss = match shape.power_loss {
             PowerLossTargets::None => Vec::new(),
             PowerLossTargets::One => vec![cluster.tracked()],
@@ -191,9 +241,38 @@ impl ChaosCluster {
         resumed.get(&place).copied()
     }
 
-    /// Keeps the folder when this value is dropped. Returns its path.
-    pub fn keep(&mut self) -> PathBuf {
-        self.folder.take().map(TempDir::keep).unwrap_or_default()
+    /// Keeps the folder when this value is dropped.
+    pub fn keep(&self) {
+        self.is_kept.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether programs run in containers, where they reach no file of the test.
+    #[must_use]
+    pub fn has_containers(&self) -> bool {
+        self.executor == Executor::Docker
+    }
+
+    /// Returns what removes the containers of a node's cluster, if there are any.
+    pub(super) async fn sweep_of(&self, client: &Client) -> Option<Sweep> {
+        if !self.has_containers() {
+            return None;
+        }
+        let status = client.cluster().await;
+        Some(Sweep::after_kill(status["cluster_id"].as_str()?))
+    }
+
+    /// Returns the control of a node's container engine.
+    pub(super) fn engine(&self, place: u64) -> &EngineProxy {
+        self.engines.get(&place).expect("a node with containers")
+    }
+
+    /// Sets the free space that a node finds on its disk, in MiB.
+    pub(super) fn set_free_mb(&self, place: u64, free_mb: u64) {
+        // The node must never read half a file.
+        let path = free_path(self.folder(), place);
+        let fresh = path.with_extension("new");
+        std::fs::write(&fresh, free_mb.to_string()).expect("write the free space");
+        std::fs::rename(fresh, path).expect("replace the free space");
     }
 
     /// Returns the id of the current node in a place.
@@ -544,13 +623,27 @@ impl ChaosCluster {
 impl Drop for ChaosCluster {
     fn drop(&mut self) {
         for node in self.nodes.values() {
-            node.lock().unwrap_or_else(PoisonError::into_inner).kill();
+            let mut node = node.lock().unwrap_or_else(PoisonError::into_inner);
+            node.kill();
+            if std::thread::panicking() {
+                node.show_log();
+            }
         }
+        self.engines.clear();
+        drop(self.sweep.take());
+
         let Some(folder) = self.folder.take() else {
             return;
         };
-        // Sandboxes of killed nodes need a moment to exit, and write until then.
         let path = folder.keep();
+        if *self.is_kept.get_mut() {
+            return say(&format!(
+                "the nodes' folders and logs are in {}",
+                path.display()
+            ));
+        }
+
+        // Sandboxes of killed nodes need a moment to exit, and write until then.
         for _ in 0..100 {
             if std::fs::remove_dir_all(&path).is_ok() || !path.exists() {
                 return;
@@ -559,6 +652,10 @@ impl Drop for ChaosCluster {
         }
         say(&format!("{} could not be removed", path.display()));
     }
+}
+
+fn free_path(folder: &Path, place: u64) -> PathBuf {
+    folder.join(format!("node{place}.free"))
 }
 
 fn log_path(folder: &Path, place: u64) -> PathBuf {

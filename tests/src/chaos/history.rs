@@ -49,6 +49,10 @@ pub enum Invariant {
     I17,
     /// No cancellation, purge, drain or orderly stop destroys work, and `not_saved` is true.
     I18,
+    /// While one node is sick, jobs and runs finish through the others, and no file is lost.
+    I19,
+    /// Without a sick node, the cluster gives up no leader, no node and no process of a session.
+    I20,
     /// Clients receive only expected answers.
     Answers,
     /// No process exits by itself without a reason.

@@ -7,12 +7,13 @@
 //!
 //! - `plan` draws the faults from the seed.
 //! - `faults` injects them into the `cluster`.
+//! - `sick` has the faults that last, during which the cluster must work.
 //! - `workload`, `sessions`, `commands`, `disks` and `mix` contain the clients, and `history`
 //!   records what they see.
 //! - `invariants` checks the record, and `report` prints the result.
 //! - `validate` shows that the harness finds bugs.
 
-mod caller;
+pub mod caller;
 pub mod cluster;
 mod commands;
 pub mod disks;
@@ -23,6 +24,7 @@ pub mod mix;
 pub mod plan;
 pub mod report;
 pub mod sessions;
+pub mod sick;
 mod tail;
 pub mod validate;
 pub mod workload;
@@ -40,12 +42,14 @@ use self::cluster::{ChaosCluster, PowerLossTargets, Shape};
 use self::disks::Disks;
 use self::faults::{FaultContext, FaultRecord, inject};
 use self::history::{History, Invariant};
-use self::invariants::{FinalState, PeakUsage};
+use self::invariants::{ExecutionStats, FinalState, PeakUsage};
 use self::mix::{Mix, Server};
 use self::plan::{FaultPlan, Kind, Reach};
 use self::report::Report;
 use self::sessions::SessionStats;
+use self::sick::Alarms;
 use self::workload::Workload;
+use crate::node::Executor;
 use crate::say;
 
 /// Time limit for the nodes to become ready once the faults are over.
@@ -62,7 +66,9 @@ pub struct Settings {
     pub length: Duration,
     /// Number of nodes.
     pub nodes: u16,
-    /// Kinds of faults.
+    /// Executor of the nodes.
+    pub executor: Executor,
+    /// Kinds of faults. A run without any fails on a false alarm.
     pub kinds: Vec<Kind>,
     /// Average time between two faults.
     pub pause: Duration,
@@ -137,6 +143,7 @@ pub async fn run(settings: &Settings) -> Report {
     let shape = Shape {
         nodes: settings.nodes,
         slots: 2,
+        executor: settings.executor,
         power_loss: match &settings.kinds {
             kinds if kinds.contains(&Kind::PowerLossAll) => PowerLossTargets::All,
             kinds if kinds.contains(&Kind::PowerLoss) => PowerLossTargets::One,
@@ -145,12 +152,16 @@ pub async fn run(settings: &Settings) -> Report {
         args: [&server.node_options()[..], &sweep, &settings.args].concat(),
         env: settings.env.clone(),
     };
-    let mut cluster = ChaosCluster::start(&shape, Arc::clone(&history)).await;
+    let cluster = ChaosCluster::start(&shape, Arc::clone(&history)).await;
     say(&format!(
         "{:8.2}s the cluster is ready",
         history.now().as_secs_f64()
     ));
-    let execution_log = cluster.folder().join("executions");
+    let execution_log = if cluster.has_containers() {
+        PathBuf::from("/dev/null")
+    } else {
+        cluster.folder().join("executions")
+    };
     std::fs::write(&execution_log, "").expect("the file that programs write to");
     let workload = Workload {
         seed: settings.seed,
@@ -212,14 +223,12 @@ pub async fn run(settings: &Settings) -> Report {
     aborts.await.expect("the reader of the logs");
     watching.shutdown().await;
 
-    let text = std::fs::read_to_string(&execution_log).unwrap_or_default();
-    let executed = invariants::check_executions(
-        &history,
-        &text,
-        &settled,
-        &faults,
-        &cluster.node_ids_by_place(),
-    );
+    let mut executed = ExecutionStats::default();
+    if !cluster.has_containers() {
+        let text = std::fs::read_to_string(&execution_log).unwrap_or_default();
+        let names = cluster.node_ids_by_place();
+        executed = invariants::check_executions(&history, &text, &settled, &faults, &names);
+    }
     let mut loud = BTreeMap::new();
     for id in cluster.ids() {
         let log = cluster.node(id).log();
@@ -235,7 +244,6 @@ pub async fn run(settings: &Settings) -> Report {
             history.violated(Invariant::Faults, what);
         }
     }
-    drop(context);
     let report = Report {
         settings: settings.clone(),
         harmed,
@@ -256,13 +264,8 @@ pub async fn run(settings: &Settings) -> Report {
         violations: history.violations(),
     };
     // A violation may not come again, so its evidence stays.
-    if (settings.keep || !report.violations.is_empty())
-        && let Some(cluster) = Arc::get_mut(&mut cluster)
-    {
-        say(&format!(
-            "the nodes' folders and logs are in {}",
-            cluster.keep().display()
-        ));
+    if settings.keep || !report.violations.is_empty() {
+        cluster.keep();
     }
     report
 }
@@ -281,6 +284,14 @@ async fn found(history: &History, until: &[String]) {
     }
 }
 
+/// Leaves the cluster alone for some time, and reports its false alarms.
+async fn expect_calm(cluster: &ChaosCluster, length: Duration) -> Option<()> {
+    let mut alarms = Alarms::watch(cluster).await?;
+    tokio::time::sleep(length).await;
+    alarms.check_logs();
+    alarms.check_losses().await
+}
+
 /// Number of retries for a fault that did not take effect, with no other fault in progress, and the
 /// pause before each.
 const SOLO_RETRIES: u32 = 5;
@@ -288,6 +299,11 @@ const SOLO_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Injects the planned faults until the time is up and every kind has been injected.
 async fn harm(context: &Arc<FaultContext>, plan: &FaultPlan, length: Duration) -> Vec<FaultRecord> {
+    if plan.steps.is_empty() {
+        Box::pin(expect_calm(&context.cluster, length)).await;
+        return Vec::new();
+    }
+
     let began = Instant::now();
     let minority = context.cluster.minority();
     let mut slots = FaultSlots::default();
@@ -319,7 +335,8 @@ async fn harm(context: &Arc<FaultContext>, plan: &FaultPlan, length: Duration) -
     };
     for step in plan.steps.iter().filter(|step| kinds.contains(&step.kind)) {
         for _ in 0..SOLO_RETRIES {
-            if !missing(&all, step.kind) {
+            // A run that has failed needs no further evidence.
+            if !missing(&all, step.kind) || !context.cluster.history.violations().is_empty() {
                 break;
             }
             tokio::time::sleep(SOLO_RETRY_DELAY).await;

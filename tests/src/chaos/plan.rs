@@ -1,7 +1,10 @@
 //! The fault plan. It follows from the seed.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::time::Duration;
+
+use crate::node::Executor;
 
 /// Part of the cluster that a fault may disable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,38 +18,63 @@ pub enum Reach {
 }
 
 macro_rules! kinds {
-    ($($kind:ident $name:literal $reach:ident $weight:literal $what:literal,)+) => {
+    (
+        $($kind:ident $name:literal $reach:ident $weight:literal $what:literal,)+
+        ;
+        $($sickness:ident $sick_name:literal $sick_what:literal,)+
+    ) => {
+        /// A fault of one node that lasts until the cluster has worked around it.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Sickness {
+            $(#[doc = $sick_what] $sickness,)+
+        }
+
         /// A kind of fault.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Kind {
             $(#[doc = $what] $kind,)+
+            /// One node is sick.
+            Lasting(Sickness),
         }
 
         impl Kind {
             /// All kinds.
-            pub const ALL: &[Self] = &[$(Self::$kind),+];
+            pub const ALL: &[Self] = &[$(Self::$kind,)+ $(Self::Lasting(Sickness::$sickness),)+];
 
             /// Returns the name on the command line.
             #[must_use]
             pub const fn name(self) -> &'static str {
-                match self { $(Self::$kind => $name),+ }
+                match self {
+                    $(Self::$kind => $name,)+
+                    $(Self::Lasting(Sickness::$sickness) => $sick_name,)+
+                }
             }
 
             /// Returns the description.
             #[must_use]
             pub const fn what(self) -> &'static str {
-                match self { $(Self::$kind => $what),+ }
+                match self {
+                    $(Self::$kind => $what,)+
+                    $(Self::Lasting(Sickness::$sickness) => $sick_what,)+
+                }
             }
 
             /// Returns how much of the cluster this kind may disable.
             #[must_use]
             pub const fn reach(self) -> Reach {
-                match self { $(Self::$kind => Reach::$reach),+ }
+                match self {
+                    $(Self::$kind => Reach::$reach,)+
+                    // Progress can be demanded only if the other nodes are healthy.
+                    Self::Lasting(_) => Reach::All,
+                }
             }
 
             /// Returns the relative frequency. Kinds with 0 are only injected if they are named.
             const fn weight(self) -> u32 {
-                match self { $(Self::$kind => $weight),+ }
+                match self {
+                    $(Self::$kind => $weight,)+
+                    Self::Lasting(_) => 1,
+                }
             }
         }
     };
@@ -85,9 +113,51 @@ kinds! {
     StaleFolder "stale-folder" Node 0 "the whole folder of a node is put back to an older copy while it is down",
     Copies "copies" All 1 "all folders are copied one after another while the nodes run, and the copies are put back",
     LostDisks "lost-disks" All 1 "most nodes lose their folders, and start before the others",
+    ;
+    StalledDisk "stalled-disk" "no sync returns",
+    SlowDisk "slow-disk" "each sync takes a second",
+    LogEio "log-eio" "writes to the log fail with EIO",
+    FilesEio "files-eio" "writes to the file store fail with EIO",
+    NoRoom "no-room" "the disk has 1 MiB left, and writes to the file store fail with ENOSPC",
+    EngineHangs "engine-hangs" "the container engine answers nothing",
+    EngineRefuses "engine-refuses" "the container engine closes every connection",
+    CreateHangs "create-hangs" "the container engine hangs only in creating containers",
+    CreateFails "create-fails" "the container engine fails only in creating containers",
+    BlockedPort "blocked-port" "nothing reaches the peer port, but the node's own connections work",
+    Deaf "deaf" "everything that peers send to the node is lost",
+    Mute "mute" "everything that the node sends to peers is lost",
+    WrongClock "wrong-clock" "the wall clock is two days ahead",
+}
+
+impl Sickness {
+    /// Returns whether this is a fault of the container engine.
+    #[must_use]
+    pub const fn needs_containers(self) -> bool {
+        matches!(
+            self,
+            Self::EngineHangs | Self::EngineRefuses | Self::CreateHangs | Self::CreateFails
+        )
+    }
+}
+
+impl fmt::Display for Sickness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(Kind::Lasting(*self).name())
+    }
 }
 
 impl Kind {
+    /// Returns whether nodes with this executor can have the fault.
+    #[must_use]
+    pub fn suits(self, executor: Executor) -> bool {
+        match self {
+            // Programs in containers cannot record their executions.
+            Self::KillAfterRun => executor == Executor::Process,
+            Self::Lasting(sickness) if sickness.needs_containers() => executor == Executor::Docker,
+            _ => true,
+        }
+    }
+
     /// Returns whether this kind kills processes.
     #[must_use]
     pub const fn kills(self) -> bool {
@@ -186,9 +256,10 @@ impl FaultPlan {
 
     /// Returns the kinds that are injected by default.
     #[must_use]
-    pub fn usual() -> Vec<Kind> {
+    pub fn usual(executor: Executor) -> Vec<Kind> {
         let all = Kind::ALL.iter().copied();
-        all.filter(|kind| kind.weight() > 0).collect()
+        all.filter(|kind| kind.weight() > 0 && kind.suits(executor))
+            .collect()
     }
 }
 
@@ -198,7 +269,13 @@ mod tests {
 
     fn plan(seed: u64) -> FaultPlan {
         let second = Duration::from_secs(1);
-        FaultPlan::new(seed, &FaultPlan::usual(), 5, 120 * second, second)
+        FaultPlan::new(
+            seed,
+            &FaultPlan::usual(Executor::Process),
+            5,
+            120 * second,
+            second,
+        )
     }
 
     #[test]
@@ -209,7 +286,7 @@ mod tests {
 
     #[test]
     fn every_kind_occurs() {
-        for kind in FaultPlan::usual() {
+        for kind in FaultPlan::usual(Executor::Process) {
             assert!(plan(7).steps.iter().any(|step| step.kind == kind));
         }
         let leaders = plan(7).steps;

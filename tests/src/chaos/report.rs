@@ -13,6 +13,8 @@ use super::invariants::{ExecutionStats, FinalState};
 use super::mix::{Counts, MixStats};
 use super::plan::Kind;
 use super::sessions::SessionStats;
+use super::sick::{self, Recovery};
+use crate::node::Executor;
 
 /// The result of a run.
 #[derive(Clone, Debug)]
@@ -136,14 +138,23 @@ impl Report {
             mix_rate,
             sweep_s,
             postgres,
+            executor,
             ..
         } = &self.settings;
         let postgres = postgres
             .as_ref()
             .map(|folder| format!(" --postgres {}", folder.display()));
-        let names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
+        let mut names: Vec<_> = kinds.iter().map(|kind| kind.name()).collect();
+        if names.is_empty() {
+            names.push("none");
+        }
+        let containers = if *executor == Executor::Docker {
+            " --containers"
+        } else {
+            ""
+        };
         format!(
-            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {} --nodes {nodes} --rate {rate} --mix-rate {mix_rate} --sweep-s {sweep_s}{} --pause-ms {} --faults {}",
+            "cargo run -p quorun-tests --bin chaos -- --seed {seed} --minutes {} --nodes {nodes}{containers} --rate {rate} --mix-rate {mix_rate} --sweep-s {sweep_s}{} --pause-ms {} --faults {}",
             length.as_secs_f64() / 60.0,
             postgres.unwrap_or_default(),
             pause.as_millis(),
@@ -257,7 +268,19 @@ impl Report {
                 format!("at {at:.2}s: {}", violation.what),
             );
         }
+
+        let recoveries = self.recoveries();
+        if !recoveries.is_empty() {
+            text += &format!("\n{}", sick::table(&recoveries));
+        }
         text
+    }
+
+    fn recoveries(&self) -> Vec<Recovery> {
+        self.faults
+            .iter()
+            .filter_map(|done| done.recovery)
+            .collect()
     }
 
     /// Returns the counts of the mix by kind, and then by behaviour.
@@ -364,6 +387,7 @@ impl Report {
             "mix": mix,
             "leader_kill_to_accepted": figures(&self.gaps),
             "death_to_next_execution": figures(&self.executed.reassigned),
+            "recoveries": Vec::from_iter(self.recoveries().iter().map(Recovery::json)),
             "settled_s": end.took.as_secs_f64(),
             "max_rss_kb": self.rss_kb,
             "max_disk_kb": self.disk_kb,

@@ -20,7 +20,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 use super::{Disks, apis, record, settle};
-use crate::chaos::caller::{Caller, Request, path_of};
+use crate::chaos::caller::{Caller, Request, job_of, path_of};
 use crate::chaos::cluster::TWIN;
 use crate::chaos::history::Invariant;
 use crate::chaos::workload::{PAUSE, short, was_cut_short};
@@ -113,7 +113,7 @@ struct Sent {
 pub(super) struct Session {
     pub(super) path: String,
     setting: Setting,
-    /// File outside the session, in which the commands note their starts.
+    /// File outside the session, in which the commands note their starts. Containers lack it.
     starts: PathBuf,
     /// The commands by their numbers.
     sent: Arc<Mutex<Vec<Sent>>>,
@@ -276,7 +276,9 @@ impl Session {
             sent.len() - 1
         };
         let first = match way {
-            Way::NotRepeated => format!("echo {number} $PWD >> '{}';", self.starts.display()),
+            Way::NotRepeated if !caller.cluster.has_containers() => {
+                format!("echo {number} $PWD >> '{}';", self.starts.display())
+            }
             // Its checkpoint needs a stored file.
             Way::Cancelled(_) => format!("head -c 40000 /dev/urandom > {number}.data;"),
             // A purge frees the key, so a request that a paused node has held makes another run.
@@ -447,7 +449,7 @@ impl Session {
         let history = &caller.cluster.history;
         let starts = std::fs::read_to_string(&self.starts).unwrap_or_default();
         for (number, sent) in self.sent().iter().enumerate() {
-            if sent.way == Way::NotRepeated {
+            if sent.way == Way::NotRepeated && !caller.cluster.has_containers() {
                 let is_own =
                     |line: &&str| line.starts_with(&format!("{number} ")) && !line.contains(TWIN);
                 let count = starts.lines().filter(is_own).count();
@@ -497,10 +499,6 @@ impl Session {
         };
         restored.check(caller).await.map(drop)
     }
-}
-
-fn job_of(run: &Value) -> String {
-    format!("/v1/jobs/{}", run["id"].as_str().unwrap_or_default())
 }
 
 async fn purge(caller: Caller<'_>, run: &Value) -> Option<()> {

@@ -11,7 +11,7 @@ use crate::chaos::caller::Caller;
 use crate::chaos::cluster::TWIN;
 use crate::chaos::history::Invariant;
 use crate::chaos::workload::PAUSE;
-use crate::node::{Executor, Node, Settings};
+use crate::node::{Node, Settings};
 use crate::{packages, ports, program};
 
 impl ActiveFault<'_> {
@@ -38,7 +38,7 @@ impl ActiveFault<'_> {
             join: None,
             http: port,
             cluster: format!("chaos-{}-twin", std::process::id()),
-            executor: Executor::Process,
+            executor: cluster.executor,
             slots: 1,
             data: folder.path().join("data"),
             program: None,
@@ -79,11 +79,11 @@ impl ActiveFault<'_> {
             }
             tokio::time::sleep(PAUSE).await;
         }
-        let caller = Caller {
-            twin: Some(twin.client()),
-            ..Caller::of_fault(&cluster)
-        };
+        let caller = Caller::of_fault(&cluster).only(twin.client());
+        let sweep = cluster.sweep_of(twin.client()).await;
         expected.check(caller).await;
+        twin.kill();
+        tokio::task::block_in_place(|| drop(sweep));
         Ok(format!("through node {id}, and restored"))
     }
 }

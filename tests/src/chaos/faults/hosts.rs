@@ -16,8 +16,9 @@ use crate::chaos::workload::PAUSE;
 const SERVER: &str = "trap 'echo flushed > state; exit 0' TERM; echo serving > state; for n in 1 2 3; do sleep 200 & wait; done";
 /// Lines in the logs after which a node need not be able to save its sessions. They also occur without
 /// a fault, on a busy machine.
-const OUTAGES: [&str; 2] = [
-    "scheduler: node lost",
+const OUTAGES: [&str; 3] = [
+    "node lost",
+    "this node is sick",
     "the others were not told that this node drains",
 ];
 /// Time for which a kill waits for the worst moment of the numbers. It then hits the writers.

@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 use super::cluster::{ChaosCluster, Reservation};
 use super::disks::Disks;
 use super::history::Invariant;
-use super::plan::{Kind, Step};
+use super::plan::{Kind, Sickness, Step};
+use super::sick::{self, Recovery, Role};
 
 /// Time limit for a node to become ready again on a busy machine.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -53,6 +54,8 @@ pub struct FaultRecord {
     pub nodes: Vec<u64>,
     /// Evidence that the fault took effect, or the reason why it did not.
     pub seen: Result<String, String>,
+    /// Measured times of a lasting fault.
+    pub recovery: Option<Recovery>,
 }
 
 /// A fault in progress.
@@ -61,6 +64,7 @@ struct ActiveFault<'a> {
     random: fastrand::Rng,
     injected_at: Option<Instant>,
     nodes: Vec<u64>,
+    recovery: Option<Recovery>,
 }
 
 type FaultResult = Result<String, String>;
@@ -73,6 +77,7 @@ pub async fn inject(context: &FaultContext, step: Step) -> FaultRecord {
         random: fastrand::Rng::with_seed(step.seed),
         injected_at: None,
         nodes: Vec::new(),
+        recovery: None,
     };
     context.cluster.history.fault_begins();
     let seen = Box::pin(fault.run(step.kind)).await;
@@ -83,6 +88,7 @@ pub async fn inject(context: &FaultContext, step: Step) -> FaultRecord {
         injected_at: fault.injected_at,
         ended: Instant::now(),
         nodes: fault.nodes,
+        recovery: fault.recovery,
         seen,
     }
 }
@@ -147,6 +153,7 @@ impl ActiveFault<'_> {
             Kind::DiskFull => self.disk_full().await,
             Kind::PowerLoss => self.power_loss().await,
             Kind::PowerLossAll => self.power_loss_all().await,
+            Kind::Lasting(sickness) => Box::pin(self.lasting(sickness)).await,
             Kind::Replace => {
                 let reserved = self.follower().await?;
                 self.injected_at = Some(Instant::now());
@@ -154,6 +161,21 @@ impl ActiveFault<'_> {
                 self.replace(reserved).await
             }
         }
+    }
+
+    async fn lasting(&mut self, sickness: Sickness) -> FaultResult {
+        let id = self.any()?;
+        let _reserved = self.reserve_one(id)?;
+        let role = if self.random.bool() {
+            Role::Leader
+        } else {
+            Role::Follower
+        };
+
+        self.injected_at = Some(Instant::now());
+        let recovery = sick::trial(&self.context.cluster, id, role, sickness).await?;
+        self.recovery = Some(recovery);
+        Ok(format!("node {id} {recovery}"))
     }
 
     fn cluster(&self) -> Arc<ChaosCluster> {

@@ -20,10 +20,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "is not among this machine's commands",
         "a machine does not have all languages",
     ),
-    (
-        "scheduler: node lost",
-        "nodes are killed, paused and cut off",
-    ),
+    ("node lost", "nodes are killed, paused and cut off"),
     (
         "writing the log is slow",
         "disks are slow, and the machine is busy",
@@ -33,6 +30,14 @@ const ALLOWED: &[(&str, &str)] = &[
         "a node was paused while it waited for that",
     ),
     ("No space left on device", "a disk was full"),
+    ("this node is sick", "nodes are made sick"),
+    ("Input/output error", "a disk has failed"),
+    ("MiB left; free some", "a disk was full"),
+    ("the executor is not ready", "a container engine has failed"),
+    (
+        "a session leaves with its previous checkpoint",
+        "its node was sick",
+    ),
     ("StorageFull", "a disk was full"),
     ("RaftCore stopped", "a peer called a node that was ending"),
     ("this node has a bug", "somebody has switched it on"),

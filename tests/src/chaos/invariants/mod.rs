@@ -19,6 +19,8 @@
 //! | I16 | a restored disk is one instant | the writers of [`disks`](super::disks) |
 //! | I17 | a command acts once | the numbers of [`disks`](super::disks) |
 //! | I18 | nothing ordinary destroys work; `not_saved` is true | the same; the faults that stop or drain a host |
+//! | I19 | work finishes while a node is sick | [`Work`](super::sick::Work) |
+//! | I20 | there is no false alarm | [`Alarms`](super::sick::Alarms), in a run without faults |
 
 mod executions;
 mod final_state;
