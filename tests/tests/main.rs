@@ -51,6 +51,7 @@ mod sessions;
 mod settings;
 mod shim;
 mod short_of_disk;
+mod sick;
 mod stalls;
 mod starting;
 mod storage;

@@ -1,0 +1,304 @@
+//! A sick node is no worse than a dead one: work finishes while its fault lasts, and the node returns
+//! afterwards. A cluster in which no node is worse than the others gives up nothing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorun_tests::chaos::caller::Caller;
+use quorun_tests::chaos::cluster::{ChaosCluster, Shape, label_of};
+use quorun_tests::chaos::plan::Sickness;
+use quorun_tests::chaos::sick::{Alarms, Role, Sentinel, Session, SickNode, Work};
+use quorun_tests::cluster::ELECTION_MS;
+use quorun_tests::{Engine, Executor, LONG, eventually, within};
+use serde_json::json;
+
+/// The node that gets the fault, and the others.
+const SICK: u64 = 3;
+const HEALTHY: [u64; 2] = [1, 2];
+/// Time limit for a fault to be noticed, on a busy machine.
+const NOTICED: Duration = Duration::from_secs(90);
+
+fn processes() -> Shape {
+    Shape {
+        // Only the fault may change the leader, however busy the machine is.
+        env: vec![(ELECTION_MS.0.to_owned(), "1000".to_owned())],
+        ..Shape::default()
+    }
+}
+
+async fn containers() -> Shape {
+    Engine::find().await;
+    Shape {
+        executor: Executor::Docker,
+        slots: 1,
+        ..processes()
+    }
+}
+
+/// Runs a test with a client of the healthy nodes. The test returns `None` after a violation.
+async fn run(shape: Shape, test: impl AsyncFnOnce(&ChaosCluster, Caller<'_>) -> Option<()>) {
+    let cluster = ChaosCluster::start(&shape, Arc::default()).await;
+    let caller = Caller::of_fault(&cluster).avoiding(SICK);
+    let ended = Box::pin(test(&cluster, caller)).await;
+
+    let violations = cluster.history.violations();
+    assert!(ended.is_some() && violations.is_empty(), "{violations:#?}");
+}
+
+async fn until_unready(cluster: &ChaosCluster) {
+    within(NOTICED, "the sick node is not ready", async || {
+        let answer = cluster.client(SICK, LONG).get("/readyz").await;
+        match answer.status.as_u16() {
+            503 => Ok(()),
+            _ => Err(answer.text()),
+        }
+    })
+    .await;
+}
+
+/// Waits until a healthy node shows that the sick one lacks an ability, and why.
+async fn until_unable(cluster: &ChaosCluster, ability: &str) {
+    within(NOTICED, "the status names the ailment", async || {
+        let status = cluster.client(HEALTHY[0], LONG).cluster().await;
+        let mut nodes = status["nodes"].as_array().unwrap().iter();
+        let health = &nodes.find(|node| node["id"] == SICK).unwrap()["health"];
+        if health[ability] == false && health["ailments"][0]["cause"].is_string() {
+            return Ok(());
+        }
+        Err(status)
+    })
+    .await;
+}
+
+async fn is_worked_around(role: Role, sickness: Sickness) {
+    run(processes(), async |cluster, _| {
+        let work = Work::on(cluster, SICK, role).await?;
+        let sick = SickNode::new(cluster, SICK, sickness);
+        work.finish(&sick).await?;
+
+        assert!(sick.has_met_fault());
+        cluster.leader_among(&HEALTHY, NOTICED).await.unwrap();
+        until_unready(cluster).await;
+        sick.cure().await
+    })
+    .await;
+}
+
+#[test]
+async fn leader_with_stalled_disk_is_replaced() {
+    is_worked_around(Role::Leader, Sickness::StalledDisk).await;
+}
+
+#[test]
+async fn follower_with_stalled_disk_loses_its_work() {
+    is_worked_around(Role::Follower, Sickness::StalledDisk).await;
+}
+
+#[test]
+async fn leader_with_blocked_port_is_replaced() {
+    is_worked_around(Role::Leader, Sickness::BlockedPort).await;
+}
+
+#[test]
+async fn leader_that_hears_nothing_is_replaced() {
+    is_worked_around(Role::Leader, Sickness::Deaf).await;
+}
+
+#[test]
+async fn far_slower_leader_hands_over() {
+    run(processes(), async |cluster, caller| {
+        Role::Leader.give(cluster, SICK).await?;
+        let sick = SickNode::new(cluster, SICK, Sickness::SlowDisk);
+
+        within(NOTICED, "another node leads", async || {
+            // Only writes show how fast a disk is.
+            caller.submit(json!({ "source": "true" })).await;
+            cluster.leader_among(&HEALTHY, Duration::ZERO).await
+        })
+        .await;
+        sick.cure().await?;
+        Role::Leader.give(cluster, SICK).await
+    })
+    .await;
+}
+
+#[test]
+async fn session_leaves_node_with_full_disk() {
+    run(processes(), async |cluster, caller| {
+        let mut session = Session::on(caller, SICK).await?;
+        let sick = SickNode::new(cluster, SICK, Sickness::NoRoom);
+        until_unready(cluster).await;
+        session.write(caller, "").await?;
+
+        until_unable(cluster, "can_host_sessions").await;
+        until_moved(&mut session, caller).await;
+        session.check_and_delete(caller).await?;
+        sick.cure().await
+    })
+    .await;
+}
+
+/// Sends runs until one is on a healthy node. Each of them must be saved.
+async fn until_moved(session: &mut Session, caller: Caller<'_>) {
+    within(NOTICED, "the session leaves the node", async || {
+        let run = session.write(caller, "").await.expect("a saved run");
+        if run["node"] == SICK {
+            Err(run)
+        } else {
+            Ok(())
+        }
+    })
+    .await;
+}
+
+#[test]
+async fn failing_file_store_loses_no_files_and_its_node_returns() {
+    run(processes(), async |cluster, caller| {
+        let mut session = Session::on(caller, SICK).await?;
+        let sick = SickNode::new(cluster, SICK, Sickness::FilesEio);
+        until_moved(&mut session, caller).await;
+        until_unable(cluster, "can_host_sessions").await;
+        session.check_and_delete(caller).await?;
+
+        sick.cure().await?;
+        let session = Session::on(caller, SICK).await?;
+        session.check_and_delete(caller).await
+    })
+    .await;
+}
+
+#[test]
+async fn disk_that_fills_during_a_run_loses_no_files() {
+    run(processes(), async |cluster, caller| {
+        let mut session = Session::on(caller, SICK).await?;
+        let began = cluster.folder().join("began");
+        let gate = cluster.folder().join("gate");
+        let wait = format!("touch {began:?}; until [ -e {gate:?} ]; do sleep 0.05; done");
+
+        let fill = async {
+            eventually("the run has written", async || began.metadata()).await;
+            let sick = SickNode::new(cluster, SICK, Sickness::NoRoom);
+            until_unready(cluster).await;
+            std::fs::write(&gate, "").unwrap();
+            sick
+        };
+        let (written, sick) = tokio::join!(session.write(caller, &wait), fill);
+        written?;
+        session.check_and_delete(caller).await?;
+        sick.cure().await
+    })
+    .await;
+}
+
+#[test]
+async fn broken_engine_uses_up_no_attempts() {
+    let mut shape = containers().await;
+    shape.args.push("--max-jobs-per-sandbox=1".to_owned());
+    run(shape, async |cluster, caller| {
+        let mut blockers = Vec::new();
+        for place in HEALTHY {
+            let fields = json!({ "source": "sleep 59", "requires": [label_of(place)] });
+            blockers.push(caller.submit(fields).await?);
+        }
+
+        // Only the sick node has a free slot. Its waiting sandboxes suffice for the first jobs.
+        let sick = SickNode::new(cluster, SICK, Sickness::CreateFails);
+        let job = within(NOTICED, "a job finds no sandbox", async || {
+            let job = caller.submit(json!({ "source": "true" })).await.unwrap();
+            // This is the node's time to fail again and again.
+            let client = cluster.client(HEALTHY[0], LONG);
+            let shown = client.get(&format!("{job}?wait=18")).await.json();
+            if shown["verdict"] == "accepted" {
+                Err(shown)
+            } else {
+                Ok(job)
+            }
+        })
+        .await;
+
+        for blocker in blockers {
+            caller.cancel(&blocker).await?;
+        }
+        caller.accepted(&job).await?;
+        assert!(sick.has_met_fault());
+        until_unable(cluster, "can_run_jobs").await;
+        Some(())
+    })
+    .await;
+}
+
+#[test]
+async fn broken_engine_fails_no_new_session() {
+    run(containers().await, async |cluster, caller| {
+        let sick = SickNode::new(cluster, SICK, Sickness::CreateFails);
+        for _ in 0..4 {
+            // A command in the background is never repeated once it has begun.
+            let session = Session::new(caller, &json!({})).await?;
+            let job = caller.start(&session.path, "true").await?;
+            caller.accepted(&job).await?;
+        }
+
+        assert!(sick.has_met_fault());
+        until_unable(cluster, "can_host_sessions").await;
+        sick.cure().await
+    })
+    .await;
+}
+
+async fn shared_fault_costs_nothing(sickness: Sickness, time: Duration) {
+    run(processes(), async |cluster, caller| {
+        let alarms = Alarms::watch(cluster).await?;
+        let nodes = [1, 2, 3].map(|place| SickNode::new(cluster, place, sickness));
+
+        let jobs = async {
+            for _ in 0..5 {
+                let job = caller.submit(json!({ "source": "true" })).await?;
+                caller.accepted(&job).await?;
+            }
+            Some(())
+        };
+        let cure = async {
+            tokio::time::sleep(time).await;
+            assert!(nodes.iter().any(SickNode::has_met_fault));
+            join_all(nodes.map(SickNode::cure)).await;
+        };
+        tokio::join!(jobs, cure).0?;
+        alarms.check_losses().await
+    })
+    .await;
+}
+
+#[test]
+async fn equally_slow_nodes_lose_nothing() {
+    shared_fault_costs_nothing(Sickness::SlowDisk, Duration::from_secs(12)).await;
+}
+
+#[test]
+async fn nodes_that_stall_together_lose_nothing() {
+    shared_fault_costs_nothing(Sickness::StalledDisk, Duration::from_secs(8)).await;
+}
+
+#[test]
+async fn pause_ends_processes_only_if_a_run_arrives() {
+    run(processes(), async |cluster, caller| {
+        let mut sentinel = Sentinel::on(caller, SICK).await?;
+        Role::Follower.give(cluster, SICK).await?;
+
+        cluster.node(SICK).pause();
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        cluster.resume(SICK);
+        // A run that came before the leader has heard from the node would rightly move the session.
+        let fields = json!({ "source": "true", "requires": [label_of(SICK)] });
+        caller.accepted(&caller.submit(fields).await?).await?;
+        sentinel.check(caller).await?;
+
+        cluster.node(SICK).pause();
+        let run = sentinel.session.write(caller, "").await?;
+        assert_ne!(run["node"], SICK, "{run}");
+        let ended = caller.get(&sentinel.job).await?;
+        assert_eq!(ended["cause"]["reason"], "interrupted", "{ended}");
+        Some(())
+    })
+    .await;
+}
