@@ -345,6 +345,12 @@ run_selected_tests() {
     fi
 }
 
+# Tests the tests: both must find the bugs that a build with the feature `bugs` can switch on.
+find_planted_bugs() {
+    step "chaos finds the planted bugs" linting_cargo run --locked -p quorun-tests --bin chaos -- --validate
+    step "the simulation finds the planted bugs" linting_cargo test --locked -p quorun-engine --features bugs --lib simulation::planted
+}
+
 run_all_tests() {
     require_engine
     prepare_npm
@@ -396,6 +402,7 @@ run_all_tests() {
     else
         skipped "tests"
     fi
+    [[ $TEST_PROFILE != long ]] || find_planted_bugs
 }
 
 run_tests() {
