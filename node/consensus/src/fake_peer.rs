@@ -97,6 +97,15 @@ impl v1::consensus_server::Consensus for Peer {
         unused()
     }
 
+    type CopyLedgerStream = BoxStream<'static, Result<v1::SnapshotChunk, Status>>;
+
+    async fn copy_ledger(
+        &self,
+        _: Request<v1::CopyLedgerRequest>,
+    ) -> Result<Response<Self::CopyLedgerStream>, Status> {
+        unused()
+    }
+
     async fn transfer_leader(
         &self,
         _: Request<v1::TransferLeaderRequest>,

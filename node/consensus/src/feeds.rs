@@ -151,7 +151,10 @@ impl Feeds {
     }
 
     /// Waits until the ledger shows the entries before `next`. An empty one is of no use.
-    async fn reach(&self, next: u64) -> Result<(), tonic::Status> {
+    pub(crate) async fn reach(&self, next: u64) -> Result<(), tonic::Status> {
+        if self.ledger.damage().is_some() {
+            return Err(unreadable(&"this node's ledger is damaged"));
+        }
         if self.is_closed.load(Ordering::Acquire) {
             return Err(unreadable(&"this node's ledger differs from the others"));
         }

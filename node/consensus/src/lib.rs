@@ -30,7 +30,8 @@
 //!   their deadline. For a proposal that was handed to a leader, an expired deadline means
 //!   *unknown*.
 //! - If the disk fails, consensus ends ([`Handle::stopped`]) and the process must exit.
-//! - If the log or the ledger has lost acknowledged data, the next start detects it
+//! - A damaged ledger is replaced by the copy of another member (`repair`).
+//! - If the log has lost acknowledged data, the next start detects it
 //!   ([`Error::Storage`]) and the node does not take part in votes. A node whose log differs from
 //!   that of the cluster ends (`history_guard`).
 //!
@@ -86,6 +87,7 @@ mod proposer;
 #[cfg(feature = "simulation")]
 mod raft_runtime;
 mod read;
+mod repair;
 mod service;
 #[cfg(feature = "simulation")]
 pub mod simulation;

@@ -1,7 +1,7 @@
 //! Measurements of consensus on this node: the phases of a proposal and the contents of the ledger.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use quorun_ledger::{Counters, StoreError};
 use quorun_metrics::{Histogram, Pace};
@@ -37,6 +37,8 @@ pub struct Metrics {
     pub apply_entries: Histogram,
     /// Contents of the ledger.
     pub figures: Figures,
+    /// Repairs of the ledger.
+    pub repairs: Repairs,
     pub(crate) clocks: Arc<Clocks>,
 }
 
@@ -56,6 +58,7 @@ impl Metrics {
             apply: Histogram::of_times(),
             apply_entries: Histogram::of_amounts(),
             figures: Figures::default(),
+            repairs: Repairs::default(),
             clocks,
         }
     }
@@ -76,6 +79,46 @@ impl Metrics {
     pub(crate) fn show(&self, counters: &Counters) {
         self.clocks.applied(counters.time_ms);
         self.figures.follow(counters);
+    }
+}
+
+/// Repairs of a damaged ledger on this node.
+#[derive(Debug, Default)]
+pub struct Repairs {
+    completed: AtomicU64,
+    is_under_way: AtomicBool,
+    failed_rounds: AtomicU32,
+}
+
+impl Repairs {
+    /// Returns the number of completed repairs.
+    #[must_use]
+    pub fn completed(&self) -> u64 {
+        self.completed.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the ledger is damaged, or has not caught up with the log since.
+    pub(crate) fn is_under_way(&self) -> bool {
+        self.is_under_way.load(Ordering::Acquire)
+    }
+
+    /// Returns how often the current repair has asked all members in vain.
+    pub(crate) fn failed_rounds(&self) -> u32 {
+        self.failed_rounds.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn begin(&self) {
+        self.is_under_way.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn fail_round(&self) {
+        self.failed_rounds.fetch_add(1, Ordering::AcqRel);
+    }
+
+    pub(crate) fn complete(&self) {
+        self.completed.fetch_add(1, Ordering::AcqRel);
+        self.failed_rounds.store(0, Ordering::Release);
+        self.is_under_way.store(false, Ordering::Release);
     }
 }
 

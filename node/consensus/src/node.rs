@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::Stream;
 use quorun_ledger::NodeId;
 use quorun_proto::v1::consensus_server::ConsensusServer;
-use quorun_storage::{LedgerStore, Location, LogStore, blocking, failure};
+use quorun_storage::{LedgerStore, LogStore, failure, is_damage};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, oneshot, watch};
 use tonic::service::Routes;
@@ -24,6 +24,7 @@ use crate::log_storage::LogStorage;
 use crate::metrics::Metrics;
 use crate::network::{Connections, MAX_MESSAGE, PeerServer, Peers, incoming};
 use crate::options::Options;
+use crate::repair::{Repairer, open_stores};
 use crate::service::Service;
 use crate::snapshot_policy::SnapshotTransfers;
 use crate::startup_check::{Formation, PeerProgress, StartupCheck};
@@ -44,7 +45,8 @@ const LAST_WAIT: Duration = Duration::from_secs(2);
 ///
 /// A node that belongs to a cluster takes part without further calls, once its peers have reported
 /// what they know about it ([`Options::incarnation`]). A new node waits for [`Handle::bootstrap`]
-/// or until it is added to a cluster.
+/// or until it is added to a cluster. A ledger that is found damaged is [repaired](Handle::repaired)
+/// first.
 ///
 /// # Errors
 /// Returns an error if the stores cannot be opened or belong to another node, if the options are
@@ -56,11 +58,17 @@ pub async fn start(
     eligible: watch::Receiver<BTreeSet<NodeId>>,
 ) -> Started {
     let starting = start_thread(options, listener, Box::new(extra), eligible)?;
-    starting.await.unwrap_or_else(|_| {
+    let (handle, notices) = starting.await.unwrap_or_else(|_| {
         Err(Error::Failed(
             "consensus has panicked at its start".to_owned(),
         ))
-    })
+    })?;
+
+    if let Err(error) = handle.repaired().await {
+        handle.shutdown().await;
+        return Err(error);
+    }
+    Ok((handle, notices))
 }
 
 /// Handle of a running node and the channel with its notices, or the reason why it did not start.
@@ -211,6 +219,7 @@ where
         metrics,
         feeds,
         transfers,
+        skipped,
         notices,
     } = open(&options, config, &peers, &fatal_tx).await?;
     let guard = HistoryGuard {
@@ -244,6 +253,17 @@ where
         progress_tx,
         fatal_tx,
     ));
+    let repairer = Repairer {
+        id,
+        raft: raft.clone(),
+        guard: guard.clone(),
+        peers: peers.clone(),
+        status: status.clone(),
+        skipped,
+        metrics: metrics.clone(),
+        copies: 0,
+    };
+    tokio::spawn(repairer.run());
     let (proposer, proposing) = proposer::proposer(proposer::Dependencies {
         id: options.id,
         raft: Some(raft.clone()),
@@ -323,6 +343,7 @@ struct Opened {
     metrics: Arc<Metrics>,
     feeds: Arc<Feeds>,
     transfers: SnapshotTransfers,
+    skipped: watch::Receiver<u64>,
     notices: mpsc::UnboundedReceiver<Notice>,
 }
 
@@ -333,13 +354,7 @@ async fn open(
     peers: &Arc<Peers>,
     fatal: &watch::Sender<Option<String>>,
 ) -> Result<Opened, Error> {
-    let location = Location {
-        data_dir: options.data_dir.clone(),
-        cluster: options.cluster,
-        node: options.id,
-    };
-    let opened = blocking(move || quorun_storage::open(&location)).await;
-    let (log, ledger) = opened.map_err(|error| Error::storage(&error))??;
+    let (log, ledger) = open_stores(options, peers).await?;
     let clocks = Arc::new(Clocks::new(options.id));
     let metrics = Arc::new(Metrics {
         syncs: log.pace(),
@@ -352,7 +367,10 @@ async fn open(
         .telling(fatal.clone())
         .measured(metrics.clone());
     let feeds = machine.feeds.clone();
-    if let Err(error) = metrics.follow(&ledger).and_then(|()| feeds.reset()) {
+    let skipped = machine.skipped.subscribe();
+    if let Err(error) = metrics.follow(&ledger).and_then(|()| feeds.reset())
+        && ledger.damage().is_none()
+    {
         log.close();
         ledger.close();
         return Err(Error::storage(&error));
@@ -400,6 +418,7 @@ async fn open(
         metrics,
         feeds,
         transfers,
+        skipped,
         notices,
     })
 }
@@ -450,7 +469,7 @@ fn run_after(
     }
 }
 
-/// Ends consensus when a store fails, or the ledger's records turn out to be damaged.
+/// Ends consensus when a store fails, and verifies the ledger's records.
 fn watch_stores(log: &LogStore, ledger: &LedgerStore, fatal: &watch::Sender<Option<String>>) {
     tokio::spawn(watch_store(log.failure(), fatal.clone()));
     tokio::spawn(watch_store(ledger.failure(), fatal.clone()));
@@ -460,8 +479,10 @@ fn watch_stores(log: &LogStore, ledger: &LedgerStore, fatal: &watch::Sender<Opti
             match ledger.check_in_background().await {
                 Ok(true) => tracing::info!("the ledger's records are what was written"),
                 Ok(false) => {}
+                // The ledger has recorded it, and will be repaired.
+                Err(error) if is_damage(&error) => {}
                 Err(error) => {
-                    fatal.send_replace(Some(format!("the ledger is damaged: {error}")));
+                    fatal.send_replace(Some(format!("the ledger cannot be read: {error}")));
                 }
             }
         }

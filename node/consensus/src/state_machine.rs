@@ -9,7 +9,10 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use quorun_ledger::{Event, JobId};
 use quorun_metrics::Histogram;
-use quorun_storage::{Group, LedgerSnapshot, LedgerStore, blocking, ends_group, failure};
+use quorun_storage::{
+    Group, LedgerSnapshot, LedgerStore, LogStore, READ_LIMIT, blocking, ends_group, failure,
+    is_damage, next_index,
+};
 use tokio::sync::{mpsc, watch};
 
 use crate::clock::Clocks;
@@ -59,6 +62,9 @@ pub(crate) struct StateMachine {
     failure: watch::Sender<Option<String>>,
     metrics: Arc<Metrics>,
     pub(crate) feeds: Arc<Feeds>,
+    /// Index after the last entry that a damaged ledger has not applied. The log has all entries
+    /// before it on disk, and they are committed.
+    pub(crate) skipped: watch::Sender<u64>,
 }
 
 impl StateMachine {
@@ -69,6 +75,7 @@ impl StateMachine {
     ) -> Self {
         Self {
             feeds: Arc::new(Feeds::new(store.clone())),
+            skipped: watch::Sender::new(0),
             store,
             durable,
             notices,
@@ -96,6 +103,84 @@ impl StateMachine {
         });
     }
 
+    /// Returns whether the ledger is damaged, and then leaves the entries up to `last` to its repair.
+    /// Their proposers get no reply, and propose again.
+    fn skips(&self, last: u64) -> bool {
+        let is_damaged = self.store.damage().is_some();
+        if is_damaged {
+            self.skipped
+                .send_modify(|next| *next = (last + 1).max(*next));
+        }
+        is_damaged
+    }
+
+    /// Replaces a damaged ledger with a snapshot, and applies the skipped entries after it. The
+    /// snapshot must not end after them.
+    pub(crate) async fn repair(
+        &mut self,
+        snapshot: LedgerSnapshot,
+        log: LogStore,
+    ) -> io::Result<()> {
+        // The leader may have sent a snapshot meanwhile.
+        if self.store.damage().is_none() {
+            return Ok(());
+        }
+        if next_index(snapshot.meta().applied.as_ref()) < *self.store.applied().borrow() {
+            return Err(io::Error::other("its ledger is behind this one"));
+        }
+
+        let replaced = self.replace(move |store| store.repair(&snapshot)).await;
+        if self.store.damage().is_some() {
+            return replaced;
+        }
+
+        // Raft passes no entry twice, so an intact ledger must not go on without the skipped ones.
+        let caught_up = replaced.and(self.apply_skipped(&log).await);
+        caught_up.inspect_err(|error| {
+            self.failed(error);
+            self.store.abandon();
+        })
+    }
+
+    async fn apply_skipped(&mut self, log: &LogStore) -> io::Result<()> {
+        let end = *self.skipped.borrow();
+        let mut next = *self.store.applied().borrow();
+        while next < end {
+            let entries = log.read(next..end, READ_LIMIT).await?;
+            if entries.first().is_none_or(|entry| entry.id.index != next) {
+                return Err(io::Error::other(format!("the log lacks entry {next}")));
+            }
+            next += entries.len() as u64;
+
+            let mut items = Vec::new();
+            for entry in entries {
+                items.push(Ok((conversions::entry_from_stored(entry)?, None)));
+            }
+            self.apply(futures::stream::iter(items)).await?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the ledger by calling `install`, and tells those who follow it.
+    async fn replace(
+        &self,
+        install: impl FnOnce(&LedgerStore) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<()> {
+        let store = self.store.clone();
+        let metrics = self.metrics.clone();
+        let notices = self.notices.clone();
+        let feeds = self.feeds.clone();
+        blocking(move || {
+            install(&store)?;
+            feeds.reset().map_err(io::Error::other)?;
+            // There may be no receiver. The notice is sent here because consensus may be stopped as
+            // soon as the ledger shows its new state.
+            let _ = notices.send(Notice::Reset);
+            metrics.follow(&store).map_err(io::Error::other)
+        })
+        .await?
+    }
+
     async fn apply_group(
         &mut self,
         entries: Vec<Entry>,
@@ -108,6 +193,10 @@ impl StateMachine {
             .wait_for(|next| *next > last)
             .await
             .map_err(|_| io::Error::other("the log is closed"))?;
+        if self.skips(last) {
+            return Ok(());
+        }
+
         let store = self.store.clone();
         let (metrics, feeds) = (self.metrics.clone(), self.feeds.clone());
         #[cfg(any(feature = "simulation", feature = "bugs"))]
@@ -131,6 +220,10 @@ impl StateMachine {
         } else {
             blocking(apply).await.and_then(|applied| applied)
         };
+        if applied.is_err() && self.skips(last) {
+            return Ok(());
+        }
+
         let (replies, events) = applied.inspect_err(|error| self.failed(error))?;
         for (responder, replies) in responders.into_iter().zip(replies) {
             if let Some(responder) = responder {
@@ -192,21 +285,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         _meta: &SnapshotMeta,
         snapshot: LedgerSnapshot,
     ) -> Result<(), io::Error> {
-        let store = self.store.clone();
-        let (metrics, notices) = (self.metrics.clone(), self.notices.clone());
-        let feeds = self.feeds.clone();
-        blocking(move || {
-            store.install(&snapshot)?;
-            feeds.reset().map_err(io::Error::other)?;
-            // There may be no receiver. The notice is sent here because consensus may be stopped as
-            // soon as the ledger shows its new state.
-            let _ = notices.send(Notice::Reset);
-            metrics.follow(&store).map_err(io::Error::other)
-        })
-        .await
-        .and_then(|installed| installed)
-        .inspect_err(|error| self.failed(error))?;
-        Ok(())
+        let installed = self.replace(move |store| store.install(&snapshot)).await;
+        installed.inspect_err(|error| self.failed(error))
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
@@ -224,8 +304,19 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = LedgerSnapshot;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        let store = self.0.clone();
-        with_meta(blocking(move || store.build()).await??)
+        // An error would end Raft, which the repair of a damaged ledger needs.
+        let mut damage = self.0.watch_damage();
+        loop {
+            damage
+                .wait_for(Option::is_none)
+                .await
+                .map_err(io::Error::other)?;
+            let store = self.0.clone();
+            match blocking(move || store.build()).await? {
+                Err(error) if is_damage(&error) => {}
+                built => return with_meta(built?),
+            }
+        }
     }
 }
 

@@ -1,7 +1,9 @@
 //! Opening of a data folder.
 
+use std::path::PathBuf;
+
 use crate::error::Error;
-use crate::ledger_store::LedgerStore;
+use crate::ledger_store::{LedgerMeta, LedgerStore};
 use crate::log_store::{Location, LogStore};
 
 /// Opens the log and the ledger of a node, or creates them in an empty folder. Checks that they fit
@@ -10,17 +12,80 @@ use crate::log_store::{Location, LogStore};
 /// # Errors
 /// Returns an error if the folder belongs to another node, is damaged, or is in use.
 pub fn open(location: &Location) -> Result<(LogStore, LedgerStore), Error> {
-    let mut log = LogStore::open(location)?;
-    let range = log.range();
-    let ledger = LedgerStore::open(&location.data_dir, Some(range))
-        .and_then(|ledger| match ledger.check_not_ahead(range) {
-            Ok(()) => Ok(ledger),
-            Err(error) => {
-                ledger.abandon();
-                Err(error)
-            }
-        })
-        .inspect_err(|_| log.close())?;
+    let log = LogStore::open(location)?;
+    let ledger = LedgerStore::open(&location.data_dir, Some(log.range()));
+    pair(log, ledger)
+}
+
+/// Stores of a data folder whose log is intact.
+#[derive(Debug)]
+pub enum Stores {
+    /// Both stores are open.
+    Open(LogStore, LedgerStore),
+    /// The ledger is too damaged to be opened.
+    LedgerLost(LostLedger),
+}
+
+/// An intact log whose ledger cannot be opened.
+#[derive(Debug)]
+pub struct LostLedger {
+    /// The log. It must be closed if it is not used.
+    pub log: LogStore,
+    /// Position of the ledger, if the manifest still has it.
+    pub meta: Option<LedgerMeta>,
+    /// Description of the damage.
+    pub cause: String,
+    data_dir: PathBuf,
+}
+
+impl LostLedger {
+    /// Returns the log with a [damaged](LedgerStore::damage) ledger at this position, which has no
+    /// records until a snapshot replaces it.
+    ///
+    /// # Errors
+    /// Returns an error if the log ends before the position, or the folder cannot be written.
+    pub fn with_stand_in(self, meta: LedgerMeta) -> Result<(LogStore, LedgerStore), Error> {
+        let ledger = LedgerStore::stand_in(&self.data_dir, meta, &self.cause).map_err(|error| {
+            let folder = self.data_dir.display();
+            Error::Failed(format!("open the ledger in {folder}: {error}"))
+        });
+        pair(self.log, ledger)
+    }
+}
+
+/// Does the same as [`open`], for a caller that can repair a damaged ledger.
+///
+/// # Errors
+/// Returns an error if the folder belongs to another node or is in use, or if its log is damaged.
+pub fn open_for_repair(location: &Location) -> Result<Stores, Error> {
+    let log = LogStore::open(location)?;
+    let data_dir = location.data_dir.clone();
+    match LedgerStore::open(&data_dir, Some(log.range())) {
+        // A log without a vote beside a used ledger was lost itself.
+        Err(Error::Damaged { what, .. }) if log.range().voted => {
+            Ok(Stores::LedgerLost(LostLedger {
+                meta: LedgerStore::stored_meta(&data_dir, log.range()),
+                log,
+                cause: what,
+                data_dir,
+            }))
+        }
+        ledger => pair(log, ledger).map(|(log, ledger)| Stores::Open(log, ledger)),
+    }
+}
+
+/// Ties a log to its ledger. Closes both if they do not fit together.
+fn pair(
+    mut log: LogStore,
+    ledger: Result<LedgerStore, Error>,
+) -> Result<(LogStore, LedgerStore), Error> {
+    let ledger = ledger.inspect_err(|_| log.close())?;
+    if let Err(error) = ledger.check_not_ahead(log.range()) {
+        ledger.abandon();
+        log.close();
+        return Err(error);
+    }
+
     log.keep_until(ledger.covered());
     Ok((log, ledger))
 }

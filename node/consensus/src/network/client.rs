@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
-use std::io::Read as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryStreamExt as _;
 use openraft::RPCTypes;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -19,7 +19,7 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
-use quorun_storage::{ClusterId, History, LedgerSnapshot, Member, SnapshotReader, blocking};
+use quorun_storage::{ClusterId, History, LedgerSnapshot, Member, SnapshotReader};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -44,8 +44,6 @@ const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const BULK_PING_TIMEOUT: Duration = Duration::from_secs(30);
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
-/// Size of a snapshot chunk in bytes.
-const CHUNK: usize = 256 * 1024;
 /// Maximum number of snapshot chunks waiting to be sent.
 const CHUNKS: usize = 4;
 
@@ -149,6 +147,15 @@ impl Peers {
     /// Returns a client for reads of the ledger, whose records may be large.
     pub(crate) fn ledger(&self, target: NodeId, address: &str) -> Result<ConsensusClient, Error> {
         self.consensus_in(Purpose::Ledger, target, address)
+    }
+
+    /// Returns a client for transfers of snapshots.
+    pub(crate) fn snapshots(
+        &self,
+        target: NodeId,
+        address: &str,
+    ) -> Result<ConsensusClient, Error> {
+        self.consensus_in(Purpose::Snapshot, target, address)
     }
 
     pub(super) fn consensus_in(
@@ -260,9 +267,7 @@ impl RaftNetworkFactory<TypeConfig> for Connections {
         if let Err(error) = &client {
             tracing::error!(target_node = target, %error, "a peer cannot be called");
         }
-        let snapshots = self
-            .peers
-            .consensus_in(Purpose::Snapshot, target, &member.peer);
+        let snapshots = self.peers.snapshots(target, &member.peer);
         Connection {
             id: self.peers.id,
             target,
@@ -418,34 +423,16 @@ impl NetSnapshot<TypeConfig> for Connection {
 
 async fn read_chunks(
     header: v1::SnapshotHeader,
-    mut contents: SnapshotReader,
+    contents: SnapshotReader,
     chunks: mpsc::Sender<v1::SnapshotChunk>,
 ) -> std::io::Result<()> {
-    let mut next = v1::SnapshotChunk {
-        header: Some(header),
-        ..v1::SnapshotChunk::default()
-    };
-    loop {
-        if chunks.send(next).await.is_err() {
-            return Ok(()); // the call has ended; what came of it is known there
+    let mut read = std::pin::pin!(super::chunks::read(header, contents));
+    while let Some(chunk) = read.try_next().await? {
+        if chunks.send(chunk).await.is_err() {
+            break; // the call has ended; what came of it is known there
         }
-        let read = blocking(move || {
-            let mut data = vec![0; CHUNK];
-            let length = contents.read(&mut data)?;
-            data.truncate(length);
-            std::io::Result::Ok((contents, data))
-        });
-        let data;
-        (contents, data) = read.await??;
-        if data.is_empty() {
-            return Ok(());
-        }
-        next = v1::SnapshotChunk {
-            header: None,
-            crc32: crc32fast::hash(&data),
-            data: data.into(),
-        };
     }
+    Ok(())
 }
 
 impl NetTransferLeader<TypeConfig> for Connection {

@@ -4,6 +4,7 @@
 
 mod append;
 mod check;
+pub(crate) mod chunks;
 mod client;
 mod exchange;
 mod server;

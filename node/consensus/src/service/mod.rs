@@ -1,11 +1,10 @@
 //! Consensus service, which handles the calls of the peers.
 
 mod append;
+mod copy;
 mod propose;
 
-use std::fs::File;
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,6 +22,7 @@ use crate::conversions;
 use crate::feeds::{Feeds, News};
 use crate::history_guard::HistoryGuard;
 use crate::metrics::Metrics;
+use crate::network::chunks;
 use crate::proposer::Proposer;
 use crate::startup_check::{self, PeerProgress};
 use crate::state_machine::Raft;
@@ -72,38 +72,6 @@ impl Service {
             receiving: Arc::new(Semaphore::new(1)),
             received: AtomicU64::new(0),
         }
-    }
-
-    /// Writes the chunks of a snapshot to a file. Returns once the file is synced.
-    async fn receive(
-        path: &Path,
-        mut chunks: Streaming<v1::SnapshotChunk>,
-        bytes: u64,
-    ) -> Result<(), Status> {
-        let failed = |error: io::Error| Status::internal(format!("keep the snapshot: {error}"));
-        let path = path.to_owned();
-        let created = blocking(move || File::create(path)).await;
-        let mut file = created.and_then(|file| file).map_err(failed)?;
-        let mut received = 0;
-        while let Some(chunk) = chunks.message().await? {
-            if crc32fast::hash(&chunk.data) != chunk.crc32 {
-                return Err(Status::data_loss("a chunk whose checksum is wrong"));
-            }
-            received += chunk.data.len() as u64;
-            if received > bytes {
-                return Err(Status::invalid_argument("more chunks than were announced"));
-            }
-            let written = blocking(move || {
-                file.write_all(&chunk.data)?;
-                io::Result::Ok(file)
-            });
-            file = written.await.and_then(|file| file).map_err(failed)?;
-        }
-        if received < bytes {
-            return Err(Status::data_loss("fewer chunks than were announced"));
-        }
-        let synced = blocking(move || file.sync_all()).await;
-        synced.and_then(|synced| synced).map_err(failed)
     }
 
     /// Rejects a snapshot that would replace entries that it does not contain. Otherwise adopts the
@@ -220,8 +188,19 @@ impl v1::consensus_server::Consensus for Service {
             bytes,
             "receiving a snapshot"
         );
-        Self::receive(received.path(), chunks, bytes).await?;
+        chunks::receive(received.path(), chunks, bytes).await?;
         self.install(received, vote, meta).await.map(Response::new)
+    }
+
+    type CopyLedgerStream = copy::Chunks;
+
+    async fn copy_ledger(
+        &self,
+        request: Request<v1::CopyLedgerRequest>,
+    ) -> Result<Response<copy::Chunks>, Status> {
+        let next = request.into_inner().next_index;
+        self.feeds.reach(next).await?;
+        copy::answer(&self.guard, next).await.map(Response::new)
     }
 
     async fn transfer_leader(

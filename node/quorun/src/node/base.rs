@@ -28,6 +28,10 @@ use super::Tasks;
 use crate::config::Config;
 use crate::join;
 
+/// Time that a stopping node still waits for the start of the consensus, which includes the repair
+/// of a damaged ledger.
+const START_GRACE: Duration = Duration::from_secs(10);
+
 /// Changes of the ledger, in order.
 pub type Notices = mpsc::UnboundedReceiver<Notice>;
 
@@ -93,9 +97,15 @@ impl Base {
             }
         };
         let (eligible, eligible_now) = watch::channel(BTreeSet::new());
-        let (consensus, notices) = quorun_consensus::start(options, listener, routes, eligible_now)
-            .await
-            .context("start the consensus")?;
+        let starting = quorun_consensus::start(options, listener, routes, eligible_now);
+        let abandoned = async {
+            stop.cancelled().await;
+            tokio::time::sleep(START_GRACE).await;
+        };
+        let (consensus, notices) = tokio::select! {
+            started = starting => started.context("start the consensus")?,
+            () = abandoned => anyhow::bail!("stopped before the ledger was ready"),
+        };
         let base = Self {
             incarnation,
             process,

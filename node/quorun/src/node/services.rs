@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorun_consensus::Handle;
 use quorun_engine::callbacks::{Callbacks, Sender};
 use quorun_engine::cluster::membership::{self, Membership};
 use quorun_engine::cluster::reconciler::MembershipReconciler;
@@ -15,6 +16,7 @@ use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::languages::images::ImageManager;
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::languages::{self, Catalogue};
+use quorun_engine::ledger::ReadFailed;
 use quorun_engine::metrics::Metrics;
 use quorun_engine::monitoring::history::History;
 use quorun_engine::network::Proxy;
@@ -71,7 +73,7 @@ impl Services {
         let membership = membership(config, base, &files, &images);
         membership.meet_self(&base.process).await?;
         let settings = ClusterSettings::new(default_settings(config));
-        settings.changed(consensus).await?;
+        read_at_start(consensus, || settings.changed(consensus)).await?;
         let (history, sampling) = History::new(consensus.clone());
         tasks.spawn(sampling);
 
@@ -192,6 +194,18 @@ impl Services {
     }
 }
 
+/// Makes a read without which the node cannot start. If it meets damage, it waits for the repair.
+async fn read_at_start<F>(consensus: &Handle, read: impl Fn() -> F) -> anyhow::Result<()>
+where
+    F: Future<Output = Result<(), ReadFailed>>,
+{
+    if read().await.is_err() {
+        consensus.repaired().await?;
+        read().await?;
+    }
+    Ok(())
+}
+
 fn start_files(config: &Config, base: &Base, tasks: &mut Tasks) -> Files {
     let files = Files::new(
         config.id,
@@ -213,7 +227,7 @@ async fn start_languages(
 ) -> anyhow::Result<(LanguageRegistry, ImageManager)> {
     let registry =
         LanguageRegistry::new(config.languages.clone()).with_extra(config.extra_languages.clone());
-    registry.changed(&base.consensus).await?;
+    read_at_start(&base.consensus, || registry.changed(&base.consensus)).await?;
     let images = ImageManager::new(
         config.id,
         base.consensus.clone(),

@@ -29,7 +29,8 @@ impl LedgerStore {
             if let Some(Some(counters)) = writes.get(keys::COUNTERS) {
                 hash = decode_hash(counters)?;
             }
-            let raw = raw_writes(layers, writes, replaced)?;
+            let raw = raw_writes(layers, writes, replaced)
+                .inspect_err(|error| self.note_damage(error))?;
             // The following steps cannot fail.
             let mut emptied = self.inner.emptied.lock();
             for (key, value) in raw {

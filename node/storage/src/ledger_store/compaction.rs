@@ -22,7 +22,7 @@ use std::sync::atomic::Ordering;
 use super::layers::SsTables;
 use super::manifest;
 use super::sstable::{SsTable, SsTableWriter};
-use super::{LedgerStore, value_chunks};
+use super::{LedgerStore, is_damage, value_chunks};
 
 /// Returns the position of the first SSTable to merge; all newer ones are merged with it. Returns
 /// `None` if there are few enough.
@@ -48,9 +48,9 @@ pub(super) enum CompactionResult {
     Merged,
     /// There are few enough SSTables.
     NotNeeded,
-    /// Compaction is postponed: the node shuts down, a snapshot waits to be installed, or the disk
-    /// has no space for both the old and the new SSTables. The next SSTable triggers another
-    /// attempt.
+    /// Compaction is postponed: the node shuts down, a snapshot waits to be installed, the ledger
+    /// is damaged, or the disk has no space for both the old and the new SSTables. The next SSTable
+    /// triggers another attempt.
     Postponed,
 }
 
@@ -113,6 +113,9 @@ impl LedgerStore {
     /// Merges SSTables once, if there are too many.
     pub(super) fn compact(&self) -> io::Result<CompactionResult> {
         let _only_one = self.inner.compactions.lock();
+        if self.damage().is_some() {
+            return Ok(CompactionResult::Postponed);
+        }
         let Ok(tables) = self.tables() else {
             return Ok(CompactionResult::Postponed);
         };
@@ -137,6 +140,10 @@ impl LedgerStore {
             // No data is lost: the old SSTables are still there.
             Err(error) if is_full(&error) => {
                 tracing::warn!(%error, "the runs of the ledger are merged when there is more room");
+                return Ok(CompactionResult::Postponed);
+            }
+            Err(error) if is_damage(&error) => {
+                self.note_damage(&error);
                 return Ok(CompactionResult::Postponed);
             }
             Err(error) => return Err(error),

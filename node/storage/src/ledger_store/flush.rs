@@ -13,7 +13,7 @@ use super::manifest::{self, Manifest};
 use super::memtable::Memtable;
 use super::sstable::SsTableWriter;
 use super::verify::MemtableVerifier;
-use super::{LedgerMeta, LedgerStore, closed, value_chunks};
+use super::{LedgerMeta, LedgerStore, closed, is_damage, value_chunks};
 use crate::blocking::blocking;
 use crate::entry::next_index;
 
@@ -61,12 +61,15 @@ impl LedgerStore {
         &self,
         reason: FlushReason,
     ) -> io::Result<(LedgerMeta, StateHash, SsTables)> {
+        self.ensure_intact()?;
         let frozen = self.freeze(reason)?;
         let (meta, hash) = (frozen.meta.clone(), frozen.hash);
         let tables = self.write_sstable(frozen).inspect_err(|error| {
             // Reported here, where the reason is known. Later errors say only that writing has
             // failed.
-            if reason != FlushReason::End && !self.is_closed() {
+            if is_damage(error) {
+                self.note_damage(error);
+            } else if reason != FlushReason::End && !self.is_closed() {
                 self.failed(format!("the ledger cannot be written: {error}"));
             }
         })?;
@@ -171,6 +174,8 @@ impl LedgerStore {
             let store = self.clone();
             match blocking(move || store.flush(flush_bytes())).await {
                 Ok(Ok(())) => {}
+                // A snapshot will replace the ledger.
+                Ok(Err(error)) if is_damage(&error) => {}
                 Ok(Err(error)) => {
                     tracing::debug!(%error, "no run of the overlay; the ledger has said why");
                     return;

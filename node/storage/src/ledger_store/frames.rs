@@ -3,6 +3,8 @@
 
 use std::io;
 
+use rustix::io::Errno;
+
 /// Size at which a frame of keys and values is complete, in bytes.
 pub(super) const FRAME: usize = 64 * 1024;
 /// Upper bound of the size of a body, in bytes. Frames stay far below it: they are complete at
@@ -60,6 +62,22 @@ pub(super) fn cut_short(error: io::Error) -> io::Error {
     } else {
         error
     }
+}
+
+/// Turns an error of reading a file into damage if the file is short or gone, or if the disk cannot
+/// read it.
+pub(super) fn unreadable(error: io::Error) -> io::Error {
+    let is_bad_sector = Errno::from_io_error(&error) == Some(Errno::IO);
+    if is_bad_sector || error.kind() == io::ErrorKind::NotFound {
+        return invalid(&error.to_string());
+    }
+    cut_short(error)
+}
+
+/// Returns whether an error of the ledger means that its data is not what was written.
+#[must_use]
+pub fn is_damage(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData
 }
 
 pub(super) fn put(frame: &mut Vec<u8>, bytes: &[u8]) {

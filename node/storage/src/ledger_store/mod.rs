@@ -19,12 +19,13 @@
 //!
 //! The SSTables are opened, and openraft applies the log entries after them before it does anything
 //! else. A clean shutdown writes the memtable as an SSTable, so there is nothing to apply again.
-//! SSTables that are damaged, or that end before the log begins, cannot be rebuilt locally: the
-//! node does not start. Damage that is found later ends the process.
+//! SSTables that are damaged, or that end before the log begins, cannot be rebuilt locally. They
+//! need the snapshot of another node, as does [`damage`] that is found later.
 
 mod apply;
 mod commit;
 mod compaction;
+mod damage;
 mod flush;
 mod frames;
 mod layers;
@@ -52,6 +53,7 @@ use tokio::sync::{Notify, watch};
 
 pub use self::apply::Group;
 use self::flush::FlushReason;
+pub use self::frames::is_damage;
 use self::layers::{Layers, SsTables};
 use self::manifest::Manifest;
 pub use self::meta::LedgerMeta;
@@ -111,6 +113,8 @@ struct Inner {
     full: Notify,
     /// First failure outside of the application of entries.
     failure: watch::Sender<Option<String>>,
+    /// First damage that was found in the files in use.
+    damage: watch::Sender<Option<String>>,
 }
 
 /// Number of chunks of each split record that a transaction has read. Records that are stored whole
@@ -121,6 +125,8 @@ type ChunkCounts = BTreeMap<Vec<u8>, u32>;
 struct Current {
     /// `None` once the store is closed.
     layers: Option<Layers>,
+    /// `true` if the SSTables could not be opened, so that the layers lack their records.
+    is_stand_in: bool,
     meta: LedgerMeta,
     hash: StateHash,
     states: StateHashes,
@@ -223,6 +229,7 @@ impl LedgerStore {
         // start applies the log again.
         let idle = self.inner.flushing.try_lock();
         if idle.is_some()
+            && self.damage().is_none()
             && self.layers_of(|layers| layers.frozen.is_none()) == Some(true)
             && let Err(error) = self.flush_locked(FlushReason::End)
         {

@@ -15,7 +15,7 @@ use super::memtable::Memtable;
 use super::sstable::{SsTable, block_cache};
 use super::state_hashes::StateHashes;
 use super::verify::decode_hash;
-use super::{Current, Inner, LedgerStore, Written, snapshot, value_chunks};
+use super::{Current, Inner, LedgerMeta, LedgerStore, Written, frames, snapshot, value_chunks};
 use crate::entry::next_index;
 use crate::error::{Error, NewerFormat};
 use crate::log_store::LogRange;
@@ -32,7 +32,7 @@ impl LedgerStore {
                 path: root.clone(),
                 newer,
             },
-            None if is_damage(&error) => Error::Damaged {
+            None if frames::is_damage(&error) => Error::Damaged {
                 path: root.clone(),
                 what: error.to_string(),
             },
@@ -41,7 +41,9 @@ impl LedgerStore {
         let purged = log.unwrap_or_default().purged;
         // Half-written files were never part of the ledger, and a full disk may need their space.
         manifest::remove_unfinished(data_dir).map_err(failed)?;
-        let found = Manifest::read(data_dir).map_err(failed)?;
+        let found = Manifest::read(data_dir)
+            .map_err(frames::unreadable)
+            .map_err(failed)?;
         let manifest = found.clone().unwrap_or_default();
         let tables = open_tables(data_dir, &manifest).map_err(failed)?;
         let (applied, begins) = (
@@ -62,13 +64,50 @@ impl LedgerStore {
         snapshot::clean(data_dir).map_err(failed)?;
         manifest.remove_others(data_dir).map_err(failed)?;
         let next_number = manifest::next_number(data_dir).map_err(failed)?;
+        tracing::info!(applied, hash = %manifest.hash, runs = tables.list().len(), "ledger opened");
+        let store = Self::new(data_dir, manifest, tables, next_number);
+        store.compact_in_background();
+        Ok(store)
+    }
+
+    /// Returns the position at which the SSTables end, unless the manifest is lost or does not reach
+    /// the log.
+    pub(crate) fn stored_meta(data_dir: &Path, log: LogRange) -> Option<LedgerMeta> {
+        let meta = Manifest::read(data_dir).ok()??.meta;
+        if next_index(meta.applied.as_ref()) < next_index(log.purged.as_ref()) {
+            return None;
+        }
+        Some(meta)
+    }
+
+    /// Returns a damaged ledger at this position, in place of one that cannot be opened because of
+    /// `cause`. All its reads fail.
+    pub(crate) fn stand_in(data_dir: &Path, meta: LedgerMeta, cause: &str) -> io::Result<Self> {
+        manifest::create(data_dir)?;
+        snapshot::clean(data_dir)?;
+
+        let mut manifest = Manifest::read(data_dir).ok().flatten().unwrap_or_default();
+        manifest.meta = meta;
+        // A new SSTable must not take the name of a missing one that the manifest lists.
+        let unlisted = manifest.tables.iter().max().map_or(0, |number| number + 1);
+        let next_number = manifest::next_number(data_dir)?.max(unlisted);
+
+        let tables = SsTables::new(Vec::new(), block_cache());
+        let store = Self::new(data_dir, manifest, tables, next_number);
+        store.inner.current.write().is_stand_in = true;
+        store.note_damage(&frames::invalid(cause));
+        Ok(store)
+    }
+
+    fn new(data_dir: &Path, manifest: Manifest, tables: SsTables, next_number: u64) -> Self {
+        let applied = next_index(manifest.meta.applied.as_ref());
         let (meta, hash) = (manifest.meta.clone(), manifest.hash);
         let mut states = StateHashes::default();
         if let Some(last) = applied.checked_sub(1) {
             states.push(last, hash);
         }
-        tracing::info!(applied, %hash, runs = tables.list().len(), "ledger opened");
-        let store = Self {
+
+        Self {
             inner: Arc::new(Inner {
                 data_dir: data_dir.to_owned(),
                 current: RwLock::new(Current {
@@ -77,6 +116,7 @@ impl LedgerStore {
                         frozen: None,
                         tables,
                     }),
+                    is_stand_in: false,
                     meta,
                     hash,
                     states,
@@ -96,10 +136,9 @@ impl LedgerStore {
                 snapshot_due: Notify::new(),
                 full: Notify::new(),
                 failure: watch::Sender::new(None),
+                damage: watch::Sender::new(None),
             }),
-        };
-        store.compact_in_background();
-        Ok(store)
+        }
     }
 
     /// Checks that the log has all entries that were applied to the ledger. A log that ends earlier
@@ -136,7 +175,7 @@ fn open_tables(data_dir: &Path, manifest: &Manifest) -> io::Result<SsTables> {
                 io::ErrorKind::InvalidData,
                 format!("the sorted run {} is missing", path.display()),
             ),
-            _ => error,
+            _ => frames::unreadable(error),
         })?;
         tables.push(Arc::new(table));
     }
@@ -145,12 +184,4 @@ fn open_tables(data_dir: &Path, manifest: &Manifest) -> io::Result<SsTables> {
         decode_hash(value_chunks::body(keys::COUNTERS, &counters)?)?;
     }
     Ok(tables)
-}
-
-/// Returns whether an error means that the data on disk is damaged. I/O errors, a lock held by
-/// another process and a newer format are no damage.
-fn is_damage(error: &io::Error) -> bool {
-    error.raw_os_error().is_none()
-        && error.kind() != io::ErrorKind::WouldBlock
-        && NewerFormat::of(error).is_none()
 }

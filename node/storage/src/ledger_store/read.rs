@@ -23,7 +23,12 @@ impl LedgerStore {
         let current = self.inner.current.read();
         let layers = current.layers.as_ref().ok_or_else(closed);
         layers
-            .and_then(read)
+            .and_then(|layers| {
+                if current.is_stand_in {
+                    self.ensure_intact()?;
+                }
+                read(layers).inspect_err(|error| self.note_damage(error))
+            })
             .map_err(|error| StoreError::Io(error.to_string()))
     }
 }

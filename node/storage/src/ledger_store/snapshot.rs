@@ -15,7 +15,8 @@
 //!
 //! # Sending
 //!
-//! The files of the SSTables are sent unchanged, after a header with their lengths.
+//! The files of the SSTables are sent unchanged, after a header with their lengths. Each block is
+//! verified as it is read.
 //!
 //! # Installing
 //!
@@ -43,6 +44,7 @@ use super::memtable::Memtable;
 use super::sstable::{SsTable, SsTableReader, block_cache};
 use super::verify::check;
 use super::{LedgerMeta, LedgerStore, closed};
+use crate::blocking::blocking;
 use crate::entry::next_index;
 use crate::files;
 
@@ -52,6 +54,8 @@ const MAGIC: &[u8; 8] = b"QUORUNSN";
 const VERSION: u8 = 3;
 /// Maximum number of SSTables in a snapshot. Compaction keeps a ledger far below it.
 const MAX_TABLES: usize = 10_000;
+/// Size of a chunk in bytes.
+const CHUNK: usize = 256 << 10;
 
 /// Header of a snapshot. Stored in the first frame, after the magic and the version.
 #[derive(Serialize, Deserialize)]
@@ -119,12 +123,15 @@ pub struct LedgerSnapshot {
 #[derive(Debug)]
 pub(super) enum Contents {
     Own {
+        store: LedgerStore,
         hash: StateHash,
         /// The SSTables of this node, from the oldest to the newest.
         tables: Vec<Arc<SsTable>>,
     },
     /// The file into which the snapshot was received.
     Received(Arc<Received>),
+    /// The ledger is damaged as described, and only its position is known.
+    Damaged(String),
 }
 
 /// File of a received snapshot. It is removed when the last reference is dropped.
@@ -184,9 +191,13 @@ impl LedgerSnapshot {
         })
     }
 
-    fn own(meta: LedgerMeta, hash: StateHash, tables: &SsTables) -> Self {
+    fn own(store: LedgerStore, meta: LedgerMeta, hash: StateHash, tables: &SsTables) -> Self {
         let tables = tables.list().to_vec();
-        let contents = Contents::Own { hash, tables };
+        let contents = Contents::Own {
+            store,
+            hash,
+            tables,
+        };
         Self { meta, contents }
     }
 
@@ -199,29 +210,54 @@ impl LedgerSnapshot {
     /// Returns a reader of the snapshot in the format in which it is sent.
     pub fn reader(self) -> io::Result<SnapshotReader> {
         match self.contents {
-            Contents::Own { hash, tables } => {
+            Contents::Own {
+                store,
+                hash,
+                tables,
+            } => {
                 let header = Header::write(&self.meta, hash, &tables)?;
-                let bytes: u64 = tables.iter().map(|table| table.bytes).sum();
-                Ok(SnapshotReader {
-                    length: header.len() as u64 + bytes,
-                    header: io::Cursor::new(header),
-                    tables: tables.iter().map(SsTable::reader).collect(),
-                })
+                let readers: io::Result<_> = tables.iter().map(SsTable::reader).collect();
+                Ok(SnapshotReader::new(store, header, readers?))
             }
+            Contents::Damaged(damage) => Err(invalid(&damage)),
             Contents::Received(_) => Err(io::Error::other("a received snapshot is not sent on")),
         }
     }
 }
 
-/// Reads a snapshot from start to end.
+/// Reads a snapshot from start to end. It fails at a damaged block, and tells the ledger.
 #[derive(Debug)]
 pub struct SnapshotReader {
+    store: LedgerStore,
     length: u64,
     header: io::Cursor<Vec<u8>>,
     tables: VecDeque<SsTableReader>,
 }
 
 impl SnapshotReader {
+    pub(super) fn new(store: LedgerStore, header: Vec<u8>, tables: Vec<SsTableReader>) -> Self {
+        let bytes: u64 = tables.iter().map(|reader| reader.table.bytes).sum();
+        Self {
+            store,
+            length: header.len() as u64 + bytes,
+            header: io::Cursor::new(header),
+            tables: tables.into(),
+        }
+    }
+
+    /// Reads the next 256 KiB on a thread that may block. Returns them with the reader for the rest,
+    /// or `None` at the end.
+    pub async fn next_chunk(mut self) -> io::Result<Option<(Vec<u8>, Self)>> {
+        let read = blocking(move || {
+            let mut chunk = Vec::with_capacity(CHUNK);
+            if (&mut self).take(CHUNK as u64).read_to_end(&mut chunk)? == 0 {
+                return Ok(None);
+            }
+            Ok(Some((chunk, self)))
+        });
+        read.await?
+    }
+
     /// Returns the total length in bytes.
     #[must_use]
     pub const fn length(&self) -> u64 {
@@ -235,8 +271,11 @@ impl Read for SnapshotReader {
         if read > 0 || buffer.is_empty() {
             return Ok(read);
         }
-        while let Some(table) = self.tables.front_mut() {
-            let read = table.read(buffer)?;
+        while let Some(reader) = self.tables.front_mut() {
+            let read = reader.read(buffer).inspect_err(|error| {
+                self.store
+                    .note_damage_in(std::slice::from_ref(&reader.table), error);
+            })?;
             if read > 0 {
                 return Ok(read);
             }
@@ -310,7 +349,15 @@ impl LedgerStore {
             "snapshot built"
         );
         self.compact_in_background();
-        Ok(LedgerSnapshot::own(meta, hash, &tables))
+        Ok(LedgerSnapshot::own(self.clone(), meta, hash, &tables))
+    }
+
+    /// Returns a snapshot of the current ledger that Raft does not learn of, and its state hash.
+    pub fn copy(&self) -> io::Result<(LedgerSnapshot, StateHash)> {
+        let _only_one = self.inner.flushing.lock();
+        let (meta, hash, tables) = self.flush_locked(FlushReason::Memtable)?;
+        self.compact_in_background();
+        Ok((LedgerSnapshot::own(self.clone(), meta, hash, &tables), hash))
     }
 
     /// Returns the newest snapshot, or `None` if there is none yet.
@@ -320,27 +367,51 @@ impl LedgerStore {
             return Ok(None);
         }
         let (meta, hash) = (manifest.meta.clone(), manifest.hash);
-        Ok(Some(LedgerSnapshot::own(meta, hash, &self.tables()?)))
+        if let Some(damage) = self.damage() {
+            let contents = Contents::Damaged(damage);
+            return Ok(Some(LedgerSnapshot { meta, contents }));
+        }
+        Ok(Some(LedgerSnapshot::own(
+            self.clone(),
+            meta,
+            hash,
+            &self.tables()?,
+        )))
     }
 
-    /// Replaces the ledger with a snapshot.
+    /// Replaces the ledger with a snapshot of the leader, which may be ahead of the log.
     pub fn install(&self, snapshot: &LedgerSnapshot) -> io::Result<()> {
+        self.replace(snapshot, true)
+    }
+
+    /// Replaces a damaged ledger with a snapshot whose entries the log has on disk. If the snapshot
+    /// cannot be unpacked, the ledger stays as it was.
+    pub fn repair(&self, snapshot: &LedgerSnapshot) -> io::Result<()> {
+        manifest::create(&self.inner.data_dir)?;
+        let manifest = self.inner.manifest.lock().clone();
+        self.replace(
+            snapshot,
+            manifest.received && manifest.meta == snapshot.meta,
+        )
+    }
+
+    fn replace(&self, snapshot: &LedgerSnapshot, received: bool) -> io::Result<()> {
         let _only_one = self.inner.flushing.lock();
         self.inner.installing.store(true, Ordering::Release);
         let no_merge = self.inner.compactions.lock();
         self.inner.installing.store(false, Ordering::Release);
         let data_dir = &self.inner.data_dir;
         let meta = snapshot.meta.clone();
-        let (tables, announced) = self.unpack(snapshot)?;
-        let hash = check(&tables, || self.is_closed()).map_err(of_snapshot)?;
-        let hash = hash.ok_or_else(closed)?;
-        if hash != announced {
-            return Err(of_snapshot(invalid(
-                "its state hash is not the one that was announced",
-            )));
-        }
+
+        let first_number = self.inner.next_number.load(Ordering::Acquire);
+        let (tables, hash) = self.unpack(snapshot).inspect_err(|_| {
+            for number in first_number..self.inner.next_number.load(Ordering::Acquire) {
+                super::remove(&manifest::table_path(data_dir, number));
+            }
+        })?;
+
         let changed = Manifest {
-            received: true,
+            received,
             tables: tables.iter().map(|table| table.number).collect(),
             meta: meta.clone(),
             hash,
@@ -348,13 +419,17 @@ impl LedgerStore {
         let next = next_index(meta.applied.as_ref());
         let old = {
             let mut manifest = self.inner.manifest.lock();
-            changed.write(data_dir)?;
+            changed.write(data_dir).inspect_err(|error| {
+                self.failed(format!("the ledger cannot be written: {error}"));
+            })?;
             self.covers(&changed);
             *manifest = changed.clone();
             let mut current = self.inner.current.write();
             if current.layers.is_none() {
                 return Err(closed());
             }
+            current.is_stand_in = false;
+            self.inner.damage.send_replace(None);
             current.meta = meta;
             current.hash = hash;
             current.states = super::StateHashes::default();
@@ -380,8 +455,8 @@ impl LedgerStore {
         Ok(())
     }
 
-    /// Copies the SSTables of a snapshot into the ledger's folder. Returns them with the state hash
-    /// that the snapshot announces.
+    /// Copies the SSTables of a snapshot into the ledger's folder, and verifies all pairs. Returns
+    /// the SSTables with their state hash.
     fn unpack(&self, snapshot: &LedgerSnapshot) -> io::Result<(Vec<Arc<SsTable>>, StateHash)> {
         let mut tables = Vec::new();
         let mut copy = |from: &mut dyn Read| {
@@ -395,9 +470,10 @@ impl LedgerStore {
             io::Result::Ok(())
         };
         let announced = match &snapshot.contents {
-            Contents::Own { hash, tables } => {
+            Contents::Damaged(damage) => return Err(invalid(damage)),
+            Contents::Own { hash, tables, .. } => {
                 for table in tables {
-                    copy(&mut table.reader())?;
+                    copy(&mut table.reader()?)?;
                 }
                 *hash
             }
@@ -412,6 +488,13 @@ impl LedgerStore {
                 parts.hash
             }
         };
+
+        let hash = check(&tables, || self.is_closed()).map_err(of_snapshot)?;
+        if hash.ok_or_else(closed)? != announced {
+            return Err(of_snapshot(invalid(
+                "its state hash is not the one that was announced",
+            )));
+        }
         Ok((tables, announced))
     }
 }

@@ -181,16 +181,18 @@ impl<'a> MemtableVerifier<'a> {
 
 impl LedgerStore {
     /// Reads all SSTables and compares them with the state hash. Other work continues meanwhile.
-    /// Returns `false` if the ledger was closed before the check was complete.
+    /// Returns `false` if the ledger was closed before the check was complete. Records any damage.
     #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn check(&self) -> io::Result<bool> {
         let (tables, expected) = self.to_check()?;
         self.check_tables(&tables, expected)
+            .inspect_err(|error| self.note_damage_in(tables.list(), error))
     }
 
     /// Returns the SSTables and the state hash that their records must have.
     pub(super) fn to_check(&self) -> io::Result<(SsTables, StateHash)> {
         let manifest = self.inner.manifest.lock();
+        self.ensure_intact()?;
         Ok((self.tables()?, manifest.hash))
     }
 
@@ -221,6 +223,7 @@ impl LedgerStore {
         // Locks are taken only here: a thread of low priority must not hold one that others wait
         // for.
         let (tables, expected) = self.to_check()?;
+        let checked = tables.clone();
         std::thread::Builder::new()
             .name("ledger-check".to_owned())
             .spawn(move || {
@@ -228,7 +231,8 @@ impl LedgerStore {
                 // The caller may have stopped waiting.
                 let _ = sender.send(store.check_tables(&tables, expected));
             })?;
-        result.await.map_err(io::Error::other)?
+        let result = result.await.map_err(io::Error::other)?;
+        result.inspect_err(|error| self.note_damage_in(checked.list(), error))
     }
 }
 

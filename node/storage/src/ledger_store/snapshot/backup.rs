@@ -17,11 +17,11 @@ use std::path::Path;
 use quorun_ledger::{StateHash, StoreError, Transaction, codec};
 use serde::{Deserialize, Serialize};
 
-use super::super::flush::{FlushReason, flush_bytes};
+use super::super::flush::flush_bytes;
 use super::super::{ChunkCounts, LedgerMeta, LedgerStore, manifest};
 use super::frames::{FrameReader, FrameWriter, cut_short, invalid};
 use super::manifest::Manifest;
-use super::{Header, LedgerSnapshot, SnapshotReader, check};
+use super::{Header, SnapshotReader, check};
 use crate::entry::{Entry, LogId, Membership, next_index};
 use crate::error::NewerFormat;
 use crate::files;
@@ -173,16 +173,12 @@ pub(crate) fn unpack(backup: impl Read, data_dir: &Path) -> io::Result<Origin> {
 impl LedgerStore {
     /// Makes a backup of the current ledger. Sets the position and the state hash in `origin`.
     pub fn back_up(&self, origin: Origin) -> io::Result<Backup> {
-        let only_one = self.inner.flushing.lock();
-        let (meta, hash, tables) = self.flush_locked(FlushReason::Memtable)?;
-        drop(only_one);
-        self.compact_in_background();
+        let (snapshot, state_hash) = self.copy()?;
         let origin = Origin {
-            entries: next_index(meta.applied.as_ref()),
-            state_hash: hash,
+            entries: next_index(snapshot.meta.applied.as_ref()),
+            state_hash,
             ..origin
         };
-        let snapshot = LedgerSnapshot::own(meta, hash, &tables);
         Backup::new(&origin, snapshot.reader()?)
     }
 

@@ -16,6 +16,7 @@
 mod block;
 mod filter;
 mod iter;
+mod reader;
 mod writer;
 
 use std::fs::File;
@@ -32,6 +33,7 @@ pub(super) use self::block::{BlockCache, block_cache};
 use self::filter::BloomFilter;
 use self::iter::Position;
 pub(super) use self::iter::SsTableIter;
+pub(super) use self::reader::SsTableReader;
 pub(super) use self::writer::SsTableWriter;
 use super::frames::{self, FrameReader, take};
 use crate::error::NewerFormat;
@@ -56,6 +58,15 @@ fn invalid(path: &Path, what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
+/// Names the file in an error of reading it, if the error means damage.
+fn unreadable(path: &Path, error: io::Error) -> io::Error {
+    let error = frames::unreadable(error);
+    if frames::is_damage(&error) {
+        return invalid(path, &error.to_string());
+    }
+    error
+}
+
 /// Totals of an SSTable. The first frame of the index.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Summary {
@@ -75,21 +86,6 @@ fn parse_trailer(trailer: &[u8; TRAILER as usize]) -> Option<u64> {
     let (index_at, end) = checked.split_first_chunk::<8>()?;
     let whole = end == END_MAGIC && crc32fast::hash(checked).to_be_bytes() == *crc;
     whole.then(|| u64::from_be_bytes(*index_at))
-}
-
-/// Reads the file of an SSTable. The file may have been removed from its folder meanwhile.
-#[derive(Debug)]
-pub(super) struct SsTableReader {
-    table: Arc<SsTable>,
-    at: u64,
-}
-
-impl Read for SsTableReader {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.table.file.read_at(buffer, self.at)?;
-        self.at += read as u64;
-        Ok(read)
-    }
 }
 
 /// An open SSTable.
@@ -212,31 +208,6 @@ impl SsTable {
         self.summary.hidden
     }
 
-    /// Returns a reader of the whole file.
-    pub(super) fn reader(self: &Arc<Self>) -> SsTableReader {
-        SsTableReader {
-            table: self.clone(),
-            at: 0,
-        }
-    }
-
-    /// Reads the file of an SSTable of `length` bytes and verifies its checksums.
-    pub(super) fn verify_file<R: Read>(mut reader: R, length: u64) -> io::Result<()> {
-        let mut head = [0; MAGIC.len() + 1];
-        reader.read_exact(&mut head).map_err(frames::cut_short)?;
-        if head.strip_prefix(MAGIC) != Some(&[VERSION]) {
-            return Err(frames::invalid("a run of another form"));
-        }
-        let mut at = head.len() as u64;
-        while at < length.saturating_sub(TRAILER) {
-            at += frames::length(&FrameReader(&mut reader).read()?);
-        }
-        let mut trailer = [0; TRAILER as usize];
-        reader.read_exact(&mut trailer).map_err(frames::cut_short)?;
-        parse_trailer(&trailer).ok_or_else(|| frames::invalid("a run whose end is not one"))?;
-        Ok(())
-    }
-
     /// Returns whether the SSTable may have a key, as a value or as a tombstone.
     pub(super) fn may_have(&self, key: &[u8]) -> bool {
         self.filter.may_have(key)
@@ -250,7 +221,9 @@ impl SsTable {
             .map_or(self.index_at, |next| next.1);
         let length = usize::try_from(end.saturating_sub(begin)).unwrap_or(0);
         let mut frame = vec![0; length];
-        self.file.read_exact_at(&mut frame, begin)?;
+        self.file
+            .read_exact_at(&mut frame, begin)
+            .map_err(|error| unreadable(&self.path, error))?;
         let wrong = |error: &dyn std::fmt::Display| {
             invalid(&self.path, &format!("block {number}: {error}"))
         };
