@@ -274,6 +274,8 @@ impl Loop {
             return self.parts.status.borrow().leader.map(Target::Peer);
         };
         match raft.as_leader() {
+            // A damaged ledger gives no replies, and its time is stale.
+            Ok(_) if self.parts.metrics.repairs.is_under_way() => None,
             Ok(leader) => Some(Target::Here {
                 raft: raft.clone(),
                 term: leader.term(),
