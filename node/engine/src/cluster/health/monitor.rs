@@ -61,6 +61,9 @@ impl Monitor {
         if let Some(reason) = sources.agreement.refusal() {
             ailments.push(Cause::Diverged.because(reason));
         }
+        if let Some(damage) = sources.consensus.damage() {
+            ailments.push(Cause::Damaged.because(damage));
+        }
         if let Some(ailment) = self.diagnosis.borrow().clone()
             && !(ailment.cause == Cause::Isolated && sources.liveness.in_touch())
         {
