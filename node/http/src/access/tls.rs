@@ -7,8 +7,8 @@ use anyhow::Context;
 use futures::future::BoxFuture;
 use quorun_client::tls::certificates;
 use rustls::ServerConfig;
-use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tracing::{error, info};
 
 use super::reload;
@@ -18,7 +18,12 @@ use super::reload;
 pub struct Certificate {
     certificate: Arc<PathBuf>,
     key: Arc<PathBuf>,
-    config: Arc<RwLock<Arc<ServerConfig>>>,
+    loaded: Arc<RwLock<Loaded>>,
+}
+
+struct Loaded {
+    config: Arc<ServerConfig>,
+    chain: Vec<CertificateDer<'static>>,
 }
 
 impl std::fmt::Debug for Certificate {
@@ -33,25 +38,33 @@ impl Certificate {
     /// # Errors
     /// Returns an error if a file cannot be read, or if the key does not belong to the certificate.
     pub fn open(certificate: &Path, key: &Path) -> anyhow::Result<Self> {
-        let config = read(certificate, key)?;
+        let loaded = read(certificate, key)?;
         Ok(Self {
             certificate: Arc::new(certificate.to_owned()),
             key: Arc::new(key.to_owned()),
-            config: Arc::new(RwLock::new(config)),
+            loaded: Arc::new(RwLock::new(loaded)),
         })
     }
 
     /// Returns the configuration for new connections.
     #[must_use]
     pub fn now(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.config.read().unwrap_or_else(PoisonError::into_inner))
+        let loaded = self.loaded.read().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(&loaded.config)
+    }
+
+    /// Returns the certificate in use, followed by any intermediate certificates.
+    #[must_use]
+    pub fn chain(&self) -> Vec<CertificateDer<'static>> {
+        let loaded = self.loaded.read().unwrap_or_else(PoisonError::into_inner);
+        loaded.chain.clone()
     }
 
     fn reread(&self) {
         match read(&self.certificate, &self.key) {
-            Ok(config) => {
+            Ok(loaded) => {
                 info!("the certificate for clients was read anew");
-                *self.config.write().unwrap_or_else(PoisonError::into_inner) = config;
+                *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
             }
             Err(error) => error!("{error:#}; the certificate for clients stays as it was"),
         }
@@ -66,7 +79,7 @@ impl Certificate {
     }
 }
 
-fn read(certificate: &Path, key: &Path) -> anyhow::Result<Arc<ServerConfig>> {
+fn read(certificate: &Path, key: &Path) -> anyhow::Result<Loaded> {
     let chain = certificates("--tls-cert", certificate)?;
     let secret = PrivateKeyDer::from_pem_file(key)
         .with_context(|| format!("--tls-key: read a key in PEM from {}", key.display()))?;
@@ -75,8 +88,11 @@ fn read(certificate: &Path, key: &Path) -> anyhow::Result<Arc<ServerConfig>> {
         .with_safe_default_protocol_versions()
         .context("--tls-cert: choose the versions of TLS")?
         .with_no_client_auth()
-        .with_single_cert(chain, secret)
+        .with_single_cert(chain.clone(), secret)
         .context("--tls-cert and --tls-key do not belong together")?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
+    Ok(Loaded {
+        config: Arc::new(config),
+        chain,
+    })
 }
