@@ -45,8 +45,17 @@ impl Ca {
     /// # Panics
     /// Panics if they cannot be made.
     pub fn issue(&self, name: &str, host: &str) -> (PathBuf, PathBuf) {
+        self.issue_until(name, host, 4096)
+    }
+
+    /// Like [`issue`](Self::issue), for a certificate that expires when this year begins.
+    ///
+    /// # Panics
+    /// Panics if they cannot be made.
+    pub fn issue_until(&self, name: &str, host: &str, year: i32) -> (PathBuf, PathBuf) {
         let key = KeyPair::generate().expect("a key");
-        let params = CertificateParams::new(vec![host.to_owned()]).expect("a name");
+        let mut params = CertificateParams::new(vec![host.to_owned()]).expect("a name");
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
         let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
         let (cert, secret) = (
             self.path(&format!("{name}.pem")),

@@ -684,6 +684,95 @@ async fn peers_need_secret_and_certificate() {
     }
 }
 
+/// Waits until all running nodes have logged a text.
+async fn all_log(cluster: &mut Cluster, text: &str) {
+    eventually(text, async || {
+        let mut running = cluster.nodes().filter(|node| node.runs());
+        match running.find(|node| !node.log().contains(text)) {
+            Some(node) => Err(node.log()),
+            None => Ok(()),
+        }
+    })
+    .await;
+}
+
+/// Waits until a node reports this expiry of a certificate, in Unix seconds.
+async fn expires_at(client: &Client, certificate: &str, expected: f64) {
+    eventually("the metric has the expiry", async || {
+        let name = "quorun_certificate_expiry_timestamp_seconds";
+        let found = client
+            .figures()
+            .await
+            .sum(name, &[("certificate", certificate)]);
+        if found == expected {
+            Ok(())
+        } else {
+            Err(found)
+        }
+    })
+    .await;
+}
+
+#[test]
+async fn peer_certificates_and_ca_are_reloaded() {
+    // Certificates encode the years from 2050 on in another way.
+    const YEAR_2049: f64 = 2_493_072_000.0;
+    const YEAR_4096: f64 = 67_090_118_400.0;
+
+    let old = Ca::new();
+    let (cert, key) = old.issue_until("node", "quorun-node", 2049);
+    let plan = Plan::new(Executor::Noop)
+        .nodes(2)
+        .arg(option("peer-tls-cert", &cert))
+        .arg(option("peer-tls-key", &key))
+        .arg(option("peer-tls-ca", &old.path("ca.pem")));
+    let mut cluster = Cluster::start(plan).await;
+    expires_at(cluster.client(1), "peer_ca", YEAR_4096).await;
+
+    // No state between the old files and the new ones is used.
+    let new = Ca::new();
+    let (new_cert, new_key) = new.issue("node", "quorun-node");
+    let whole = std::fs::read(new_cert).unwrap();
+    std::fs::write(&cert, &whole[..whole.len() / 2]).unwrap();
+    all_log(&mut cluster, "--peer-tls-cert: read certificates").await;
+    std::fs::write(&cert, whole).unwrap();
+    all_log(&mut cluster, "KeyMismatch").await;
+    std::fs::copy(new_key, &key).unwrap();
+    all_log(&mut cluster, "cannot be used: invalid peer certificate").await;
+    expires_at(cluster.client(1), "peer", YEAR_2049).await;
+
+    std::fs::copy(new.path("ca.pem"), old.path("ca.pem")).unwrap();
+    expires_at(cluster.client(1), "peer", YEAR_4096).await;
+
+    // Node 2 now knows only the new CA. A job through the follower needs calls in both directions.
+    cluster.node(2).kill();
+    cluster.node(2).restart().await;
+    for client in cluster.clients() {
+        client.run(&hello()).await;
+    }
+}
+
+#[test]
+async fn expired_certificate_is_logged_and_renewed_without_restart() {
+    let ca = Ca::new();
+    let (cert, key) = ca.issue("node", "quorun-node");
+    let plan = Plan::new(Executor::Noop)
+        .nodes(2)
+        .arg(option("peer-tls-cert", &cert))
+        .arg(option("peer-tls-key", &key))
+        .arg(option("peer-tls-ca", &ca.path("ca.pem")));
+    let mut cluster = Cluster::start(plan).await;
+
+    cluster.kill_all();
+    ca.issue_until("node", "quorun-node", 2001);
+    cluster.nodes().for_each(|node| node.start());
+    all_log(&mut cluster, "a certificate has expired").await;
+    all_log(&mut cluster, "does not reach itself").await;
+
+    ca.issue("node", "quorun-node");
+    cluster.ready().await;
+}
+
 /// Makes a TLS handshake with a node, as a client that trusts the CA. Returns the negotiated
 /// protocol and the node's certificate.
 async fn shake(address: &str, ca: &Path) -> Result<(Option<Vec<u8>>, Vec<u8>), String> {
@@ -776,7 +865,7 @@ async fn tls_serves_newest_certificate() {
     shake(&address, &Ca::new().path("ca.pem"))
         .await
         .expect_err("another CA");
-    ca.issue("http", "localhost");
+    ca.issue_until("http", "localhost", 2049);
     node.signal(Signal::HUP);
     eventually("the new certificate is shown", async || {
         let (_, now) = shake(&address, &ca.path("ca.pem")).await?;
@@ -784,6 +873,15 @@ async fn tls_serves_newest_certificate() {
             Err("the old one".to_owned())
         } else {
             Ok(())
+        }
+    })
+    .await;
+    eventually("its expiry is logged", async || {
+        let log = node.log();
+        if log.contains("2049-01-01T00:00:00Z") {
+            Ok(())
+        } else {
+            Err(log)
         }
     })
     .await;

@@ -57,7 +57,8 @@
 //!
 //! # Other modules
 //!
-//! `network` calls the peers, `service` answers their calls, and `peer_access` authenticates them.
+//! `network` calls the peers, `service` answers their calls, and `peer_access` and `peer_tls`
+//! authenticate them.
 //! `conversions` translates between openraft's types and protobuf messages, `status` reports the
 //! node's role in the cluster, and `metrics` holds the measurements.
 
@@ -83,6 +84,7 @@ mod node;
 mod openraft_suite;
 mod options;
 mod peer_access;
+mod peer_tls;
 mod proposer;
 #[cfg(feature = "simulation")]
 mod raft_runtime;
@@ -107,7 +109,8 @@ pub use node::start;
 #[cfg(feature = "simulation")]
 pub use node::start_simulated;
 pub use options::Options;
-pub use peer_access::{NAME as PEER_CERTIFICATE_NAME, PeerAccess, PeerTls, Secrets};
+pub use peer_access::{PeerAccess, Secrets};
+pub use peer_tls::{NAME as PEER_CERTIFICATE_NAME, PeerCertificates, PeerTls};
 // Types of the stores that are part of this crate's interface.
 pub use quorun_storage::{Backup, ClusterId, Member};
 pub use state_machine::Notice;

@@ -11,9 +11,9 @@ use std::fmt;
 use quorun_ledger::NodeId;
 use quorun_storage::ClusterId;
 use tonic::Status;
-use tonic::transport::{Certificate, ClientTlsConfig, Identity as OwnCertificate, ServerTlsConfig};
 
 use crate::error::Error;
+use crate::peer_tls::PeerTls;
 
 /// Key derivation context. It separates these keys from all others derived from the same secret.
 const CONTEXT: &str = "quorun 2026-11 proof of a call between nodes";
@@ -22,11 +22,6 @@ const SHORTEST: usize = 32;
 const LONGEST: usize = 1024;
 /// Maximum number of secrets that are valid at the same time. A rotation needs two.
 const MOST: usize = 8;
-/// Domain name in the certificate of every node, whatever its address. The CA decides which nodes
-/// belong to the cluster, not the name.
-pub const NAME: &str = "quorun-node";
-/// Time limit for a TLS handshake.
-const HANDSHAKE: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Secrets of a cluster: either none, or one for outgoing calls and possibly others that are
 /// accepted too.
@@ -131,46 +126,6 @@ fn hash(key: &[u8; 32], cluster: ClusterId, from: NodeId, target: NodeId) -> bla
     hasher.update(&from.to_be_bytes());
     hasher.update(&target.to_be_bytes());
     hasher.finalize()
-}
-
-/// Certificates for the peer port, in PEM format.
-#[derive(Clone)]
-pub struct PeerTls {
-    /// Certificate of this node, followed by any intermediate certificates.
-    pub certificate: Vec<u8>,
-    /// Private key of the certificate.
-    pub key: Vec<u8>,
-    /// CA of the cluster. Every host with a certificate from this CA counts as a node of the
-    /// cluster.
-    pub ca: Vec<u8>,
-}
-
-impl fmt::Debug for PeerTls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("PeerTls")
-    }
-}
-
-impl PeerTls {
-    fn own(&self) -> OwnCertificate {
-        OwnCertificate::from_pem(&self.certificate, &self.key)
-    }
-
-    /// Returns the server configuration, which requires a client certificate.
-    pub(crate) fn server(&self) -> ServerTlsConfig {
-        ServerTlsConfig::new()
-            .identity(self.own())
-            .client_ca_root(Certificate::from_pem(&self.ca))
-            .timeout(HANDSHAKE)
-    }
-
-    pub(crate) fn client(&self) -> ClientTlsConfig {
-        ClientTlsConfig::new()
-            .identity(self.own())
-            .ca_certificate(Certificate::from_pem(&self.ca))
-            .domain_name(NAME)
-            .timeout(HANDSHAKE)
-    }
 }
 
 /// Secrets and certificates that the nodes use to authenticate each other.

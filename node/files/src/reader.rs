@@ -68,15 +68,10 @@ impl Reader {
         blocking(move || inner.read(offset)).await
     }
 
-    /// Reads the whole file from the disk, to see whether it is damaged. Blocks the thread.
-    pub(crate) fn check(&self) -> io::Result<()> {
-        // Otherwise the kernel may answer from memory, whatever the disk has.
-        fadvise(&self.inner.file, 0, None, Advice::DontNeed)?;
-        let mut offset = 0;
-        while offset < self.length() {
-            offset += self.inner.read(offset)?.len() as u64;
-        }
-        Ok(fadvise(&self.inner.file, 0, None, Advice::DontNeed)?)
+    /// Drops the file from the kernel's cache, so that the next read goes to the disk.
+    pub(crate) async fn evict(&self) -> io::Result<()> {
+        let inner = Arc::clone(&self.inner);
+        blocking(move || Ok(fadvise(&inner.file, 0, None, Advice::DontNeed)?)).await
     }
 }
 

@@ -206,6 +206,10 @@ impl FileStore {
             Some(file) => file.used = Instant::now(),
             None => return Ok(None),
         }
+        self.reader(hash).await
+    }
+
+    async fn reader(&self, hash: FileHash) -> io::Result<Option<Reader>> {
         let path = self.path(hash);
         let opened = blocking(move || Reader::open(&path)).await;
         match opened {
@@ -216,15 +220,31 @@ impl FileStore {
         }
     }
 
-    /// Reads a whole file from the disk, if it is here and was not reported as damaged.
+    /// Reads a whole file from the disk, if it is here and was not reported as damaged. Awaits
+    /// `pace` with the length of each piece. This does not count as a use of the file.
     ///
     /// # Errors
     /// Returns an error if the file is damaged.
-    pub async fn check(&self, hash: FileHash) -> io::Result<()> {
-        match self.open_file(hash).await? {
-            Some(reader) => blocking(move || reader.check()).await,
-            None => Ok(()),
+    pub async fn check<F: Future<Output = ()>>(
+        &self,
+        hash: FileHash,
+        pace: impl Fn(usize) -> F,
+    ) -> io::Result<()> {
+        if !self.has(hash) {
+            return Ok(());
         }
+        let Some(reader) = self.reader(hash).await? else {
+            return Ok(());
+        };
+
+        reader.evict().await?;
+        let mut offset = 0;
+        while offset < reader.length() {
+            let length = reader.read(offset).await?.len();
+            offset += length as u64;
+            pace(length).await;
+        }
+        reader.evict().await
     }
 
     /// Records that a file could not be read. Until another upload replaces it, it counts as

@@ -95,7 +95,7 @@ async fn any_range_of_a_file_can_be_read_also_after_a_restart() {
             let from = usize::try_from(from).unwrap().min(content.len());
             assert!(there == content[from..], "{hash} from {from}");
         }
-        store.check(*hash).await.unwrap();
+        store.check(*hash, |_| async {}).await.unwrap();
     }
     let left = names(folder.path());
     assert!(left.contains(&"notes.txt".to_owned()), "{left:?}");
@@ -155,17 +155,17 @@ async fn damage_is_found_and_an_upload_repairs_it() {
             let error = reader.read(300_000).await.unwrap_err();
             assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
         }
-        let error = store.check(hash).await.unwrap_err();
+        let error = store.check(hash, |_| async {}).await.unwrap_err();
         store.report_damage(hash, &error);
         assert!(!store.has(hash) && !store.renew(hash));
         assert!(store.open_file(hash).await.unwrap().is_none());
         assert_eq!(store.totals().files, 0);
         upload(&store, &content, Some(hash)).await.unwrap();
         assert!(store.has(hash));
-        store.check(hash).await.unwrap();
+        store.check(hash, |_| async {}).await.unwrap();
     }
     std::fs::remove_file(&path).unwrap();
-    store.check(hash).await.unwrap_err();
+    store.check(hash, |_| async {}).await.unwrap_err();
     std::fs::write(&path, "short").unwrap();
     assert!(!FileStore::open(folder.path(), 0).unwrap().has(hash));
     only(folder.path(), &[]).await;
@@ -185,7 +185,7 @@ async fn uploads_of_the_same_file_at_once_all_succeed() {
         assert_eq!(upload.await.unwrap(), hash_of(&content));
     }
     only(folder.path(), &[hash_of(&content)]).await;
-    store.check(hash_of(&content)).await.unwrap();
+    store.check(hash_of(&content), |_| async {}).await.unwrap();
     assert_eq!(store.totals().files, 1);
 }
 

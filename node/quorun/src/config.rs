@@ -1,6 +1,6 @@
 //! Configuration of a node: the settings with their defaults, checked as a whole.
 
-mod access;
+pub mod access;
 mod labels;
 mod limits;
 mod network;

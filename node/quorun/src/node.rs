@@ -6,6 +6,7 @@
 
 mod api;
 mod base;
+mod certificates;
 mod dispatch;
 mod services;
 
@@ -54,11 +55,12 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     }
     let peer_listener = listen(config.peer, "peers", "--peer")?;
     let http_listener = listen(config.settings.http, "clients", "--http")?;
+    let mut tasks = Tasks::new();
+    certificates::follow(&config, &mut tasks);
     let incarnation = identify(&folder, &mut config, &stop).await?;
     log_start(&config, incarnation);
     let object_storage = file_store::check(&config).await?;
 
-    let mut tasks = Tasks::new();
     let (stop_traces, closing) = (CancellationToken::new(), CancellationToken::new());
     let traces = export_traces(&config, &stop_traces);
     let (base, notices) =

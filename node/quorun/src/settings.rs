@@ -120,6 +120,12 @@ pub struct Settings {
     /// Number of log entries between two snapshots of the ledger
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     pub snapshot_after: u64,
+    /// Maximum rate at which the ledger and stored files are checked for damage, MiB per second
+    #[arg(long, value_name = "MB", value_parser = value_parser!(u64).range(1..=10_000), default_value_t = 8)]
+    pub scrub_mb_per_s: u64,
+    /// Pause between two checks of the ledger or of all stored files, seconds
+    #[arg(long, value_name = "S", value_parser = value_parser!(u64).range(1..=LONGEST_S), default_value_t = 3_600)]
+    pub scrub_pause_s: u64,
     /// Maximum number of jobs in one sandbox; 1 gives each job a new one [default: 1000]
     ///
     /// By default, sandboxes are also replaced after 100 jobs while the node is idle.

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::service::Routes;
 
+use super::repair::tables;
 use super::store::{CLUSTER, SNAPSHOT_AFTER, StoreFixture, StoreOutput, submit};
 
 /// Number of large jobs, enough for a snapshot of several chunks.
@@ -240,4 +241,35 @@ fn power_loss_during_snapshot_install_is_recovered() {
         trials()
     ));
     assert!(undone > 0);
+}
+
+#[test]
+fn power_loss_during_repair_is_recovered() {
+    let mut sender = Sender::new();
+    let receiver = sender.admit();
+    sender.whole(&receiver, "nothing");
+    let shim = &receiver.place.shim;
+
+    // Each call on the ledger's files gets its turn, until a repair needs fewer.
+    for call in 1..200 {
+        for table in tables(&receiver.place.data()).keys() {
+            std::fs::remove_file(table).unwrap();
+        }
+        shim.track(true);
+        shim.only("ledger");
+        shim.power_loss_at(call, call % 3);
+        let said = sender.bring_up(&receiver, true);
+        if said.finished {
+            assert!(call > 5 && said.resets > 0, "call {call}: {said:?}");
+            return say(&format!(
+                "a repair has survived a power loss at each of {} calls",
+                call - 1
+            ));
+        }
+
+        assert_eq!(shim.fired(), Some(Fired::PowerLost), "{said:?}");
+        shim.clear();
+        sender.whole(&receiver, &format!("a power loss at call {call}"));
+    }
+    panic!("no repair was completed");
 }

@@ -12,6 +12,7 @@ mod accidents;
 mod damage;
 mod errors;
 mod install;
+mod repair;
 pub mod store;
 
 /// Returns the number of trials for each kind of fault.

@@ -194,6 +194,16 @@ async fn check(handle: &Handle, list: &str) -> Result<(), String> {
     Ok(())
 }
 
+/// Waits until the ledger is damaged, which a single node cannot repair.
+async fn damaged(handle: &Handle) -> String {
+    loop {
+        if let Some(damage) = handle.damage() {
+            return damage;
+        }
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    }
+}
+
 async fn run(mode: &str, dir: &Path) {
     if mode == "follow" {
         return follow(dir).await;
@@ -216,6 +226,7 @@ async fn run(mode: &str, dir: &Path) {
     let ended = tokio::select! {
         biased;
         error = stopped.stopped() => Err(error.to_string()),
+        damage = damaged(&handle) => return say(&format!("stopped {damage}")),
         done = doing => done,
     };
     match ended {
@@ -224,6 +235,9 @@ async fn run(mode: &str, dir: &Path) {
             say("finished");
         }
         Err(error) => {
+            if let Some(damage) = handle.damage() {
+                return say(&format!("stopped {damage}"));
+            }
             // Prefer the reason for which consensus stopped, because proposals in flight fail at
             // the same time.
             let first = tokio::time::timeout(SOON, stopped.stopped()).await;

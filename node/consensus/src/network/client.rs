@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
+use hyper_util::rt::TokioIo;
 use openraft::RPCTypes;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -32,7 +33,8 @@ use super::check::Identity;
 use crate::clock::Clocks;
 use crate::conversions;
 use crate::error::Error;
-use crate::peer_access::{PeerAccess, PeerTls};
+use crate::peer_access::PeerAccess;
+use crate::peer_tls::PeerTls;
 use crate::snapshot_policy::SnapshotTransfers;
 use crate::types::{Snapshot, TypeConfig, Vote};
 
@@ -105,12 +107,7 @@ impl Peers {
 
     /// Returns an error if the address is not valid.
     pub(crate) fn check_address(address: &str) -> Result<(), Error> {
-        endpoint(Purpose::Consensus, address, None).map(drop)
-    }
-
-    /// Returns an error if the certificates cannot be used for calls.
-    pub(crate) fn check_certificates(tls: &PeerTls) -> Result<(), Error> {
-        endpoint(Purpose::Consensus, "localhost:1", Some(tls)).map(drop)
+        endpoint(Purpose::Consensus, address).map(drop)
     }
 
     fn transport(
@@ -128,7 +125,7 @@ impl Peers {
                 // The connection must live on the runtime of consensus, whichever runtime the first
                 // caller uses.
                 let _entered = self.runtime.enter();
-                let channel = connect_lazy(&endpoint(purpose, address, self.access.tls.as_ref())?);
+                let channel = connect_lazy(&endpoint(purpose, address)?, self.access.tls.clone());
                 channels.insert((target, purpose), (address.to_owned(), channel.clone()));
                 channel
             }
@@ -192,15 +189,14 @@ impl Peers {
     }
 }
 
-fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<Endpoint, Error> {
+fn endpoint(purpose: Purpose, address: &str) -> Result<Endpoint, Error> {
     let time_limit = match purpose {
         Purpose::Consensus | Purpose::Peer | Purpose::Ledger => PING_TIMEOUT,
         Purpose::Snapshot | Purpose::Files => BULK_PING_TIMEOUT,
     };
     // The host name is resolved for each new connection, because a container may return with a new
-    // address.
-    let scheme = if tls.is_some() { "https" } else { "http" };
-    let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
+    // address. The connector adds TLS, of which tonic knows nothing.
+    Endpoint::from_shared(format!("http://{address}"))
         .map(|endpoint| {
             endpoint
                 .http2_keep_alive_interval(PING_EVERY)
@@ -212,30 +208,24 @@ fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<En
                 // connection at the 1,024th. Every linearizable read cancels its slowest call.
                 .http2_max_local_error_reset_streams(None)
         })
-        .map_err(|error| Error::Options(format!("the peer address {address:?}: {error}")))?;
-    match tls {
-        None => Ok(endpoint),
-        Some(tls) => endpoint
-            .tls_config(tls.client())
-            .map_err(|error| of_certificates(&error)),
-    }
+        .map_err(|error| Error::Options(format!("the peer address {address:?}: {error}")))
 }
 
-/// Converts a transport error into one that names the certificates as the cause.
-pub(super) fn of_certificates(error: &tonic::transport::Error) -> Error {
-    let cause = error.source().map(|cause| format!(": {cause}"));
-    Error::Options(format!(
-        "the certificates for the peer port cannot be used: {error}{}",
-        cause.unwrap_or_default()
-    ))
-}
-
-fn connect_lazy(endpoint: &Endpoint) -> Channel {
+fn connect_lazy(endpoint: &Endpoint, tls: Option<PeerTls>) -> Channel {
     #[cfg(feature = "simulation")]
     if crate::simulation::active() {
         return crate::simulation::net::connect_lazy(&endpoint.clone().connect_timeout(CONNECT));
     }
-    endpoint.connect_with_connector_lazy(tower::service_fn(super::socket::connect))
+    let Some(tls) = tls else {
+        return endpoint.connect_with_connector_lazy(tower::service_fn(super::socket::connect));
+    };
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |peer| {
+        let tls = tls.clone();
+        async move {
+            let stream = super::socket::connect(peer).await?.into_inner();
+            Ok::<_, tower::BoxError>(TokioIo::new(tls.connect(stream).await?))
+        }
+    }))
 }
 
 /// Returns whether a call failed before any part of it can have reached its target.

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use futures::Stream;
+use futures::{Stream, StreamExt as _};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinHandle;
+use tokio_rustls::server::TlsStream;
 use tonic::service::{InterceptorLayer, Routes};
 use tonic::transport::server::{Connected, Server};
 
 use super::check::check;
-use super::client::{Peers, of_certificates};
+use super::client::Peers;
 use crate::error::Error;
 use crate::options::Options;
+use crate::peer_tls::PeerTls;
 
 const PING_EVERY: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent calls per connection. It is far above the expected number, because
@@ -34,19 +36,12 @@ pub(crate) fn server_builder() -> Server {
 pub(crate) struct PeerServer(Server, Options);
 
 impl PeerServer {
-    /// Checks the addresses and certificates of the options.
+    /// Checks the addresses of the options.
     pub(crate) fn new(options: &Options) -> Result<Self, Error> {
         for member in options.members.values() {
             Peers::check_address(&member.peer)?;
         }
-        let mut server = server_builder();
-        if let Some(tls) = &options.access.tls {
-            Peers::check_certificates(tls)?;
-            server = server
-                .tls_config(tls.server())
-                .map_err(|error| of_certificates(&error))?;
-        }
-        Ok(Self(server, options.clone()))
+        Ok(Self(server_builder(), options.clone()))
     }
 
     /// Serves the connections in a task. Each call is checked for the right cluster and node first.
@@ -61,9 +56,40 @@ impl PeerServer {
             .layer(InterceptorLayer::new(check))
             .add_routes(routes);
         tokio::spawn(async move {
-            if let Err(error) = server.serve_with_incoming(incoming).await {
+            let served = match options.access.tls {
+                Some(tls) => server.serve_with_incoming(secured(incoming, tls)).await,
+                None => server.serve_with_incoming(incoming).await,
+            };
+            if let Err(error) = served {
                 tracing::error!(node = options.id, %error, "the peer port is no longer served");
             }
         })
     }
+}
+
+/// Returns the connections whose TLS handshake has succeeded. No handshake waits for another.
+fn secured<I, IO>(incoming: I, tls: PeerTls) -> impl Stream<Item = std::io::Result<TlsStream<IO>>>
+where
+    I: Stream<Item = std::io::Result<IO>>,
+    IO: AsyncRead + AsyncWrite + Unpin,
+{
+    let handshakes = incoming.map(move |accepted| {
+        let tls = tls.clone();
+        async move {
+            let stream = match accepted {
+                Ok(stream) => stream,
+                Err(error) => return Some(Err(error)),
+            };
+            match tls.accept(stream).await {
+                Ok(stream) => Some(Ok(stream)),
+                Err(error) => {
+                    tracing::debug!(%error, "a TLS handshake on the peer port has failed");
+                    None
+                }
+            }
+        }
+    });
+    handshakes
+        .buffer_unordered(usize::MAX)
+        .filter_map(std::future::ready)
 }

@@ -29,10 +29,6 @@ const AGAIN: Duration = Duration::from_secs(5);
 pub(super) const PIECE: Duration = Duration::from_secs(30);
 /// Maximum number of files that this node copies or removes at one time in the background.
 pub(super) const AT_ONCE: usize = 4;
-/// Pause between two checks of all files on this node's disk.
-const CHECK_EVERY: Duration = Duration::from_secs(3_600);
-/// Pause after the check of a file, as a multiple of the time that the check took.
-const CHECK_SLOWLY: u32 = 50;
 
 /// Number of files on this node, and its work on them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -261,7 +257,7 @@ impl Files {
     }
 
     /// Records that this node's copy of a file could not be read, so that it is replaced.
-    pub(super) fn report_damage(&self, hash: FileHash, error: &io::Error) {
+    pub(crate) fn report_damage(&self, hash: FileHash, error: &io::Error) {
         /// The disk cannot read a block.
         const EIO: i32 = 5;
         let lost = [
@@ -285,13 +281,11 @@ impl Files {
         self.inner.news.notify_one();
     }
 
-    /// Keeps the copies on this node as the ledger has the files, and checks them for damage, until
-    /// the node shuts down.
+    /// Keeps the copies on this node as the ledger has the files, until the node shuts down.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             tokio::join!(
                 self.follow_ledger(),
-                self.check_all(),
                 self.bound_cache(),
                 self.sweep_while_leading(),
                 self.inner.store.maintain(),
@@ -401,20 +395,6 @@ impl Files {
             self.copy(hash).await?;
         }
         Ok(true)
-    }
-
-    /// Reads all files on this node's disk, again and again, and has damaged ones replaced.
-    async fn check_all(&self) {
-        loop {
-            for hash in self.inner.store.list() {
-                let began = Instant::now();
-                if let Err(error) = self.inner.store.check(hash).await {
-                    self.report_damage(hash, &error);
-                }
-                tokio::time::sleep(began.elapsed() * CHECK_SLOWLY).await;
-            }
-            tokio::time::sleep(CHECK_EVERY).await;
-        }
     }
 }
 

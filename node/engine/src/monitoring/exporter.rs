@@ -1,6 +1,7 @@
 //! Export of the engine's metrics in the Prometheus text format.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -12,6 +13,7 @@ use quorun_ledger::{Node, Store, StoreError, View};
 use tokio::time::timeout;
 
 use super::scrape::{LedgerFigures, Scrape};
+use super::{Certificates, Scrub};
 use crate::admission::AdmissionControl;
 use crate::cluster::membership::Membership;
 use crate::files::Files;
@@ -43,6 +45,10 @@ pub struct Exporter {
     pub files: Files,
     /// Membership of this node.
     pub membership: Membership,
+    /// Scrub of this node's disk.
+    pub scrub: Arc<Scrub>,
+    /// Certificates in use.
+    pub certificates: Certificates,
 }
 
 impl Exporter {
@@ -56,7 +62,11 @@ impl Exporter {
                 let read = timeout(MEMBER_TIMEOUT, self.read_ledger()).await;
                 read.ok().and_then(Result::ok)
             } else {
-                Some(self.read_ledger().await?)
+                match self.read_ledger().await {
+                    // The other metrics report the damage.
+                    Err(_) if self.consensus.damage().is_some() => None,
+                    read => Some(read?),
+                }
             };
             let scrape = Scrape {
                 metrics: self.metrics.clone(),
@@ -67,6 +77,8 @@ impl Exporter {
                 status: self.consensus.status().borrow().clone(),
                 health: self.membership.health(),
                 files: self.files.figures(),
+                scrub: self.scrub.clone(),
+                expiries: self.certificates.expiries(),
                 ledger,
             };
             // This reads files of the kernel, which can block.

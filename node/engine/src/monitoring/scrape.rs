@@ -1,6 +1,8 @@
 //! Metrics that are read from the parts of a node at each scrape.
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -15,6 +17,7 @@ use crate::admission::{AdmissionControl, Resource};
 use crate::cluster::health::{Cause, Health};
 use crate::files::FileFigures;
 use crate::metrics::Metrics;
+use crate::monitoring::Scrub;
 use crate::monitoring::process::{self, Process};
 
 /// State of a node at one scrape.
@@ -36,7 +39,12 @@ pub(super) struct Scrape {
     pub health: Health,
     /// Files on this node's disk.
     pub files: FileFigures,
-    /// Values from the ledger. `None` on an executor node that reaches no member.
+    /// Scrub of this node's disk.
+    pub scrub: Arc<Scrub>,
+    /// Expiry of the certificates, by their purpose.
+    pub expiries: Vec<(&'static str, Option<der::DateTime>)>,
+    /// Values from the ledger. `None` if they are damaged, and on an executor node that
+    /// reaches no member.
     pub ledger: Option<LedgerFigures>,
 }
 
@@ -166,6 +174,8 @@ impl Collector for Scrape {
             ledger.write(&mut page)?;
         }
         self.files(&mut page)?;
+        self.damage(&mut page)?;
+        self.certificates(&mut page)?;
         self.ledger(&mut page)?;
         self.clocks(&mut page)?;
         self.consensus(&mut page)?;
@@ -283,6 +293,51 @@ impl Scrape {
             "quorun_files_damaged",
             "Damaged files that this node found on its disk, to be replaced by copies of others",
             damaged,
+        )
+    }
+
+    /// Writes the progress of the scrub, and the damage of the ledger.
+    fn damage(&self, page: &mut Page<'_>) -> fmt::Result {
+        let stores = [("ledger", &self.scrub.ledger), ("files", &self.scrub.files)];
+        let counter = |count: &AtomicU64| ConstCounter::new(count.load(Ordering::Relaxed));
+        page.family(
+            "quorun_scrub_bytes",
+            "Bytes that the scrub has verified on this node's disk",
+            "store",
+            stores.map(|(store, progress)| (store, counter(&progress.bytes))),
+        )?;
+        page.family(
+            "quorun_scrub_passes",
+            "Complete passes of the scrub",
+            "store",
+            stores.map(|(store, progress)| (store, counter(&progress.passes))),
+        )?;
+
+        page.gauge(
+            "quorun_damaged",
+            "1 while this node's ledger is damaged",
+            u64::from(self.consensus.damage().is_some()),
+        )?;
+        page.counter(
+            "quorun_repairs",
+            "Times that this node has replaced its damaged ledger with the copy of another member",
+            self.consensus.metrics().repairs.completed(),
+        )
+    }
+
+    fn certificates(&self, page: &mut Page<'_>) -> fmt::Result {
+        if self.expiries.is_empty() {
+            return Ok(());
+        }
+
+        let expiries = self.expiries.iter().filter_map(|&(name, expiry)| {
+            Some((name, ConstGauge::new(expiry?.unix_duration().as_secs())))
+        });
+        page.family(
+            "quorun_certificate_expiry_timestamp_seconds",
+            "Earliest expiry among the certificates in use, Unix seconds",
+            "certificate",
+            expiries,
         )
     }
 

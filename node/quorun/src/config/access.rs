@@ -9,12 +9,15 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use http::{HeaderValue, Uri};
-use quorun_consensus::{PeerAccess, PeerTls, Secrets};
+use quorun_client::tls::certificates;
+use quorun_consensus::{PeerAccess, PeerCertificates, PeerTls, Secrets};
 use quorun_http::access::config::{Access, Origins, is_loopback};
 use quorun_http::access::hosts::HostNames;
 use quorun_http::access::tls::Certificate;
 use quorun_http::access::tokens::{self, Tokens};
 use quorun_text::document::text_of;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject as _;
 
 use crate::settings::Settings;
 
@@ -78,11 +81,7 @@ pub fn peers(settings: &Settings) -> anyhow::Result<PeerAccess> {
     let own = pair(&settings.peer_tls_cert, &settings.peer_tls_key, "peer-tls")?;
     let tls = match (own, &settings.peer_tls_ca) {
         (None, None) => None,
-        (Some((cert, key)), Some(ca)) => Some(PeerTls {
-            certificate: pem("--peer-tls-cert", &cert)?,
-            key: pem("--peer-tls-key", &key)?,
-            ca: pem("--peer-tls-ca", ca)?,
-        }),
+        (Some((cert, key)), Some(ca)) => Some(PeerTls::new(peer_certificates(&cert, &key, ca)?)?),
         _ => bail!("--peer-tls-cert, --peer-tls-key and --peer-tls-ca go together"),
     };
     Ok(PeerAccess {
@@ -104,8 +103,17 @@ fn pair(
     }
 }
 
-fn pem(option: &str, path: &Path) -> anyhow::Result<Vec<u8>> {
-    std::fs::read(path).with_context(|| format!("{option}: read {}", path.display()))
+/// Reads the files of the peer port's certificates.
+///
+/// # Errors
+/// Returns an error if a file cannot be read, or is not complete PEM.
+pub fn peer_certificates(cert: &Path, key: &Path, ca: &Path) -> anyhow::Result<PeerCertificates> {
+    Ok(PeerCertificates {
+        chain: certificates("--peer-tls-cert", cert)?,
+        key: PrivateKeyDer::from_pem_file(key)
+            .with_context(|| format!("--peer-tls-key: read a key in PEM from {}", key.display()))?,
+        authorities: certificates("--peer-tls-ca", ca)?,
+    })
 }
 
 fn origins(list: &str) -> anyhow::Result<Origins> {

@@ -37,6 +37,8 @@ pub fn state(
         executor: base.executor.clone(),
         files: services.files.clone(),
         membership: services.membership.clone(),
+        scrub: services.scrub.clone(),
+        certificates: super::certificates::in_use(config),
     };
     App::from(AppState {
         languages: services.registry.clone(),

@@ -18,6 +18,7 @@ use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::languages::{self, Catalogue};
 use quorun_engine::ledger::ReadFailed;
 use quorun_engine::metrics::Metrics;
+use quorun_engine::monitoring::Scrub;
 use quorun_engine::monitoring::history::History;
 use quorun_engine::network::Proxy;
 use quorun_engine::problems::Problems;
@@ -37,6 +38,7 @@ use crate::config::{Config, sessions};
 #[derive(Clone)]
 pub struct Services {
     pub files: Files,
+    pub scrub: Arc<Scrub>,
     pub problems: Problems,
     pub rejudgings: Rejudgings,
     pub registry: LanguageRegistry,
@@ -66,6 +68,7 @@ impl Services {
         let (consensus, peers) = (&base.consensus, &base.peers);
         let (metrics, throughput) = (Metrics::default(), Throughput::default());
         let files = start_files(config, base, tasks);
+        let scrub = start_scrub(config, base, &files, tasks);
         let problems = Problems::new(files.clone());
         let rejudgings = Rejudgings::new(consensus.clone(), problems.clone());
         let (registry, images) = start_languages(config, base, tasks).await?;
@@ -130,6 +133,7 @@ impl Services {
 
         let services = Self {
             files,
+            scrub,
             problems,
             rejudgings,
             registry,
@@ -218,6 +222,14 @@ fn start_files(config: &Config, base: &Base, tasks: &mut Tasks) -> Files {
     let _ = base.peers.files.0.set(files.clone());
     tasks.spawn(files.clone().run());
     files
+}
+
+fn start_scrub(config: &Config, base: &Base, files: &Files, tasks: &mut Tasks) -> Arc<Scrub> {
+    let pause = Duration::from_secs(config.settings.scrub_pause_s);
+    let scrub = Scrub::new(config.settings.scrub_mb_per_s << 20, pause);
+    let consensus = base.consensus.clone();
+    tasks.spawn(Arc::clone(&scrub).run(consensus, base.store.clone(), files.clone()));
+    scrub
 }
 
 async fn start_languages(

@@ -94,7 +94,11 @@ impl LedgerStore {
 
         let tables = SsTables::new(Vec::new(), block_cache());
         let store = Self::new(data_dir, manifest, tables, next_number);
-        store.inner.current.write().is_stand_in = true;
+        {
+            let mut current = store.inner.current.write();
+            current.is_stand_in = true;
+            current.states = StateHashes::default();
+        }
         store.note_damage(&frames::invalid(cause));
         Ok(store)
     }

@@ -463,7 +463,7 @@ impl LedgerStore {
             let number = self.next_number();
             let path = manifest::table_path(&self.inner.data_dir, number);
             let mut file = File::create(&path)?;
-            io::copy(from, &mut file)?;
+            io::copy(&mut BufReader::with_capacity(CHUNK, from), &mut file)?;
             file.sync_all()?;
             files::sync_parent(&path)?;
             tables.push(Arc::new(SsTable::open(&path, number)?));
