@@ -23,6 +23,8 @@ HERE = Path(__file__).resolve().parent
 SELECTOR = re.compile(r"\b((?:quorun|process)_\w+)(\{[^}]*\})?")
 # Responses with this status are rare, and have no series before the first one.
 RARE = re.compile(r'(, *)?status="500"')
+# Only nodes with TLS have this metric.
+OF_TLS = "quorun_certificate_expiry_timestamp_seconds"
 PATIENCE_S = 60
 
 
@@ -115,7 +117,7 @@ def mistakes(prometheus: Prometheus) -> Iterator[str]:
             yield f"{rule['name']} fires on a healthy cluster: {rule['alerts']}"
         for name, labels in set(SELECTOR.findall(rule["query"])):
             selector = name + RARE.sub("", labels)
-            if not prometheus.finds(selector):
+            if name != OF_TLS and not prometheus.finds(selector):
                 yield f"{rule['name']}: no node has {selector}"
     for title, expression in panels():
         if not prometheus.finds(expression):

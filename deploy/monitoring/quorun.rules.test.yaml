@@ -148,3 +148,65 @@ tests:
           - { labels: '{alertname="QuorunRefusesRequests"}', value: 1 }
           - { labels: '{alertname="QuorunLongQueue"}', value: 1 }
           - { labels: '{alertname="QuorunCallbacksOverdue"}', value: 1 }
+
+  - name: ledgers are damaged; that of node 4 was repaired long ago
+    interval: 30s
+    input_series:
+      - { series: 'quorun_damaged{job="q", instance="1"}', values: "0x9 1x60" }
+      - { series: 'quorun_damaged{job="q", instance="2"}', values: "0x58 1x4 0x9" }
+      - { series: 'quorun_repairs_total{job="q", instance="2"}', values: "0x9 1x60" }
+      - { series: 'quorun_repairs_total{job="q", instance="3"}', values: "_x20 1x50" }
+      - { series: 'process_start_time_seconds{job="q", instance="3"}', values: "_x20 590x50" }
+      - { series: 'quorun_repairs_total{job="q", instance="4"}', values: "1x70" }
+      - { series: 'process_start_time_seconds{job="q", instance="4"}', values: "-90000x70" }
+    promql_expr_test:
+      - { eval_time: 4m, expr: 'ALERTS{alertstate="firing"}' }
+      - eval_time: 31m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorunLedgerDamaged", instance="1"}', value: 1 }
+          - { labels: '{alertname="QuorunDiskDamagesLedger", instance="2"}', value: 1 }
+          - { labels: '{alertname="QuorunDiskDamagesLedger", instance="3"}', value: 1 }
+
+  - name: nodes 1 and 2 stay sick, and node 3 has a short fault
+    interval: 30s
+    input_series:
+      - { series: 'quorun_node_sick{job="q", instance="1", cause="disk"}', values: "0x9 1x20" }
+      - { series: 'quorun_node_sick{job="q", instance="2", cause="disk"}', values: "0x9 1 1 0 1 1 0 1 1 0 1 1 0 1 1 0 1 1 0 1 1 0" }
+      - { series: 'quorun_node_sick{job="q", instance="3", cause="disk"}', values: "0x20 1 1 0x9" }
+      - { series: 'quorun_sync_pending_seconds{job="q", instance="1"}', values: "0x9 0+30x20" }
+      - { series: 'quorun_sync_pending_seconds{job="q", instance="3"}', values: "0x27 9 39 0" }
+      - { series: 'quorun_job_phase_seconds_sum{job="q", instance="2", phase="append"}', values: "0x9 0+15x20" }
+      - { series: 'quorun_job_phase_seconds_count{job="q", instance="2", phase="append"}', values: "0+30x30" }
+      - { series: 'quorun_job_phase_seconds_sum{job="q", instance="3", phase="append"}', values: "0+1x30" }
+      - { series: 'quorun_job_phase_seconds_count{job="q", instance="3", phase="append"}', values: "0+100x30" }
+      - { series: 'quorun_session_checkpoints_failed_total{job="q", instance="1"}', values: "0x9 1x20" }
+      - { series: 'quorun_session_checkpoints_failed_total{job="q", instance="3"}', values: "2x30" }
+    promql_expr_test:
+      - { eval_time: 4m, expr: 'ALERTS{alertstate="firing"}' }
+      - eval_time: 14m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorunNodeSick", instance="1"}', value: 1 }
+          - { labels: '{alertname="QuorunNodeSick", instance="2"}', value: 1 }
+          - { labels: '{alertname="QuorunSlowSyncs", instance="1"}', value: 1 }
+          - { labels: '{alertname="QuorunSlowSyncs", instance="2"}', value: 1 }
+          - { labels: '{alertname="QuorunCheckpointsFail", instance="1"}', value: 1 }
+
+  - name: certificates expire, and that of node 3 is renewed
+    interval: 30s
+    input_series:
+      - { series: 'quorun_certificate_expiry_timestamp_seconds{job="q", instance="1", certificate="http"}', values: "1210200x70" }
+      - { series: 'quorun_certificate_expiry_timestamp_seconds{job="q", instance="2", certificate="peer_ca"}', values: "87000x70" }
+      - { series: 'quorun_certificate_expiry_timestamp_seconds{job="q", instance="3", certificate="peer"}', values: "60x20 9000000x50" }
+    promql_expr_test:
+      - eval_time: 4m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorunCertificateExpiresSoon", instance="2"}', value: 1 }
+          - { labels: '{alertname="QuorunCertificateExpires", instance="3"}', value: 1 }
+      - eval_time: 31m
+        expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QuorunCertificateExpiresSoon", instance="1"}', value: 1 }
+          - { labels: '{alertname="QuorunCertificateExpires", instance="2"}', value: 1 }

@@ -42,6 +42,66 @@ groups:
           summary: "The ledger of {{ $labels.instance }} differs from those of the other nodes"
           description: The node serves no clients. Remove it and start it again with an empty data folder.
 
+      - alert: QuorunLedgerDamaged
+        expr: quorun_damaged == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "The ledger of {{ $labels.instance }} is damaged, and has not been repaired"
+          description: The log says why. The repair needs a member with an intact ledger, and disk space. Without such a member, restore a backup.
+
+      - alert: QuorunDiskDamagesLedger
+        # a repair during a start precedes the first scrape, and so may be no increase
+        expr: |
+          increase(quorun_repairs_total[1d]) > 0
+            or (quorun_repairs_total > 0 and time() - process_start_time_seconds < 86400)
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has damaged the ledger"
+          description: The node has repaired it from another member. Replace the disk.
+
+      - alert: QuorunNodeSick
+        # a node that returns and fails again counts too
+        expr: avg_over_time(quorun_node_sick[5m]) > 0.3
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is sick: {{ $labels.cause }}"
+          description: Healthy nodes take its work. Mend what quorun cluster status names, and it returns by itself.
+
+      - alert: QuorunSlowSyncs
+        # a sync that never returns is in no histogram
+        expr: |
+          max by (job, instance) (quorun_sync_pending_seconds) > 1
+            or sum by (job, instance) (rate(quorun_job_phase_seconds_sum{phase="append"}[2m]))
+              / sum by (job, instance) (rate(quorun_job_phase_seconds_count{phase="append"}[2m])) > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
+          description: The disk of the data folder is overloaded or failing. Move other writers off it, or use a faster one.
+
+      - alert: QuorunCheckpointsFail
+        expr: increase(quorun_session_checkpoints_failed_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not save sessions"
+          description: The log of the node has the reason. Check the disks, the object storage and the owner's quota of files.
+
+      - alert: QuorunCertificateExpiresSoon
+        expr: quorun_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: Renew its file. The node reloads it, or logs why it cannot.
+
+      - alert: QuorunCertificateExpires
+        expr: quorun_certificate_expiry_timestamp_seconds - time() < 86400
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within a day, or has expired"
+          description: New connections fail with an expired certificate. Renew its file. The node reloads it, or logs why it cannot.
+
       - alert: QuorunNodeBehind
         expr: |
           changes(quorun_ledger_applied_index[5m]) == 0
