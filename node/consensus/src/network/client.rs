@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
-use std::io::Read as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryStreamExt as _;
+use hyper_util::rt::TokioIo;
 use openraft::RPCTypes;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
@@ -19,7 +20,7 @@ use openraft::raft::{
 use parking_lot::Mutex;
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
-use quorun_storage::{ClusterId, History, LedgerSnapshot, Member, SnapshotReader, blocking};
+use quorun_storage::{ClusterId, History, LedgerSnapshot, Member, SnapshotReader};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -32,7 +33,8 @@ use super::check::Identity;
 use crate::clock::Clocks;
 use crate::conversions;
 use crate::error::Error;
-use crate::peer_access::{PeerAccess, PeerTls};
+use crate::peer_access::PeerAccess;
+use crate::peer_tls::PeerTls;
 use crate::snapshot_policy::SnapshotTransfers;
 use crate::types::{Snapshot, TypeConfig, Vote};
 
@@ -44,8 +46,6 @@ const PING_TIMEOUT: Duration = Duration::from_secs(2);
 const BULK_PING_TIMEOUT: Duration = Duration::from_secs(30);
 const STREAM_WINDOW: u32 = 4 << 20;
 const CONNECTION_WINDOW: u32 = 16 << 20;
-/// Size of a snapshot chunk in bytes.
-const CHUNK: usize = 256 * 1024;
 /// Maximum number of snapshot chunks waiting to be sent.
 const CHUNKS: usize = 4;
 
@@ -107,12 +107,7 @@ impl Peers {
 
     /// Returns an error if the address is not valid.
     pub(crate) fn check_address(address: &str) -> Result<(), Error> {
-        endpoint(Purpose::Consensus, address, None).map(drop)
-    }
-
-    /// Returns an error if the certificates cannot be used for calls.
-    pub(crate) fn check_certificates(tls: &PeerTls) -> Result<(), Error> {
-        endpoint(Purpose::Consensus, "localhost:1", Some(tls)).map(drop)
+        endpoint(Purpose::Consensus, address).map(drop)
     }
 
     fn transport(
@@ -130,7 +125,7 @@ impl Peers {
                 // The connection must live on the runtime of consensus, whichever runtime the first
                 // caller uses.
                 let _entered = self.runtime.enter();
-                let channel = connect_lazy(&endpoint(purpose, address, self.access.tls.as_ref())?);
+                let channel = connect_lazy(&endpoint(purpose, address)?, self.access.tls.clone());
                 channels.insert((target, purpose), (address.to_owned(), channel.clone()));
                 channel
             }
@@ -149,6 +144,15 @@ impl Peers {
     /// Returns a client for reads of the ledger, whose records may be large.
     pub(crate) fn ledger(&self, target: NodeId, address: &str) -> Result<ConsensusClient, Error> {
         self.consensus_in(Purpose::Ledger, target, address)
+    }
+
+    /// Returns a client for transfers of snapshots.
+    pub(crate) fn snapshots(
+        &self,
+        target: NodeId,
+        address: &str,
+    ) -> Result<ConsensusClient, Error> {
+        self.consensus_in(Purpose::Snapshot, target, address)
     }
 
     pub(super) fn consensus_in(
@@ -185,15 +189,14 @@ impl Peers {
     }
 }
 
-fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<Endpoint, Error> {
+fn endpoint(purpose: Purpose, address: &str) -> Result<Endpoint, Error> {
     let time_limit = match purpose {
         Purpose::Consensus | Purpose::Peer | Purpose::Ledger => PING_TIMEOUT,
         Purpose::Snapshot | Purpose::Files => BULK_PING_TIMEOUT,
     };
     // The host name is resolved for each new connection, because a container may return with a new
-    // address.
-    let scheme = if tls.is_some() { "https" } else { "http" };
-    let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
+    // address. The connector adds TLS, of which tonic knows nothing.
+    Endpoint::from_shared(format!("http://{address}"))
         .map(|endpoint| {
             endpoint
                 .http2_keep_alive_interval(PING_EVERY)
@@ -205,30 +208,24 @@ fn endpoint(purpose: Purpose, address: &str, tls: Option<&PeerTls>) -> Result<En
                 // connection at the 1,024th. Every linearizable read cancels its slowest call.
                 .http2_max_local_error_reset_streams(None)
         })
-        .map_err(|error| Error::Options(format!("the peer address {address:?}: {error}")))?;
-    match tls {
-        None => Ok(endpoint),
-        Some(tls) => endpoint
-            .tls_config(tls.client())
-            .map_err(|error| of_certificates(&error)),
-    }
+        .map_err(|error| Error::Options(format!("the peer address {address:?}: {error}")))
 }
 
-/// Converts a transport error into one that names the certificates as the cause.
-pub(super) fn of_certificates(error: &tonic::transport::Error) -> Error {
-    let cause = error.source().map(|cause| format!(": {cause}"));
-    Error::Options(format!(
-        "the certificates for the peer port cannot be used: {error}{}",
-        cause.unwrap_or_default()
-    ))
-}
-
-fn connect_lazy(endpoint: &Endpoint) -> Channel {
+fn connect_lazy(endpoint: &Endpoint, tls: Option<PeerTls>) -> Channel {
     #[cfg(feature = "simulation")]
     if crate::simulation::active() {
         return crate::simulation::net::connect_lazy(&endpoint.clone().connect_timeout(CONNECT));
     }
-    endpoint.connect_with_connector_lazy(tower::service_fn(super::socket::connect))
+    let Some(tls) = tls else {
+        return endpoint.connect_with_connector_lazy(tower::service_fn(super::socket::connect));
+    };
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |peer| {
+        let tls = tls.clone();
+        async move {
+            let stream = super::socket::connect(peer).await?.into_inner();
+            Ok::<_, tower::BoxError>(TokioIo::new(tls.connect(stream).await?))
+        }
+    }))
 }
 
 /// Returns whether a call failed before any part of it can have reached its target.
@@ -260,9 +257,7 @@ impl RaftNetworkFactory<TypeConfig> for Connections {
         if let Err(error) = &client {
             tracing::error!(target_node = target, %error, "a peer cannot be called");
         }
-        let snapshots = self
-            .peers
-            .consensus_in(Purpose::Snapshot, target, &member.peer);
+        let snapshots = self.peers.snapshots(target, &member.peer);
         Connection {
             id: self.peers.id,
             target,
@@ -418,34 +413,16 @@ impl NetSnapshot<TypeConfig> for Connection {
 
 async fn read_chunks(
     header: v1::SnapshotHeader,
-    mut contents: SnapshotReader,
+    contents: SnapshotReader,
     chunks: mpsc::Sender<v1::SnapshotChunk>,
 ) -> std::io::Result<()> {
-    let mut next = v1::SnapshotChunk {
-        header: Some(header),
-        ..v1::SnapshotChunk::default()
-    };
-    loop {
-        if chunks.send(next).await.is_err() {
-            return Ok(()); // the call has ended; what came of it is known there
+    let mut read = std::pin::pin!(super::chunks::read(header, contents));
+    while let Some(chunk) = read.try_next().await? {
+        if chunks.send(chunk).await.is_err() {
+            break; // the call has ended; what came of it is known there
         }
-        let read = blocking(move || {
-            let mut data = vec![0; CHUNK];
-            let length = contents.read(&mut data)?;
-            data.truncate(length);
-            std::io::Result::Ok((contents, data))
-        });
-        let data;
-        (contents, data) = read.await??;
-        if data.is_empty() {
-            return Ok(());
-        }
-        next = v1::SnapshotChunk {
-            header: None,
-            crc32: crc32fast::hash(&data),
-            data: data.into(),
-        };
     }
+    Ok(())
 }
 
 impl NetTransferLeader<TypeConfig> for Connection {

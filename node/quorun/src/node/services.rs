@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorun_consensus::Handle;
 use quorun_engine::callbacks::{Callbacks, Sender};
 use quorun_engine::cluster::membership::{self, Membership};
 use quorun_engine::cluster::reconciler::MembershipReconciler;
@@ -15,7 +16,9 @@ use quorun_engine::jobs::{self, Jobs};
 use quorun_engine::languages::images::ImageManager;
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::languages::{self, Catalogue};
+use quorun_engine::ledger::ReadFailed;
 use quorun_engine::metrics::Metrics;
+use quorun_engine::monitoring::Scrub;
 use quorun_engine::monitoring::history::History;
 use quorun_engine::network::Proxy;
 use quorun_engine::problems::Problems;
@@ -35,6 +38,7 @@ use crate::config::{Config, sessions};
 #[derive(Clone)]
 pub struct Services {
     pub files: Files,
+    pub scrub: Arc<Scrub>,
     pub problems: Problems,
     pub rejudgings: Rejudgings,
     pub registry: LanguageRegistry,
@@ -64,6 +68,7 @@ impl Services {
         let (consensus, peers) = (&base.consensus, &base.peers);
         let (metrics, throughput) = (Metrics::default(), Throughput::default());
         let files = start_files(config, base, tasks);
+        let scrub = start_scrub(config, base, &files, tasks);
         let problems = Problems::new(files.clone());
         let rejudgings = Rejudgings::new(consensus.clone(), problems.clone());
         let (registry, images) = start_languages(config, base, tasks).await?;
@@ -71,7 +76,7 @@ impl Services {
         let membership = membership(config, base, &files, &images);
         membership.meet_self(&base.process).await?;
         let settings = ClusterSettings::new(default_settings(config));
-        settings.changed(consensus).await?;
+        read_at_start(consensus, || settings.changed(consensus)).await?;
         let (history, sampling) = History::new(consensus.clone());
         tasks.spawn(sampling);
 
@@ -128,6 +133,7 @@ impl Services {
 
         let services = Self {
             files,
+            scrub,
             problems,
             rejudgings,
             registry,
@@ -192,6 +198,18 @@ impl Services {
     }
 }
 
+/// Makes a read without which the node cannot start. If it meets damage, it waits for the repair.
+async fn read_at_start<F>(consensus: &Handle, read: impl Fn() -> F) -> anyhow::Result<()>
+where
+    F: Future<Output = Result<(), ReadFailed>>,
+{
+    if read().await.is_err() {
+        consensus.repaired().await?;
+        read().await?;
+    }
+    Ok(())
+}
+
 fn start_files(config: &Config, base: &Base, tasks: &mut Tasks) -> Files {
     let files = Files::new(
         config.id,
@@ -206,6 +224,14 @@ fn start_files(config: &Config, base: &Base, tasks: &mut Tasks) -> Files {
     files
 }
 
+fn start_scrub(config: &Config, base: &Base, files: &Files, tasks: &mut Tasks) -> Arc<Scrub> {
+    let pause = Duration::from_secs(config.settings.scrub_pause_s);
+    let scrub = Scrub::new(config.settings.scrub_mb_per_s << 20, pause);
+    let consensus = base.consensus.clone();
+    tasks.spawn(Arc::clone(&scrub).run(consensus, base.store.clone(), files.clone()));
+    scrub
+}
+
 async fn start_languages(
     config: &Config,
     base: &Base,
@@ -213,7 +239,7 @@ async fn start_languages(
 ) -> anyhow::Result<(LanguageRegistry, ImageManager)> {
     let registry =
         LanguageRegistry::new(config.languages.clone()).with_extra(config.extra_languages.clone());
-    registry.changed(&base.consensus).await?;
+    read_at_start(&base.consensus, || registry.changed(&base.consensus)).await?;
     let images = ImageManager::new(
         config.id,
         base.consensus.clone(),
