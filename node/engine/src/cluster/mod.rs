@@ -9,6 +9,7 @@
 
 pub mod agreement;
 mod error;
+mod expiry;
 pub mod health;
 pub mod liveness;
 mod members;

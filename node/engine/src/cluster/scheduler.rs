@@ -1,5 +1,5 @@
-//! The scheduler: a loop on the leader that decides which nodes may be given work, declares nodes
-//! lost, and removes expired jobs.
+//! The scheduler: a loop on the leader that decides which nodes may be given work, and declares
+//! nodes lost. Two further loops run beside it: one takes up new rules, and `expiry` removes records.
 //!
 //! The scheduler does not assign jobs. The assignment is a rule of the ledger, which applies it at
 //! the end of every batch to the nodes that the scheduler has declared eligible.
@@ -8,25 +8,23 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_consensus::{EXECUTOR_FINDS_LEADER, Handle, Records};
+use quorun_consensus::{EXECUTOR_FINDS_LEADER, Handle};
 use quorun_ledger::job::MACHINE;
-use quorun_ledger::{Command, Node, NodeId, Reply, Store, StoreError, View, next_rules};
+use quorun_ledger::{Command, Node, NodeId, Reply, next_rules};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::clock::ClockGuard;
+use crate::cluster::expiry::Expiry;
 use crate::cluster::liveness::Liveness;
 use crate::cluster::settings::ClusterSettings;
 use crate::ledger;
-use crate::limits::MIN_RETENTION;
 
 /// Time limit of a proposal by the scheduler.
 const DEADLINE: Duration = Duration::from_secs(2);
-/// Interval between two searches for expired jobs.
-const EXPIRE_EVERY: Duration = Duration::from_secs(5);
-/// Maximum number of jobs removed by one command, so that no batch takes long to apply.
-const EXPIRE_AT_ONCE: usize = 500;
+/// Interval between two tries to switch to later rules. It is short, because a new cluster refuses
+/// some requests until then.
+const RULES_EVERY: Duration = Duration::from_millis(20);
 /// Maximum number of commands proposed in one pass to switch to later rules.
 const RULES_AT_ONCE: usize = 20;
 
@@ -48,41 +46,50 @@ impl Scheduler {
     /// Runs until the node shuts down.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut status = self.consensus.status();
-            let mut tick = tokio::time::interval(self.node_timeout / 10);
-            tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-            let mut expired_at = Instant::now();
-            let mut clock = ClockGuard::default();
-            let mut has_newest_rules = false;
-            loop {
-                tokio::select! {
-                    _ = tick.tick() => {}
-                    () = self.liveness.news() => {}
-                    changed = status.changed() => {
-                        if changed.is_err() {
-                            return;
-                        }
-                    }
-                }
-                let leading = status.borrow_and_update().leading;
-                self.liveness.leading(leading);
-                if !leading {
-                    clock.reset();
-                    continue;
-                }
-                if let Err(error) = self.check().await {
-                    warn!(%error, "the scheduler could not read the ledger");
-                }
-                self.watch(&mut clock).await;
-                has_newest_rules = has_newest_rules || self.take_up_rules().await;
-                if expired_at.elapsed() >= EXPIRE_EVERY {
-                    if clock.allows_removal(Instant::now()) {
-                        self.expire().await;
-                    }
-                    expired_at = Instant::now();
-                }
+            let expiry = Expiry {
+                consensus: self.consensus.clone(),
+                settings: self.settings.clone(),
+            };
+
+            // Each loop waits for its own proposals, so none delays the detection of failures.
+            tokio::select! {
+                biased;
+                () = self.watch_nodes() => {}
+                _ = async { tokio::join!(self.upgrade(), expiry.run()) } => {}
             }
         })
+    }
+
+    /// Checks the nodes while this node leads.
+    async fn watch_nodes(&self) {
+        let mut status = self.consensus.status();
+        let mut tick = tokio::time::interval(self.node_timeout / 10);
+        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = tick.tick() => {}
+                () = self.liveness.news() => {}
+                changed = status.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                }
+            }
+
+            let leading = status.borrow_and_update().leading;
+            self.liveness.leading(leading);
+            if leading && let Err(error) = self.check().await {
+                warn!(%error, "the scheduler could not read the ledger");
+            }
+        }
+    }
+
+    /// Takes up later rules while this node leads, until the newest ones apply.
+    async fn upgrade(&self) {
+        let mut status = self.consensus.status();
+        while status.wait_for(|now| now.leading).await.is_ok() && !self.take_up_rules().await {
+            tokio::time::sleep(RULES_EVERY).await;
+        }
     }
 
     /// Updates the set of eligible nodes and declares silent nodes lost.
@@ -150,29 +157,6 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Passes the ledger's time to the clock-jump guard.
-    async fn watch(&self, clock: &mut ClockGuard) {
-        if clock.is_new() {
-            let read = ledger::read(&self.consensus, |view| Ok(view.counters()?.time_ms));
-            let Ok(time_ms) = read.await else { return };
-            // A ledger without a batch has no time.
-            if time_ms > 0 {
-                clock.observe(Instant::now(), time_ms);
-            }
-        }
-        clock.observe(Instant::now(), self.consensus.time_ms());
-    }
-
-    /// Removes the jobs that exceed their retention period, then those that exceed the maximum
-    /// total size.
-    async fn expire(&self) {
-        self.remove(over_time).await;
-        self.remove(files_over_time).await;
-        let keep_bytes = self.settings.current().retention_bytes;
-        self.remove(move |view, now| over_size(view, keep_bytes, now))
-            .await;
-    }
-
     /// Switches the ledger to later rules, one version after the other, once all nodes know them.
     /// Returns whether the newest ones apply.
     async fn take_up_rules(&self) -> bool {
@@ -199,330 +183,8 @@ impl Scheduler {
         false
     }
 
-    /// Removes the jobs that `over` selects, one batch at a time, until none is left. `over` returns
-    /// the next command, given the ledger and the current time in Unix milliseconds.
-    async fn remove<F>(&self, over: F)
-    where
-        F: Fn(&View<Records>, u64) -> Result<Option<Command>, StoreError>,
-        F: Copy + Send + 'static,
-    {
-        loop {
-            // Use the cluster's time. This node's own clock may be wrong.
-            let now = self.consensus.time_ms();
-            let read = move |view: &View<Records>| over(view, now);
-            let Ok(Some(command)) = ledger::read(&self.consensus, read).await else {
-                return;
-            };
-            match self.propose(command).await {
-                Some(Reply::Expired { jobs: 0 }) | None => return,
-                Some(reply) => debug!(?reply, "jobs or files expired"),
-            }
-        }
-    }
-
     async fn propose(&self, command: Command) -> Option<Reply> {
         let deadline = Instant::now() + DEADLINE;
         self.consensus.propose(command, deadline).await.ok()
-    }
-}
-
-/// Returns the command that removes jobs whose retention period is over.
-///
-/// Jobs are removed in the order of expiry. A job with a short retention period that has just
-/// finished can block expired jobs behind it, but only until it has been kept for
-/// [`MIN_RETENTION`].
-///
-/// This order does not work for the size limit, because new jobs of that kind may keep arriving.
-/// [`over_size`] therefore removes jobs by age.
-fn over_time<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, StoreError> {
-    // The ledger's rule compares with the ledger's time.
-    let until = now.max(view.counters()?.time_ms);
-    let finished = view.next_expiries(until, EXPIRE_AT_ONCE)?;
-    Ok(match old_enough(&finished, now) {
-        0 => None,
-        limit => Some(Command::Expire {
-            limit,
-            keep_bytes: u64::MAX,
-        }),
-    })
-}
-
-/// Returns the command that removes files whose retention period is over.
-fn files_over_time<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, StoreError> {
-    /// Maximum number of files removed by one command.
-    const LIMIT: u32 = 500;
-    let until = now.max(view.counters()?.time_ms);
-    let expires = view.next_file_expiry()?.is_some_and(|at| at <= until);
-    Ok(expires.then_some(Command::ExpireFiles { limit: LIMIT }))
-}
-
-/// Returns the command that removes the oldest jobs if all finished jobs together exceed the size
-/// limit.
-fn over_size<S: Store>(
-    view: &View<S>,
-    keep_bytes: u64,
-    now: u64,
-) -> Result<Option<Command>, StoreError> {
-    if view.counters()?.finished_bytes <= keep_bytes {
-        return Ok(None);
-    }
-    // Jobs with an undelivered callback have an order of their own, and the ledger's rule decides
-    // when to remove from it. `limit` ensures that only jobs read here are removed. `finished_ms`
-    // excludes jobs that are too young: if one job of an order is too young, all jobs behind it
-    // are.
-    let orders = [
-        view.oldest(EXPIRE_AT_ONCE)?,
-        view.oldest_undelivered(EXPIRE_AT_ONCE)?,
-    ];
-    let (mut old, mut last, mut young) = (0_u32, None, None);
-    for finished in &orders {
-        let count = old_enough(finished, now);
-        let (before, behind) = finished.split_at(usize::try_from(count).unwrap_or(usize::MAX));
-        old += count;
-        last = last.max(before.last().copied());
-        young = [young, behind.first().copied()].into_iter().flatten().min();
-    }
-    let Some(last) = last else { return Ok(None) };
-    Ok(Some(Command::ExpireOldest {
-        limit: old.min(u32::try_from(EXPIRE_AT_ONCE).unwrap_or(u32::MAX)),
-        finished_ms: young.map_or(last, |young| last.min(young.saturating_sub(1))),
-        keep_bytes,
-    }))
-}
-
-/// Counts the jobs, from the first one on, that finished at least [`MIN_RETENTION`] ago. A finish
-/// time far in the future was set by a wrong clock, so the job counts as old enough.
-fn old_enough(finished_ms: &[u64], now: u64) -> u32 {
-    let least = u64::try_from(MIN_RETENTION.as_millis()).unwrap_or(u64::MAX);
-    let young = |finished: u64| now.abs_diff(finished) < least;
-    let old = finished_ms.iter().take_while(|finished| !young(**finished));
-    u32::try_from(old.count()).unwrap_or(u32::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use quorun_ledger::{
-        Batch, Callback, JobId, JobSpec, MemoryStore, Transaction, first_commands,
-    };
-
-    use super::*;
-
-    #[test]
-    fn recently_finished_jobs_are_kept() {
-        let now = 1_000_000;
-        assert_eq!(old_enough(&[], now), 0);
-        assert_eq!(old_enough(&[now - 30_000, 0, now - 29_999, 0], now), 2);
-        assert_eq!(old_enough(&[now], now), 0);
-        // A job stamped by a clock that is slightly ahead is not old enough. One stamped by a clock
-        // that was an hour ahead must not block the removal for an hour.
-        assert_eq!(old_enough(&[now + 1_000], now), 0);
-        assert_eq!(old_enough(&[now + 3_600_000], now), 1);
-    }
-
-    const BEGUN: u64 = 1_000_000_000;
-
-    /// An in-memory ledger with a settable time, from which jobs expire as the scheduler does it.
-    struct Kept {
-        store: MemoryStore,
-        now: u64,
-        /// Number of the next job.
-        next: u128,
-    }
-
-    impl Kept {
-        fn new() -> Self {
-            let mut kept = Self {
-                store: MemoryStore::default(),
-                now: BEGUN,
-                next: 0,
-            };
-            kept.run(first_commands().collect());
-            kept
-        }
-
-        fn view(&self) -> View<&MemoryStore> {
-            View::new(&self.store)
-        }
-
-        fn bytes(&self) -> u64 {
-            self.view().counters().unwrap().finished_bytes
-        }
-
-        fn run(&mut self, commands: Vec<Command>) -> Vec<Reply> {
-            let mut tx = Transaction::begin(&self.store).unwrap();
-            let batch = Batch {
-                time_ms: self.now,
-                eligible: BTreeSet::new(),
-                queue: None,
-                commands,
-            };
-            let applied = tx.apply(batch).unwrap();
-            let writes = tx.finish().unwrap();
-            self.store.commit(writes);
-            applied.replies
-        }
-
-        /// Adds a job that finishes immediately.
-        fn job(&mut self, retention_s: u64, size: usize) -> JobId {
-            self.job_for(retention_s, size, None)
-        }
-
-        /// Adds a job that finishes immediately and has an undelivered callback.
-        fn undelivered(&mut self, retention_s: u64, size: usize) -> JobId {
-            let callback = Callback {
-                url: "https://host/".to_owned(),
-                ..Callback::default()
-            };
-            self.job_for(retention_s, size, Some(callback))
-        }
-
-        fn job_for(&mut self, retention_s: u64, size: usize, callback: Option<Callback>) -> JobId {
-            let id = JobId::from_slice(&self.next.to_be_bytes()).unwrap();
-            self.next += 1;
-            let spec = JobSpec {
-                language: "c".to_owned(),
-                stdin: vec![0; size].into(),
-                retention_ms: retention_s * 1_000,
-                callback,
-                ..JobSpec::default()
-            };
-            let key = None;
-            self.run(vec![
-                Command::Submit { id, spec, key },
-                Command::Cancel { job: id },
-            ]);
-            id
-        }
-
-        fn has(&self, job: JobId) -> bool {
-            self.view().job(job).unwrap().is_some()
-        }
-
-        fn expire(&mut self, keep_bytes: u64) {
-            while let Some(command) = over_time(&self.view(), self.now).unwrap() {
-                self.remove(command);
-            }
-            while let Some(command) = over_size(&self.view(), keep_bytes, self.now).unwrap() {
-                self.remove(command);
-            }
-        }
-
-        fn remove(&mut self, command: Command) {
-            let replies = self.run(vec![command]);
-            let removed = matches!(replies[..], [Reply::Expired { jobs: 1.. }]);
-            assert!(removed, "proposed in vain: {replies:?}");
-        }
-    }
-
-    #[test]
-    fn short_retention_does_not_block_size_limit() {
-        let mut kept = Kept::new();
-        let big: Vec<_> = (0..10).map(|_| kept.job(30 * 86_400, 100_000)).collect();
-        // At any time, a job that has just finished is first in the order of expiry.
-        for _ in 0..60 {
-            kept.now += 1_000;
-            kept.job(0, 10);
-            kept.expire(500_000);
-        }
-        assert!(kept.bytes() <= 500_000, "{}", kept.bytes());
-        let left: Vec<_> = big.iter().map(|job| kept.has(*job)).collect();
-        assert_eq!(
-            left,
-            [[false; 6].as_slice(), &[true; 4]].concat(),
-            "the oldest go"
-        );
-    }
-
-    #[test]
-    fn long_retention_does_not_evict_other_jobs() {
-        let mut kept = Kept::new();
-        let hoard: Vec<_> = (0..10).map(|_| kept.job(30 * 86_400, 10_000)).collect();
-        kept.now += 1_000;
-        let others: Vec<_> = (0..3).map(|_| kept.job(3_600, 10_000)).collect();
-        kept.now += 60_000;
-        kept.expire(70_000);
-        assert!(others.iter().all(|job| kept.has(*job)));
-        assert_eq!(hoard.iter().filter(|job| kept.has(**job)).count(), 3);
-        // Jobs whose retention period is over are removed even if there is room.
-        kept.now += 3_600_000;
-        kept.expire(u64::MAX);
-        assert!(!others.iter().any(|job| kept.has(*job)));
-        assert_eq!(hoard.iter().filter(|job| kept.has(**job)).count(), 3);
-    }
-
-    #[test]
-    fn young_jobs_stay_despite_size_limit() {
-        let mut kept = Kept::new();
-        let old = kept.job(3_600, 1_000);
-        kept.now += 10_000;
-        let young = kept.job(3_600, 1_000);
-        kept.now += 20_000;
-        kept.expire(0);
-        assert!(!kept.has(old));
-        assert!(kept.has(young));
-        kept.now += 9_999;
-        kept.expire(0);
-        assert!(kept.has(young));
-        kept.now += 1;
-        kept.expire(0);
-        assert!(!kept.has(young));
-    }
-
-    #[test]
-    fn undelivered_jobs_are_removed_last() {
-        let mut kept = Kept::new();
-        let first = kept.undelivered(86_400, 10);
-        kept.now += 1_000;
-        let others: Vec<_> = (0..9).map(|_| kept.job(86_400, 10_000)).collect();
-        kept.now += 60_000;
-        // This job is the oldest, and undelivered jobs hold less than half of the limit.
-        kept.expire(60_000);
-        assert!(kept.has(first));
-        let left = others.iter().filter(|job| kept.has(**job)).count();
-        assert!((1..9).contains(&left), "{left}");
-        kept.expire(5_000);
-        assert!(kept.has(first));
-        assert!(!others.iter().any(|job| kept.has(*job)));
-        // It is removed once no other job is left.
-        kept.expire(1_000);
-        assert!(!kept.has(first));
-    }
-
-    #[test]
-    fn undelivered_jobs_keep_at_most_half() {
-        let mut kept = Kept::new();
-        let waiting: Vec<_> = (0..20).map(|_| kept.undelivered(86_400, 10_000)).collect();
-        kept.now += 1_000;
-        let others: Vec<_> = (0..20).map(|_| kept.job(86_400, 10_000)).collect();
-        kept.now += 60_000;
-        kept.expire(120_000);
-        let left = |jobs: &[JobId]| jobs.iter().filter(|job| kept.has(**job)).count();
-        assert_eq!((left(&waiting), left(&others)), (5, 5));
-        assert!(
-            kept.has(waiting[19]) && kept.has(others[19]),
-            "the oldest go"
-        );
-    }
-
-    #[test]
-    fn young_jobs_stay_in_every_order() {
-        let mut kept = Kept::new();
-        let old = kept.undelivered(86_400, 1_000);
-        kept.now += 60_000;
-        let young = [kept.job(86_400, 1_000), kept.undelivered(86_400, 1_000)];
-        kept.expire(0);
-        assert!(!kept.has(old), "there is nothing else that may go");
-        assert!(young.iter().all(|job| kept.has(*job)));
-        // The same holds if another job was stamped by a clock that is ahead.
-        kept.now += 3_600_000;
-        let ahead = kept.undelivered(86_400, 1_000);
-        kept.now -= 3_600_000;
-        kept.expire(0);
-        assert!(young.iter().all(|job| kept.has(*job)), "still young");
-        assert!(kept.has(ahead), "behind a young one");
-        kept.now += 30_000;
-        kept.expire(0);
-        assert!(!young.iter().any(|job| kept.has(*job)));
-        assert!(!kept.has(ahead));
     }
 }
