@@ -1,5 +1,7 @@
 //! Data that a cluster keeps for its clients: needed files, the runs of sessions, and restored files.
 
+mod clocks;
+
 use std::path::Path;
 
 use quorun_tests::{Client, Cluster, Executor, Plan, eventually, node, program};

@@ -1,35 +1,37 @@
 //! Timestamps for the leader's batches.
 //!
-//! The ledger's time decides when jobs expire and when deliveries are retried, it dates all
-//! records, and it never goes back. No single node may therefore set it: a leader whose clock is
-//! one hour ahead would permanently remove one hour's worth of jobs. Every Raft reply carries the
-//! clock of its sender. Vote replies do so too, so a new leader knows the clocks of most voters
-//! from the start. It uses their median. With an even number of clocks it takes the earlier of the
-//! two in the middle, because time that lags can still catch up.
+//! A batch has a date and the reading of a stopwatch, from which the ledger derives its
+//! [two times](quorun_ledger::time). The stopwatch is the leader's monotonic clock.
 //!
-//! The ledger's time has the following invariants:
+//! No single node may set the date. Every Raft reply carries the clock of its sender. Vote replies
+//! do so too, so a new leader knows the clocks of most voters from the start. It uses their median.
+//! Of two clocks in the middle it takes the one that is closer to the ledger's date.
 //!
+//! The date has the following invariants:
+//!
+//! - It ignores a jump of any clocks that lasts less than [`SETTLED`].
 //! - It is never behind the median. It therefore jumps forward after an outage of the whole
 //!   cluster.
-//! - While it is ahead of the median, it advances at half speed until the median has caught up, so
-//!   that nothing that waits for a point in time waits forever. This happens after a wrong clock
-//!   was corrected, or by a few milliseconds between two nodes.
-//! - While the clocks of most voters are unknown, it advances at normal speed without them. Older
-//!   program versions do not report their clocks.
+//! - While it is a little ahead of the median, it advances at half speed, so that records keep their
+//!   order. Beyond [`TOLERATED`] it goes back, unless the ledger has no steady time yet.
+//! - While the clocks of most voters are unknown, it advances at normal speed without them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use quorun_ledger::NodeId;
+use quorun_ledger::time::Stopwatch;
+use quorun_ledger::{Counters, NodeId};
 use tokio::time::Instant;
 
 /// Age after which the clock reading of a peer is ignored.
 const FRESH: Duration = Duration::from_secs(10);
-/// Difference between two clocks, or between the ledger's time and the clocks, above which the node
-/// logs a warning.
+/// Difference between two clocks, or between the ledger's time and the clocks, above which one of
+/// them is wrong.
 const TOLERATED: Duration = Duration::from_secs(5);
-/// Minimum interval between two such warnings.
+/// Time for which a node ignores a jump of its own clock.
+const SETTLED: Duration = Duration::from_secs(10);
+/// Minimum interval between two warnings about wrong clocks.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Clock readings that a node has received, and the ledger's time.
@@ -58,6 +60,49 @@ struct State {
     ledger: Option<Reading>,
     ahead_ms: i64,
     warned: Option<Instant>,
+    own: OwnClock,
+    /// The ledger's measured time, as of the moment at which this node applied it.
+    measured: Option<Reading>,
+    /// The ledger's steady time at that moment, once it has one.
+    steady: Option<Reading>,
+    date_offset_ms: i64,
+    /// The last term in which this node has led, and the start of its stopwatch.
+    stopwatch: Option<(u64, Reading)>,
+}
+
+/// A node's wall clock without its short jumps. It hides those that no median can, because all
+/// nodes share them.
+#[derive(Debug, Default)]
+struct OwnClock {
+    trusted: Option<Reading>,
+    /// Moment since which the wall clock differs from `trusted`.
+    jumped: Option<Instant>,
+    /// What was trusted before the last lasting jump. A return to it counts at once.
+    before: Option<Reading>,
+}
+
+impl OwnClock {
+    fn read(&mut self, wall: Duration, now: Instant) -> Duration {
+        let agrees = |reading: &Reading| reading.by(now).abs_diff(wall) <= TOLERATED;
+        if let Some(trusted) = self.trusted
+            && !agrees(&trusted)
+        {
+            if self.before.as_ref().is_some_and(agrees) {
+                self.before = None;
+            } else if now < *self.jumped.get_or_insert(now) + SETTLED {
+                return trusted.by(now);
+            } else {
+                self.before = Some(trusted);
+            }
+        }
+
+        self.jumped = None;
+        self.trusted = Some(Reading {
+            at: now,
+            time: wall,
+        });
+        wall
+    }
 }
 
 /// A time since the Unix epoch, and the moment at which it was read.
@@ -95,15 +140,22 @@ impl Clocks {
         }
     }
 
-    /// Returns this node's own clock in Unix milliseconds. A clock before 1970 counts as 1970.
-    pub(crate) fn own_ms(&self) -> u64 {
+    /// Returns this node's wall clock. A clock before 1970 counts as 1970.
+    #[cfg_attr(not(feature = "simulation"), expect(clippy::unused_self))]
+    fn wall(&self) -> Duration {
         #[cfg(feature = "simulation")]
         if let Some(now) = crate::simulation::now_ms(self.id) {
-            return now;
+            return Duration::from_millis(now);
         }
         SystemTime::now()
             .duration_since(UNIX_EPOCH)
-            .map_or(0, millis)
+            .unwrap_or_default()
+    }
+
+    /// Returns this node's own clock without its short jumps, in Unix milliseconds.
+    pub(crate) fn own_ms(&self) -> u64 {
+        let wall = self.wall();
+        millis(self.state.lock().own.read(wall, Instant::now()))
     }
 
     /// Records the clock of a peer. `clock_ms` is 0 if the peer's program version does not report
@@ -118,12 +170,68 @@ impl Clocks {
         }
     }
 
-    /// Records the time of the local ledger, in Unix milliseconds.
-    pub(crate) fn applied(&self, ledger_ms: u64) {
+    /// Records the times of the local ledger.
+    pub(crate) fn follow(&self, counters: &Counters) {
+        self.applied(counters.time_ms);
+        let Some(timeline) = counters.timeline else {
+            return;
+        };
+
+        let at = Instant::now();
+        let reading = |ms| Reading {
+            at,
+            time: Duration::from_millis(ms),
+        };
+        let measured = reading(timeline.measured_ms);
+        let mut state = self.state.lock();
+        state.date_offset_ms = counters.date_offset_ms();
+        // An entry that is no batch has no time.
+        if state
+            .measured
+            .is_none_or(|known| known.time != measured.time)
+        {
+            state.measured = Some(measured);
+            state.steady = Some(reading(counters.steady_ms()));
+        }
+    }
+
+    /// Returns the reading for a batch that this node writes as the leader of `term`.
+    pub(crate) fn stopwatch(&self, term: u64) -> Stopwatch {
+        let mut state = self.state.lock();
+        let start = match (state.stopwatch, state.measured) {
+            (Some((own, start)), _) if own == term => start,
+            (_, Some(measured)) => measured,
+            (_, None) => Reading {
+                at: Instant::now(),
+                time: Duration::ZERO,
+            },
+        };
+        state.stopwatch = Some((term, start));
+        Stopwatch {
+            term,
+            from_ms: millis(start.time),
+            elapsed_ms: millis(start.at.elapsed()),
+        }
+    }
+
+    /// Returns the ledger's steady time extrapolated to now, if it has one, in milliseconds.
+    pub(crate) fn steady_ms(&self) -> Option<u64> {
+        let steady = self.state.lock().steady?;
+        Some(millis(steady.by(Instant::now())))
+    }
+
+    /// Returns the milliseconds by which the ledger's date is ahead of its steady time.
+    pub(crate) fn date_offset_ms(&self) -> i64 {
+        self.state.lock().date_offset_ms
+    }
+
+    /// Records the date of the local ledger, in Unix milliseconds.
+    fn applied(&self, ledger_ms: u64) {
         let time = Duration::from_millis(ledger_ms);
         let mut state = self.state.lock();
         // Batches that this node wrote itself are applied later, with a time that is already known.
-        if ledger_ms > 0 && state.ledger.is_none_or(|known| known.time < time) {
+        let is_news = |known: Reading| known.time < time || known.time > time + TOLERATED;
+        if ledger_ms > 0 && state.ledger.is_none_or(is_news) {
             let at = Instant::now();
             state.ledger = Some(Reading { at, time });
         }
@@ -134,9 +242,9 @@ impl Clocks {
         let (own, now) = (Duration::from_millis(self.own_ms()), Instant::now());
         let mut state = self.state.lock();
         let agreed = state.agreed(self.id, own, voters, now);
-        let next = next(state.ledger, agreed, own, now);
+        let next = state.date(agreed, own, now);
         if let Some(agreed) = agreed {
-            state.ahead_ms = ahead(own, agreed);
+            state.ahead_ms = ahead(self.wall(), agreed);
             self.say(&mut state, agreed, next, now);
         }
         // Keeps the fraction of a millisecond, because batches may be written more often than every
@@ -153,7 +261,7 @@ impl Clocks {
         let (own, now) = (Duration::from_millis(self.own_ms()), Instant::now());
         let state = self.state.lock();
         let agreed = state.agreed(self.id, own, voters, now);
-        millis(next(state.ledger, agreed, own, now))
+        millis(state.date(agreed, own, now))
     }
 
     /// Returns the clock state for monitoring.
@@ -218,7 +326,23 @@ impl State {
             return None;
         }
         known.sort_unstable();
-        known.get((known.len() - 1) / 2).copied()
+        let middle = known.get((known.len() - 1) / 2..=known.len() / 2)?;
+        // Without a steady time the earlier one counts, so that nothing expires too soon.
+        let ledger = self.steady.and(self.ledger);
+        let expected = ledger.map_or(Duration::ZERO, |ledger| ledger.by(now));
+        middle
+            .iter()
+            .copied()
+            .min_by_key(|clock| clock.abs_diff(expected))
+    }
+
+    /// Returns the ledger's date at `now`.
+    fn date(&self, agreed: Option<Duration>, own: Duration, now: Instant) -> Duration {
+        let next = next(self.ledger, agreed, own, now);
+        match agreed {
+            Some(agreed) if self.steady.is_some() && next > agreed + TOLERATED => agreed,
+            _ => next,
+        }
     }
 }
 
@@ -279,6 +403,45 @@ mod tests {
         assert_eq!(agreed_by(late, &[], 1), Some(late));
         assert_eq!(agreed_by(late, &[], 2), None);
         assert_eq!(agreed_by(late, &[late], 5), None);
+    }
+
+    #[test]
+    fn own_clock_follows_only_lasting_jumps() {
+        for wrong in [DAY + HOUR, DAY - HOUR] {
+            let began = Instant::now();
+            let mut clock = OwnClock::default();
+            for (second, wall, expected) in [
+                (0, DAY, DAY),
+                (1, wrong, DAY),
+                (9, DAY, DAY),
+                (20, wrong, DAY),
+                (29, wrong, DAY),
+                (30, wrong, wrong),
+                (31, DAY, DAY),
+                (32, wrong, DAY),
+            ] {
+                let passed = Duration::from_secs(second);
+                assert_eq!(
+                    clock.read(wall + passed, began + passed),
+                    expected + passed,
+                    "{second}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn ledger_decides_between_two_clocks() {
+        let now = Instant::now();
+        let state = State {
+            received: [(2, reading(now, DAY))].into(),
+            ledger: Some(reading(now, DAY)),
+            steady: Some(reading(now, DAY)),
+            ..State::default()
+        };
+        for wrong in [DAY - HOUR, DAY + HOUR] {
+            assert_eq!(state.agreed(1, wrong, &[1, 2, 3].into(), now), Some(DAY));
+        }
     }
 
     #[test]

@@ -1,15 +1,13 @@
-//! The wall clock, and a guard against jumps of the ledger's time.
-//!
-//! The ledger's time may jump when a clock is corrected. Jobs that finished a moment earlier then
-//! appear to be as old as the jump is long. Nothing is removed until every job that finished just
-//! before the jump has been kept for [`MIN_RETENTION`].
+//! The wall clock, and IDs that sort by the cluster's date.
 
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use tokio::time::Instant;
-use tracing::info;
+use quorun_consensus::Handle;
+use uuid::{ContextV7, Timestamp, Uuid};
 
-use crate::limits::MIN_RETENTION;
+/// Difference between two times above which one of them is wrong, in milliseconds.
+const TOLERATED_MS: u64 = 5_000;
 
 /// Returns the wall clock time in Unix milliseconds.
 #[must_use]
@@ -19,93 +17,30 @@ pub fn now_ms() -> u64 {
         .map_or(0, |d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// Clock-jump guard: pauses the removal of finished jobs after the ledger's time has jumped
-/// forward.
-#[derive(Debug, Default)]
-pub struct ClockGuard {
-    /// The last observation: the local time and the ledger's time in Unix milliseconds.
-    seen: Option<(Instant, u64)>,
-    /// End of the pause in which nothing is removed.
-    until: Option<Instant>,
-}
+/// Returns the ID for a new record. Lists are in the order of IDs, so a wrong clock must not set them.
+pub(crate) fn new_id(consensus: &Handle) -> Uuid {
+    /// The time of the last ID, and the counter that orders the IDs of a millisecond.
+    static LAST: Mutex<(u64, ContextV7)> = Mutex::new((0, ContextV7::new()));
 
-impl ClockGuard {
-    /// Resets the guard because another node leads. The next term of this node starts without
-    /// observations.
-    pub fn reset(&mut self) {
-        *self = Self::default();
+    // A right clock is more exact than the date, which reaches a follower with a delay.
+    let date_ms = consensus.time_ms();
+    let mut time_ms = now_ms();
+    if time_ms.abs_diff(date_ms) > TOLERATED_MS {
+        time_ms = date_ms;
     }
 
-    /// Returns whether the ledger's time has not been observed yet.
-    pub const fn is_new(&self) -> bool {
-        self.seen.is_none()
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    let (last_ms, context) = &mut *last;
+    // A context never goes back, so it would keep a wrong time after its correction.
+    if last_ms.saturating_sub(time_ms) > TOLERATED_MS {
+        *context = ContextV7::new();
     }
+    *last_ms = time_ms;
 
-    /// Records the ledger's current time, in Unix milliseconds.
-    ///
-    /// The first observation of a term is the time of the last batch, whichever node wrote it. If
-    /// nothing was written for a long time, the next observation counts as a jump as well, which
-    /// does no harm.
-    pub fn observe(&mut self, now: Instant, time_ms: u64) {
-        let Some((at, before)) = self.seen.replace((now, time_ms)) else {
-            return;
-        };
-        let passed = now.saturating_duration_since(at);
-        let step = Duration::from_millis(time_ms.saturating_sub(before)).saturating_sub(passed);
-        if step > MIN_RETENTION {
-            info!(
-                ?step,
-                "the ledger's time has made a step; nothing is removed for a while"
-            );
-            self.until = Some(now + MIN_RETENTION);
-        }
-    }
-
-    /// Returns whether expired jobs may be removed.
-    pub fn allows_removal(&self, now: Instant) -> bool {
-        self.until.is_none_or(|until| now >= until)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const BEGUN: u64 = 1_000_000_000;
-
-    #[test]
-    fn clock_jump_pauses_removal() {
-        let (began, mut guard) = (Instant::now(), ClockGuard::default());
-        let after = |seconds: u64| began + Duration::from_secs(seconds);
-        assert!(guard.is_new());
-        // The ledger's time advances normally, with some jitter.
-        for second in 0..100 {
-            guard.observe(after(second), BEGUN + second * 1_001 + second % 2 * 900);
-            assert!(guard.allows_removal(after(second)), "{second}");
-        }
-        // It runs at half speed, then stands still for a long time.
-        guard.observe(after(200), BEGUN + 150_000);
-        guard.observe(after(300), BEGUN + 150_000);
-        assert!(guard.allows_removal(after(300)));
-        // A jump of up to `MIN_RETENTION` beyond the elapsed time is ignored.
-        guard.observe(after(301), BEGUN + 150_000 + 31_000);
-        assert!(guard.allows_removal(after(301)));
-        guard.observe(after(302), BEGUN + 3_600_000);
-        assert!(!guard.allows_removal(after(302)));
-        guard.observe(after(331), BEGUN + 3_629_000);
-        assert!(!guard.allows_removal(after(331)));
-        guard.observe(after(332), BEGUN + 3_630_000);
-        assert!(guard.allows_removal(after(332)));
-    }
-
-    #[test]
-    fn new_leader_detects_earlier_jump() {
-        let (began, mut guard) = (Instant::now(), ClockGuard::default());
-        guard.observe(began, BEGUN);
-        guard.observe(began, BEGUN + 3_600_000);
-        assert!(!guard.allows_removal(began + MIN_RETENTION / 2));
-        assert!(guard.allows_removal(began + MIN_RETENTION));
-        guard.reset();
-        assert!(guard.is_new() && guard.allows_removal(began));
-    }
+    let time = Duration::from_millis(time_ms);
+    Uuid::new_v7(Timestamp::from_unix(
+        &*context,
+        time.as_secs(),
+        time.subsec_nanos(),
+    ))
 }

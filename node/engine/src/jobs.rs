@@ -486,7 +486,7 @@ impl Inner {
                 JobState::Queued | JobState::Running => Output::default(),
             };
             let callback = if job.callback {
-                view.delivery(id)?
+                view.dated_delivery(id)?
             } else {
                 None
             };

@@ -81,6 +81,7 @@ impl Ledger {
 fn batch(time: u64, commands: Vec<Command>) -> Batch {
     Batch {
         time_ms: 1_800_000_000_000 + time,
+        stopwatch: None,
         eligible: BTreeSet::from([NODE]),
         queue: None,
         commands,

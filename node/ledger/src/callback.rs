@@ -154,7 +154,7 @@ pub struct Delivery {
     pub url: String,
     /// State of the delivery.
     pub state: DeliveryState,
-    /// Time at which the callback is to be sent next, in Unix milliseconds. `None` unless it is
+    /// Time at which the callback is to be sent next, in [steady time](crate::time). `None` unless it is
     /// pending.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_ms: Option<u64>,

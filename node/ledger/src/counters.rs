@@ -11,6 +11,7 @@ use crate::job::{Job, JobId};
 use crate::keys;
 use crate::node::NodeId;
 use crate::priority::{Level, LevelScheduler, Priority, QueueSize};
+use crate::time::Timeline;
 pub use crate::versions::{
     RULES, RULES_AGE_INDEX, RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING,
     RULES_RECORDS, RULES_STORED_SIZE, RULES_TEMPLATES,
@@ -19,8 +20,15 @@ pub use crate::versions::{
 /// Counters and scheduling state of the ledger, kept in one record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
-    /// The ledger's time, in Unix milliseconds. It never goes back.
+    /// The ledger's date, in Unix milliseconds. It jumps with the clocks, so ages and deadlines use
+    /// [`steady_ms`](Self::steady_ms).
     pub time_ms: u64,
+    /// State of the steady time, once its rules have begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<Timeline>,
+    /// Largest difference between the time in a job's ID and its date, in whole hours.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub id_skew_hours: u64,
     /// Queue key that the next job returning to the `normal` level gets. Counts down.
     pub front: u64,
     /// Queue key that the next new job in the `normal` level gets. Counts up.
@@ -154,6 +162,8 @@ impl Default for Counters {
         const MIDDLE: u64 = 1 << 63;
         Self {
             time_ms: 0,
+            timeline: None,
+            id_skew_hours: 0,
             front: MIDDLE - 1,
             back: MIDDLE,
             turn: 0,

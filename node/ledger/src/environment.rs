@@ -51,6 +51,9 @@ pub struct Build {
     pub state: BuildState,
     /// Time of its last change, in Unix milliseconds.
     pub changed_ms: u64,
+    /// [Steady time](crate::time) of that change, unless that equals the date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steady_ms: Option<u64>,
     /// Tags that it gets when it is ready.
     pub tags: BTreeSet<String>,
     /// Session whose state it has taken, if it has no steps.

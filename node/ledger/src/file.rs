@@ -75,7 +75,7 @@ pub struct StoredFile {
     pub size: u64,
     /// Time of the owner's first upload, in Unix milliseconds.
     pub created_ms: u64,
-    /// Time at which the record expires, in Unix milliseconds. Every use extends it.
+    /// Time at which the record expires, in [steady time](crate::time). Every use extends it.
     pub expires_ms: u64,
 }
 

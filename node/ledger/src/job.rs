@@ -63,6 +63,12 @@ impl JobId {
         self.0.as_bytes()
     }
 
+    /// Returns the time with which the ID begins, in Unix milliseconds.
+    #[must_use]
+    pub const fn time_ms(&self) -> u64 {
+        self.0.as_u64_pair().0 >> 16
+    }
+
     /// Converts the result of [`as_bytes`](Self::as_bytes) back. Returns `None` unless there are 16
     /// bytes.
     #[must_use]
@@ -149,6 +155,9 @@ pub struct Job {
     /// Cluster time when the result was committed, in Unix milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_ms: Option<u64>,
+    /// [Steady time](crate::time) of its submission, and later of its end, unless that equals the date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steady_ms: Option<u64>,
     /// Outcome of the job, once it has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
@@ -283,10 +292,24 @@ impl Job {
         }
     }
 
-    /// Returns when a finished job expires, in Unix milliseconds.
+    /// Returns the steady time at which the job has finished, or else was submitted.
+    #[must_use]
+    pub fn since_ms(&self) -> u64 {
+        self.steady_ms
+            .or(self.finished_ms)
+            .unwrap_or(self.submitted_ms)
+    }
+
+    /// Returns the steady time at which the job has finished.
+    #[must_use]
+    pub fn steady_finished_ms(&self) -> Option<u64> {
+        self.finished_ms.map(|_| self.since_ms())
+    }
+
+    /// Returns the steady time at which a finished job expires.
     #[must_use]
     pub fn expires_ms(&self) -> Option<u64> {
-        self.finished_ms
+        self.steady_finished_ms()
             .map(|finished| finished.saturating_add(self.retention_ms))
     }
 }

@@ -43,6 +43,7 @@
 //!   top of it, and [`tombstone_cache`] caches ranges of removed keys.
 //! - [`content`] and [`file`] define the files that submissions refer to.
 //! - [`stored_size`] computes the stored size of a job.
+//! - [`time`] defines the date, and the steady time by which records age.
 //! - [`view`] answers queries.
 
 #[cfg(feature = "bugs")]
@@ -77,6 +78,7 @@ pub mod session;
 pub mod settings;
 pub mod store;
 pub mod stored_size;
+pub mod time;
 pub mod tombstone_cache;
 pub mod transaction;
 mod versions;

@@ -86,6 +86,9 @@ pub struct Rejudging {
     pub selection: Selection,
     /// Time of its creation, in Unix milliseconds.
     pub created_ms: u64,
+    /// [Steady time](crate::time) of its creation, unless that equals the date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub steady_ms: Option<u64>,
     /// Progress.
     pub phase: Phase,
     /// Last job that the current phase has dealt with.

@@ -65,7 +65,7 @@ pub struct Session {
     /// Nodes on which attempts have failed since its last checkpoint.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed_on: BTreeSet<NodeId>,
-    /// Time of its last run or change, in Unix milliseconds.
+    /// Time of its last run or change, in [steady time](crate::time).
     #[serde(default, skip_serializing_if = "is_default")]
     pub used_ms: u64,
 }
@@ -175,7 +175,7 @@ pub struct SessionSettings {
     /// True if its programs may not call `sudo`, although it has `root`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub no_sudo: bool,
-    /// Time at which it is parked, whatever runs in it, in Unix milliseconds.
+    /// Time at which it is parked, whatever runs in it, in [steady time](crate::time).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
     /// Limits of each run.

@@ -45,7 +45,7 @@ pub struct KeyRecord {
 /// A pending callback.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// Time at which it is to be sent, in Unix milliseconds.
+    /// Time at which it is to be sent, in [steady time](crate::time).
     pub at_ms: u64,
     /// The job that the callback reports.
     pub job: JobId,
@@ -123,6 +123,22 @@ impl<S: Store> View<S> {
     /// Returns an error if the store cannot be read.
     pub fn delivery(&self, id: JobId) -> Result<Option<Delivery>, StoreError> {
         self.read(&keys::delivery(id))
+    }
+
+    /// Like [`delivery`](Self::delivery), but for clients: its `due_ms` is a date.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn dated_delivery(&self, job: JobId) -> Result<Option<Delivery>, StoreError> {
+        let mut delivery = self.delivery(job)?;
+        if let Some(Delivery {
+            due_ms: Some(due_ms),
+            ..
+        }) = &mut delivery
+        {
+            *due_ms = due_ms.saturating_add_signed(self.counters()?.date_offset_ms());
+        }
+        Ok(delivery)
     }
 
     /// Returns up to `limit` callbacks that are to be sent by `until_ms`, sorted by that time. If
@@ -315,7 +331,7 @@ impl<S: Store> View<S> {
             .collect()
     }
 
-    /// Returns when the jobs that expire by `until_ms` finished, in Unix milliseconds. Returns at
+    /// Returns when the jobs that expire by `until_ms` finished, in steady time. Returns at
     /// most `limit` values, sorted by expiry time. The marker of a purged job is included as 0.
     ///
     /// # Errors
@@ -334,12 +350,12 @@ impl<S: Store> View<S> {
                     "job {id} is to expire but is not there"
                 )));
             }
-            finished.push(job.and_then(|job| job.finished_ms).unwrap_or(0));
+            finished.push(job.and_then(|job| job.steady_finished_ms()).unwrap_or(0));
         }
         Ok(finished)
     }
 
-    /// Returns when the oldest finished jobs finished, in Unix milliseconds. Returns at most
+    /// Returns when the oldest finished jobs finished, in steady time. Returns at most
     /// `limit` values. Includes only jobs in the age index (see [`AgeIndex`](crate::AgeIndex)),
     /// without those of [`oldest_undelivered`](Self::oldest_undelivered).
     ///

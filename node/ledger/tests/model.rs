@@ -149,6 +149,7 @@ impl State {
         let mut tx = Transaction::begin(&self.records.0).unwrap();
         let batch = Batch {
             time_ms: 1,
+            stopwatch: None,
             eligible: (1..=nodes).collect(),
             queue: None,
             commands: vec![command],

@@ -175,7 +175,7 @@ pub async fn connect(
     let seconds = lifetime(&client, request.timeout, LIFETIME_S)?;
     let found = known(&client, &id).await?;
     let was_running = found.is_running(&client);
-    if was_running && client.sessions.time_ms() + seconds * 1000 <= found.sandbox.end_ms {
+    if was_running && client.sessions.steady_ms() + seconds * 1000 <= found.sandbox.end_ms {
         return Ok(Json(found.opened(&client, &headers)).into_response());
     }
     let live = |settings: &mut SessionSettings| Sandbox::live(&client, settings, seconds);

@@ -86,7 +86,7 @@ impl Sandbox {
     /// Begins a new lifetime.
     pub fn live(client: &SessionClient, settings: &mut SessionSettings, seconds: u64) {
         let sessions = &client.sessions;
-        let end_ms = sessions.time_ms() + seconds * 1000;
+        let end_ms = sessions.steady_ms() + seconds * 1000;
         Self::change(settings, |sandbox| sandbox.end_ms = end_ms);
         settings.until_ms = Some(end_ms);
         settings.paused = false;
@@ -129,7 +129,7 @@ impl Found {
     }
 
     pub fn is_running(&self, client: &SessionClient) -> bool {
-        !self.session.settings.paused && client.sessions.time_ms() < self.sandbox.end_ms
+        !self.session.settings.paused && client.sessions.steady_ms() < self.sandbox.end_ms
     }
 
     pub fn memory_mb(&self) -> u64 {
@@ -157,7 +157,7 @@ impl Found {
             "clientID": "quorun",
             "envdVersion": version,
             "startedAt": values::time(self.session.created_ms()),
-            "endAt": values::time(self.sandbox.end_ms),
+            "endAt": values::time(client.sessions.date_of(self.sandbox.end_ms)),
             "cpuCount": self.session.settings.limits.processors(),
             "memoryMB": self.memory_mb(),
             "diskSizeMB": disk_mb,

@@ -82,7 +82,8 @@ pub(super) async fn write(
     let commands = commands(&proposals);
     let metrics = &parts.metrics;
     let time_ms = metrics.clocks.stamp(&parts.status.borrow().voters);
-    let encoded = EncodedBatch::of(time_ms, eligible, parts.queue, &commands);
+    let stopwatch = metrics.clocks.stopwatch(term);
+    let encoded = EncodedBatch::of(time_ms, stopwatch, eligible, parts.queue, &commands);
     metrics.batch_commands.add(commands.len() as u64);
     metrics.batch_bytes.add(encoded.0.len() as u64);
     drop(commands);

@@ -200,9 +200,9 @@ impl Callbacks {
         seen: Option<Due>,
     ) -> Result<(Vec<Due>, Option<Duration>), ReadFailed> {
         // Due times are in the ledger's time, which may differ from this node's clock.
-        let now = self.consensus.time_ms();
+        let now = self.consensus.steady_ms();
         ledger::read(&self.consensus, move |view| {
-            let now = now.max(view.counters()?.time_ms);
+            let now = now.max(view.counters()?.steady_ms());
             let due = view.due(seen.as_ref(), now, MAX_DUE)?;
             let then = match view.next_due()? {
                 Some(at) if at > now => Some(Duration::from_millis(at - now)),
@@ -291,7 +291,7 @@ impl Callbacks {
             Ok((receiver, Some(_held))) => {
                 let read = ledger::read(&self.consensus, move |view| {
                     let output = view.output(id)?.unwrap_or_default();
-                    Ok((view.delivery(id)?, view.spec(id)?, output))
+                    Ok((view.dated_delivery(id)?, view.spec(id)?, output))
                 });
                 let (Some(delivery), Some(mut spec), output) = read.await? else {
                     return Ok(None);

@@ -7,7 +7,6 @@ use quorun_ledger::{Command, Reply, Store, StoreError, View};
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::clock::ClockGuard;
 use crate::cluster::settings::ClusterSettings;
 use crate::ledger;
 use crate::limits::MIN_RETENTION;
@@ -16,6 +15,8 @@ use crate::limits::MIN_RETENTION;
 const DEADLINE: Duration = Duration::from_secs(2);
 /// Interval between two searches for expired jobs.
 const EXPIRE_EVERY: Duration = Duration::from_secs(5);
+/// Interval at which an idle cluster records the time, in milliseconds.
+const RECORD_EVERY_MS: u64 = 30_000;
 /// Maximum number of jobs removed by one command, so that no batch takes long to apply.
 const EXPIRE_AT_ONCE: usize = 500;
 
@@ -27,29 +28,22 @@ pub(super) struct Expiry {
 impl Expiry {
     /// Runs until it is dropped.
     pub(super) async fn run(&self) {
-        let mut clock = ClockGuard::default();
         loop {
             tokio::time::sleep(EXPIRE_EVERY).await;
-            self.watch(&mut clock).await;
-            if !self.consensus.status().borrow().leading {
-                clock.reset();
-            } else if clock.allows_removal(Instant::now()) {
+            if self.consensus.status().borrow().leading {
+                self.record_time();
                 self.expire().await;
             }
         }
     }
 
-    /// Passes the ledger's time to the clock-jump guard.
-    async fn watch(&self, clock: &mut ClockGuard) {
-        if clock.is_new() {
-            let read = ledger::read(&self.consensus, |view| Ok(view.counters()?.time_ms));
-            let Ok(time_ms) = read.await else { return };
-            // A ledger without a batch has no time.
-            if time_ms > 0 {
-                clock.observe(Instant::now(), time_ms);
-            }
+    /// Writes an empty batch if the last one is old, or the date has jumped. The next start of the
+    /// cluster knows only the time that is in the log.
+    fn record_time(&self) {
+        let recorded_ms = self.consensus.metrics().clocks().ledger_ms;
+        if self.consensus.time_ms().abs_diff(recorded_ms) >= RECORD_EVERY_MS {
+            self.consensus.schedule();
         }
-        clock.observe(Instant::now(), self.consensus.time_ms());
     }
 
     /// Removes the jobs that exceed their retention period, then those that exceed the maximum
@@ -63,15 +57,14 @@ impl Expiry {
     }
 
     /// Removes the jobs that `over` selects, one batch at a time, until none is left. `over` returns
-    /// the next command, given the ledger and the current time in Unix milliseconds.
+    /// the next command, given the ledger and the steady time in milliseconds.
     async fn remove<F>(&self, over: F)
     where
         F: Fn(&View<Records>, u64) -> Result<Option<Command>, StoreError>,
         F: Copy + Send + 'static,
     {
         loop {
-            // Use the cluster's time. This node's own clock may be wrong.
-            let now = self.consensus.time_ms();
+            let now = self.consensus.steady_ms();
             let read = move |view: &View<Records>| over(view, now);
             let Ok(Some(command)) = ledger::read(&self.consensus, read).await else {
                 return;
@@ -99,7 +92,7 @@ impl Expiry {
 /// [`over_size`] therefore removes jobs by age.
 fn over_time<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, StoreError> {
     // The ledger's rule compares with the ledger's time.
-    let until = now.max(view.counters()?.time_ms);
+    let until = now.max(view.counters()?.steady_ms());
     let finished = view.next_expiries(until, EXPIRE_AT_ONCE)?;
     Ok(match old_enough(&finished, now) {
         0 => None,
@@ -114,7 +107,7 @@ fn over_time<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, Stor
 fn files_over_time<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, StoreError> {
     /// Maximum number of files removed by one command.
     const LIMIT: u32 = 500;
-    let until = now.max(view.counters()?.time_ms);
+    let until = now.max(view.counters()?.steady_ms());
     let expires = view.next_file_expiry()?.is_some_and(|at| at <= until);
     Ok(expires.then_some(Command::ExpireFiles { limit: LIMIT }))
 }
@@ -217,6 +210,7 @@ mod tests {
             let mut tx = Transaction::begin(&self.store).unwrap();
             let batch = Batch {
                 time_ms: self.now,
+                stopwatch: None,
                 eligible: BTreeSet::new(),
                 queue: None,
                 commands,

@@ -15,6 +15,7 @@ use quorun_ledger::{
 use tracing::info;
 
 use super::{Accepted, Error, Jobs, SubmissionPermit};
+use crate::clock::new_id;
 use crate::jobs::throughput::Rates;
 use crate::ledger;
 
@@ -109,7 +110,7 @@ impl Jobs {
                 let submissions: Vec<Submission> = jobs
                     .into_iter()
                     .map(|(spec, key)| Submission {
-                        id: JobId::new(uuid::Uuid::now_v7()),
+                        id: JobId::new(new_id(&inner.consensus)),
                         spec,
                         key,
                     })

@@ -15,6 +15,7 @@ use tracing::info;
 use super::{Error, Inner, Jobs, key_of_item};
 use crate::admission::Permit;
 use crate::caller::Principal;
+use crate::clock::new_id;
 use crate::jobs::watchers::Watch;
 use crate::languages::registry::Refused;
 use crate::ledger;
@@ -248,7 +249,7 @@ impl Inner {
         session: Option<NewSession>,
     ) -> Result<Accepted, Error> {
         self.check_language(&spec, key.as_ref()).await?;
-        let id = JobId::new(uuid::Uuid::now_v7());
+        let id = JobId::new(new_id(&self.consensus));
         let language = spec.language.clone();
         let owner = spec.owner.clone();
         let watch = self.watchers.watch(id);

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use self::selection::{Batch, OpenJobs, select};
+use crate::clock::new_id;
 use crate::files::{self};
 use crate::problems::Problems;
 use crate::submission::Submissions;
@@ -106,7 +107,7 @@ impl Rejudgings {
             if !ledger::has_rules(&self.consensus, RULES_FILES).await? {
                 return Err(jobs::Error::OlderNodes.into());
             }
-            let (id, only) = (RejudgingId::now_v7(), selection.owner.clone());
+            let (id, only) = (new_id(&self.consensus), selection.owner.clone());
             let selection = Box::new(selection);
             self.propose(id, Command::Rejudge { id, selection }).await?;
             info!(%id, "rejudging created");
@@ -264,7 +265,8 @@ impl Rejudgings {
         let all = ledger::read(&self.consensus, |view| view.rejudgings()).await?;
         let mut open = OpenJobs::of(all.iter().map(|(_, record)| record));
         for (id, record) in all {
-            let age = self.consensus.time_ms().saturating_sub(record.created_ms);
+            let created_ms = record.steady_ms.unwrap_or(record.created_ms);
+            let age = self.consensus.steady_ms().saturating_sub(created_ms);
             let command = match record.phase {
                 Phase::Applying | Phase::Removing => {
                     let limit = AT_ONCE;
@@ -313,7 +315,7 @@ impl Rejudgings {
         let mut jobs = Vec::with_capacity(found.len());
         for (job, spec, problem) in found {
             let mut new = NewJob {
-                id: JobId::new(uuid::Uuid::now_v7()),
+                id: JobId::new(new_id(&self.consensus)),
                 of: job.id,
                 manifest: None,
                 limits: None,

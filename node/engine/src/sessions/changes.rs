@@ -240,7 +240,7 @@ impl Sessions {
                 Err(Error::Invalid(_)) => return Ok(None),
                 run => self.finished(run?.job, deadline()).await?,
             };
-            let is_old = self.time_ms() > details.job.submitted_ms + details.job.retention_ms / 2;
+            let is_old = self.steady_ms() > details.job.since_ms() + details.job.retention_ms / 2;
             Ok(Some((self.state_of(&details).await?, is_old)))
         })
     }

@@ -241,7 +241,7 @@ impl Sessions {
         if can_start {
             // Its last run may have restored it.
             until += LISTEN_WITHIN.saturating_sub(Duration::from_millis(
-                self.time_ms().saturating_sub(session.used_ms),
+                self.steady_ms().saturating_sub(session.used_ms),
             ));
         }
         loop {

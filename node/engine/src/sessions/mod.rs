@@ -166,6 +166,18 @@ impl Sessions {
         self.node.consensus.time_ms()
     }
 
+    /// Returns the [steady time](quorun_ledger::time), for ages and deadlines, in milliseconds.
+    #[must_use]
+    pub fn steady_ms(&self) -> u64 {
+        self.node.consensus.steady_ms()
+    }
+
+    /// Returns the date at which a steady time is reached, in Unix milliseconds.
+    #[must_use]
+    pub fn date_of(&self, steady_ms: u64) -> u64 {
+        self.node.consensus.date_of(steady_ms)
+    }
+
     /// Creates a session, and waits for its run 0, which writes the files of `first`. A request that is
     /// repeated with its key gets the first session.
     ///
@@ -382,7 +394,9 @@ impl Sessions {
     pub async fn expires_ms(&self, session: &Session) -> Result<Option<u64>, Error> {
         let last = session.last_job;
         let job = self.read(move |view| view.job(last)).await?;
-        Ok(job.and_then(|job| job.expires_ms()))
+        Ok(job
+            .and_then(|job| job.expires_ms())
+            .map(|at| self.date_of(at)))
     }
 
     /// Changes the settings of a session, which can pause or resume it, and returns the session. Its

@@ -18,6 +18,7 @@ use super::released::request;
 use super::{Error, Sessions, Step, User, deadline};
 use crate::admission::Resource;
 use crate::caller::Principal;
+use crate::clock::new_id;
 use crate::jobs::{self, Details, NewSession};
 use crate::ledger;
 use crate::streams::input_channel::InputEvent;
@@ -346,7 +347,7 @@ impl Sessions {
             }
             let place = Place {
                 id: RunId {
-                    session: Uuid::now_v7(),
+                    session: new_id(&self.node.consensus),
                     number: 0,
                 },
                 session: None,

@@ -7,14 +7,18 @@ use serde::{Deserialize, Serialize};
 use super::{Command, QueueBound};
 use crate::codec;
 use crate::node::NodeId;
+use crate::time::Stopwatch;
 
 /// One entry of the Raft log: a sequence of commands that the leader's proposer has packed
 /// together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
     /// Cluster time when the leader proposed the batch, in Unix milliseconds. It is the median of
-    /// the voters' clocks. The ledger's own time never goes back.
+    /// the voters' clocks.
     pub time_ms: u64,
+    /// The leader's measure of elapsed time. Older programs neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopwatch: Option<Stopwatch>,
     /// The nodes that the leader considers alive and able to take work. After the commands, the
     /// batch assigns queued jobs to the least busy of these nodes.
     pub eligible: BTreeSet<NodeId>,
@@ -33,12 +37,14 @@ impl Batch {
     #[must_use]
     pub fn encode_with<C: AsRef<[u8]>>(
         time_ms: u64,
+        stopwatch: Option<Stopwatch>,
         eligible: BTreeSet<NodeId>,
         queue: Option<QueueBound>,
         commands: &[C],
     ) -> Vec<u8> {
         let empty = Self {
             time_ms,
+            stopwatch,
             eligible,
             queue,
             commands: Vec::new(),
@@ -97,12 +103,17 @@ mod tests {
             });
             let batch = Batch {
                 time_ms: 1_700_000_000_000,
+                stopwatch: Some(Stopwatch {
+                    term: 2,
+                    from_ms: 3,
+                    elapsed_ms: 4,
+                }),
                 eligible: eligible.clone(),
                 queue,
                 commands,
             };
             assert!(
-                Batch::encode_with(batch.time_ms, eligible, queue, &encoded)
+                Batch::encode_with(batch.time_ms, batch.stopwatch, eligible, queue, &encoded)
                     == codec::encode(&batch),
                 "{count} commands"
             );

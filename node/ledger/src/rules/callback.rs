@@ -41,7 +41,7 @@ pub(super) fn make_due<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(
         )));
     };
     delivery.state = DeliveryState::Pending;
-    schedule(tx, job.id, delivery, tx.counters.time_ms)?;
+    schedule(tx, job.id, delivery, tx.counters.steady_ms())?;
     tx.events.push(Event::CallbackDue { job: job.id });
     Ok(())
 }
@@ -89,7 +89,7 @@ pub(super) fn record_attempt<S: Store>(
     match retry_ms {
         _ if delivered => delivery.state = DeliveryState::Delivered,
         Some(pause) if may_be_tried => {
-            let due_ms = tx.counters.time_ms.saturating_add(pause);
+            let due_ms = tx.counters.steady_ms().saturating_add(pause);
             schedule(tx, job, delivery, due_ms)?;
             grow(tx, job, size, true)?;
             return Ok(Reply::Completed(Completion::Committed));
@@ -118,7 +118,7 @@ pub(super) fn redeliver<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<
         tx.remove(keys::due(due_ms, id))?;
     }
     delivery.state = DeliveryState::Pending;
-    schedule(tx, id, delivery, tx.counters.time_ms)?;
+    schedule(tx, id, delivery, tx.counters.steady_ms())?;
     grow(tx, id, 0, true)?;
     tx.events.push(Event::CallbackDue { job: id });
     Ok(Reply::CallbackDue)

@@ -116,7 +116,7 @@ pub(super) fn begin<S: Store>(
     job: JobId,
     run: &InMachine,
 ) -> Result<(), StoreError> {
-    session.used_ms = tx.counters.time_ms;
+    session.used_ms = tx.counters.steady_ms();
     session.active.insert(
         job,
         run.awaited_ms

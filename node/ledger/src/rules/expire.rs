@@ -24,7 +24,7 @@ pub(super) fn expire<S: Store>(
             break;
         };
         let (expires, id) = keys::time_and_job(&key).ok_or_else(|| view::malformed(&key))?;
-        if expires > tx.counters.time_ms && tx.counters.finished_bytes <= keep_bytes {
+        if expires > tx.counters.steady_ms() && tx.counters.finished_bytes <= keep_bytes {
             break;
         }
         match tx.view().job(id)? {
@@ -142,7 +142,7 @@ pub(super) fn add_finished<S: Store>(
         return runs::count_bytes(tx, job);
     }
     tx.counters.finished_bytes += job.weight;
-    let Some(finished_ms) = job.finished_ms else {
+    let Some(finished_ms) = job.steady_finished_ms() else {
         return Ok(());
     };
     if tx.counters.has_older_rules() {
@@ -174,7 +174,7 @@ pub(super) fn remove_finished<S: Store>(
         return runs::uncount_bytes(tx, job);
     }
     tx.counters.finished_bytes -= job.weight;
-    let Some(finished_ms) = job.finished_ms else {
+    let Some(finished_ms) = job.steady_finished_ms() else {
         return Ok(());
     };
     if tx.take(keys::undelivered(finished_ms, job.id))? {

@@ -194,10 +194,10 @@ pub(super) fn store<S: Store>(
             limit: max_bytes,
         }));
     }
-    let now = tx.counters.time_ms;
+    let now = tx.counters.steady_ms();
     let file = StoredFile {
         size,
-        created_ms: now,
+        created_ms: tx.counters.time_ms,
         expires_ms: now.saturating_add(retention_ms),
     };
     if !tx.view().has_file(hash)? {
@@ -304,7 +304,7 @@ fn of_run<S: Store>(
     owner: &str,
     hash: FileHash,
 ) -> Result<Option<StoredFile>, StoreError> {
-    let latest_ms = tx.counters.time_ms.saturating_add(POSTPONED_MS);
+    let latest_ms = tx.counters.steady_ms().saturating_add(POSTPONED_MS);
     let file = tx.view().file(owner, hash)?;
     Ok(file.filter(|file| file.expires_ms <= latest_ms))
 }
@@ -316,7 +316,7 @@ pub(super) fn expire_soon<S: Store>(
     hash: FileHash,
     retention_ms: u64,
 ) -> Result<(), StoreError> {
-    let until = tx.counters.time_ms.saturating_add(retention_ms);
+    let until = tx.counters.steady_ms().saturating_add(retention_ms);
     match of_run(tx, owner, hash)?.filter(|file| file.expires_ms > until) {
         Some(file) => set_expiry(tx, owner, hash, file, until).map(drop),
         None => Ok(()),
@@ -351,7 +351,7 @@ pub(super) fn expire<S: Store>(tx: &mut Transaction<S>, limit: u32) -> Result<Re
         };
         let (expires_ms, hash, owner) =
             keys::parts_of_file_expiry(&key).ok_or_else(|| view::malformed(&key))?;
-        if expires_ms > tx.counters.time_ms {
+        if expires_ms > tx.counters.steady_ms() {
             break;
         }
         let file = tx.view().file(owner, hash)?.ok_or_else(|| missing(hash))?;
@@ -399,7 +399,7 @@ fn extend<S: Store>(
     hash: FileHash,
     retention_ms: u64,
 ) -> Result<Option<StoredFile>, StoreError> {
-    let until = tx.counters.time_ms.saturating_add(retention_ms);
+    let until = tx.counters.steady_ms().saturating_add(retention_ms);
     extend_until(tx, owner, hash, until)
 }
 

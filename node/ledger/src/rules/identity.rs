@@ -29,7 +29,7 @@ pub(super) fn file_gone<S: Store>(
     if tx.counters.rules < RULES_KEEPING {
         return Ok(());
     }
-    let now = tx.counters.time_ms;
+    let now = tx.counters.steady_ms();
     tx.put(keys::gone_file(hash), &now)
 }
 

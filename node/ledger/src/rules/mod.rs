@@ -29,6 +29,7 @@ mod runs;
 mod sessions;
 mod storage_wait;
 mod submit;
+mod time;
 
 use crate::command::{Batch, Command, QueueBound, Reply};
 use crate::event::Event;
@@ -50,11 +51,12 @@ impl<S: Store> Transaction<S> {
     /// # Errors
     /// Returns an error if the store cannot be read. The caller must then drop the transaction.
     pub fn apply(&mut self, batch: Batch) -> Result<Applied, StoreError> {
-        self.counters.time_ms = self.counters.time_ms.max(batch.time_ms);
+        self.counters.advance(batch.time_ms, batch.stopwatch);
         let mut replies = Vec::with_capacity(batch.commands.len());
         for command in batch.commands {
             replies.push(apply(self, command, batch.queue)?);
         }
+        self.counters.begin_timeline(batch.stopwatch);
         if self.counters.queued > 0 {
             machines::place(self, &batch.eligible)?;
         }

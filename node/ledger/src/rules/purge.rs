@@ -38,7 +38,7 @@ pub(super) fn purge<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Repl
     files::discard(tx, job.owner.as_deref().unwrap_or_default(), left)?;
     tx.counters.purged += 1;
     tx.put(keys::purged(id), &())?;
-    let until = tx.counters.time_ms.saturating_add(PURGED_MS);
+    let until = tx.counters.steady_ms().saturating_add(PURGED_MS);
     tx.put(keys::expiry(until, id), &())?;
     Ok(Reply::Purged)
 }

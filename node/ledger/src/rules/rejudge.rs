@@ -39,11 +39,12 @@ pub(super) fn create<S: Store>(
         let limit = limit as u64;
         return Ok(Reply::Rejected(Rejection::TooManyRejudgings { limit }));
     }
-    let now = tx.counters.time_ms;
-    selection.until_ms = Some(selection.until_ms.unwrap_or(now).min(now));
+    let latest = tx.counters.latest_date_ms();
+    selection.until_ms = Some(selection.until_ms.unwrap_or(latest).min(latest));
     let record = Rejudging {
         selection,
-        created_ms: now,
+        created_ms: tx.counters.time_ms,
+        steady_ms: tx.counters.steady_stamp(),
         ..Rejudging::default()
     };
     write(tx, id, &record)?;

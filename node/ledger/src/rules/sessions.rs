@@ -104,7 +104,8 @@ pub(super) fn append<S: Store>(
     if let Some(machine) = machine {
         // The session expires with this run, which may end before those that clients wait for.
         let busy_until = session.active.values().flatten().max();
-        job.retention_ms += busy_until.map_or(0, |until| until.saturating_sub(tx.counters.time_ms));
+        job.retention_ms +=
+            busy_until.map_or(0, |until| until.saturating_sub(tx.counters.steady_ms()));
         checkpoints::begin(tx, &mut session, job.id, machine)?;
     }
     session.last_run = run.number;
@@ -144,7 +145,10 @@ pub(super) fn change<S: Store>(
     let last = tx.view().job(session.last_job)?;
     let mut last = last.ok_or_else(|| expire::missing(session.last_job))?;
     if let Some(expires) = last.expires_ms() {
-        let until = tx.counters.time_ms.saturating_add(settings.retention_ms);
+        let until = tx
+            .counters
+            .steady_ms()
+            .saturating_add(settings.retention_ms);
         expire::postpone(tx, last, expires, until.max(expires))?;
     } else {
         last.retention_ms = last.retention_ms.max(settings.retention_ms);
@@ -153,7 +157,7 @@ pub(super) fn change<S: Store>(
     if settings.paused && !session.settings.paused {
         checkpoints::park(tx, &mut session);
     }
-    session.used_ms = tx.counters.time_ms;
+    session.used_ms = tx.counters.steady_ms();
     session.settings = settings;
     session.version += 1;
     tx.put(keys::session(id), &session)?;

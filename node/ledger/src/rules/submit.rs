@@ -222,6 +222,7 @@ fn accept<S: Store>(
     if let Some(callback) = &spec.callback {
         callback::create(tx, id, callback)?;
     }
+    tx.counters.note_id(id);
     let mut job = Job {
         id,
         language: spec.language.clone(),
@@ -235,6 +236,7 @@ fn accept<S: Store>(
         submitted_ms: tx.counters.time_ms,
         started_ms: None,
         finished_ms: None,
+        steady_ms: tx.counters.steady_stamp(),
         outcome: None,
         labels: spec.labels.clone(),
         key: key.map(|k| k.key),

@@ -16,11 +16,17 @@ pub struct Expired {
 }
 
 impl<S: Store> View<S> {
-    /// Counts what a cluster removes at the time `now_ms`, in Unix milliseconds. Reads all of it.
+    /// Counts what a cluster removes if it starts at `date_ms`, in Unix milliseconds. Reads all of it.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read.
-    pub fn expired(&self, now_ms: u64) -> Result<Expired, StoreError> {
+    pub fn expired(&self, date_ms: u64) -> Result<Expired, StoreError> {
+        let counters = self.counters()?;
+        let now_ms = match counters.timeline {
+            Some(_) => counters.steady_ms(),
+            None => date_ms,
+        };
+
         let mut expired = Expired::default();
         for pair in self.pairs(keys::expiries()) {
             let (key, _) = pair?;

@@ -11,6 +11,7 @@ use crate::node::NodeId;
 use crate::priority::Priority;
 use crate::rejudging::Selection;
 use crate::store::{Store, StoreError};
+use crate::time::HOUR_MS;
 
 /// Filter for a list of jobs. Fields without a value match all jobs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,10 +73,9 @@ impl JobFilter {
             && self.until_ms.is_none_or(|until| job.submitted_ms < until)
     }
 
-    /// Returns the range of keys that can contain matching jobs. A job's ID contains the time on
-    /// the accepting node's clock, but the filter compares the time of submission, which is cluster
-    /// time. The range therefore has a margin of [`MAX_CLOCK_SKEW_MS`] on both sides.
-    fn range(&self) -> keys::Range {
+    /// Returns the range of keys that can contain matching jobs. Keys have the time in a job's ID, but
+    /// the filter compares its date. They differ by less than `margin_ms`.
+    fn range(&self, margin_ms: u64) -> keys::Range {
         let owner = self.owner.as_deref();
         let (mut from, mut to) = owner.map_or_else(keys::jobs, keys::owned_by);
         let key_at = |time_ms| {
@@ -85,18 +85,14 @@ impl JobFilter {
             )
         };
         if let Some(wanted) = self.from_ms {
-            from = key_at(wanted.saturating_sub(MAX_CLOCK_SKEW_MS));
+            from = key_at(wanted.saturating_sub(margin_ms));
         }
         if let Some(wanted) = self.until_ms {
-            to = key_at(wanted.saturating_add(MAX_CLOCK_SKEW_MS));
+            to = key_at(wanted.saturating_add(margin_ms));
         }
         (from, to)
     }
 }
-
-/// Maximum difference between a node's clock and cluster time, in milliseconds. If it is larger, a
-/// list filtered by time can miss jobs.
-const MAX_CLOCK_SKEW_MS: u64 = 60 * 60 * 1000;
 
 /// Page of a list of jobs.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,7 +119,8 @@ impl<S: Store> View<S> {
     ) -> Result<JobPage, StoreError> {
         let owner = filter.owner.as_deref();
         let key_of = |job| owner.map_or_else(|| keys::job(job), |owner| keys::owned(owner, job));
-        let (mut from, mut to) = filter.range();
+        let margin_ms = (self.counters()?.id_skew_hours + 1).saturating_mul(HOUR_MS);
+        let (mut from, mut to) = filter.range(margin_ms);
         if let Some(behind) = behind {
             let mut key = key_of(behind);
             if filter.oldest_first {

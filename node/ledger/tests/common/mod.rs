@@ -5,6 +5,7 @@ pub mod invariants;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use quorun_ledger::time::Stopwatch;
 use quorun_ledger::{
     Applied, Batch, Command, Content, Event, FileHash, JobId, JobResult, JobSpec, Labels, Language,
     Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound, RULES,
@@ -15,6 +16,7 @@ use quorun_ledger::{
 pub struct Ledger {
     pub store: MemoryStore,
     pub time_ms: u64,
+    pub stopwatch: Option<Stopwatch>,
     pub eligible: BTreeSet<NodeId>,
     pub queue: Option<QueueBound>,
 }
@@ -34,6 +36,7 @@ impl Ledger {
         Self {
             store: MemoryStore::default(),
             time_ms: 1_000,
+            stopwatch: None,
             eligible: (1..=9).collect(),
             queue: None,
         }
@@ -51,6 +54,7 @@ impl Ledger {
         let applied = tx
             .apply(Batch {
                 time_ms: self.time_ms,
+                stopwatch: self.stopwatch,
                 eligible: self.eligible.clone(),
                 queue: self.queue,
                 commands,

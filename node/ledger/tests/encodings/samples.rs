@@ -47,18 +47,21 @@ pub fn sample(name: &str) -> Result<Vec<u8>, Box<dyn Error>> {
         }),
         "batch" => encode(&Batch {
             time_ms: 1 << 40,
+            stopwatch: None,
             eligible: [1, 300].into(),
             queue: None,
             commands: vec![submit(1), Command::Cancel { job: id(2) }],
         }),
         "empty-batch" => encode(&Batch {
             time_ms: 0,
+            stopwatch: None,
             eligible: [].into(),
             queue: None,
             commands: Vec::new(),
         }),
         "bounded-batch" => encode(&Batch {
             time_ms: 0,
+            stopwatch: None,
             eligible: [].into(),
             queue: Some(QueueBound {
                 jobs: 100,

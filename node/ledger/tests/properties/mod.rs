@@ -116,6 +116,7 @@ fn batch() -> impl Strategy<Value = Batch> {
     )
         .prop_map(|(time_ms, eligible, queue, commands)| Batch {
             time_ms,
+            stopwatch: None,
             eligible,
             queue: queue.map(|(jobs, bytes)| QueueBound { jobs, bytes }),
             commands,
@@ -199,7 +200,7 @@ proptest! {
                 more = None;
             }
         }
-        let last = Batch { time_ms: 0, eligible: [].into(), queue: None, commands: Vec::new() };
+        let last = Batch { time_ms: 0, stopwatch: None, eligible: [].into(), queue: None, commands: Vec::new() };
         play(last.clone(), Some(Command::OrderByAge { limit: u32::MAX }));
         play(last, Some(Command::Reweigh { limit: u32::MAX }));
         for batch in after {
@@ -247,7 +248,7 @@ proptest! {
     ) {
         if let Some(at) = rules_at {
             let at = at.index(log.len());
-            let batch = |commands| Batch { time_ms: 0, eligible: [].into(), queue: None, commands };
+            let batch = |commands| Batch { time_ms: 0, stopwatch: None, eligible: [].into(), queue: None, commands };
             log.splice(at..at, common::begin_rules().map(batch));
         }
         let mut one_by_one = Ledger::released();

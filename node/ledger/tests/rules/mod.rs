@@ -21,6 +21,7 @@ mod session_records;
 mod sessions;
 mod storage_wait;
 mod submissions;
+mod time;
 
 use quorun_ledger::{Command, IdempotencyKey, JobId, JobSpec, JobState, Owner, Submission};
 

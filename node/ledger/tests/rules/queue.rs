@@ -132,6 +132,7 @@ pub fn reads(ledger: &mut Ledger, commands: Vec<Command>) -> (Applied, u32) {
     let applied = tx
         .apply(Batch {
             time_ms: ledger.time_ms,
+            stopwatch: None,
             eligible: ledger.eligible.clone(),
             queue: None,
             commands,

@@ -115,6 +115,7 @@ fn begin_rejects_unknown_rules() {
     let mut tx = Transaction::begin(&ledger.store).unwrap();
     let begun = tx.apply(Batch {
         time_ms: 0,
+        stopwatch: None,
         eligible: [].into(),
         queue: None,
         commands: vec![Command::Begin { rules: RULES + 1 }],

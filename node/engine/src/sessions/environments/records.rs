@@ -10,11 +10,12 @@ use quorun_ledger::environment::{Build, BuildState, Environment};
 use quorun_ledger::{
     Command, JobId, RULES_KEEPING, RULES_RECORDS, Rejection, Reply, StoredContent,
 };
-use uuid::Uuid;
+use uuid::{NoContext, Timestamp, Uuid};
 
 use super::recipe::STEP_MS;
 use super::{Environments, LogEntry};
 use crate::caller::Principal;
+use crate::clock::new_id;
 use crate::sessions::{Error, deadline, owners};
 use crate::submission::Invalid;
 use crate::{jobs, ledger};
@@ -133,6 +134,11 @@ pub fn build_of(environment: &Environment, tag: &str) -> Result<(Uuid, StoredCon
     Err(unknown(&format!("{}:{tag}", environment.name), &why))
 }
 
+/// Returns the steady time of the last change of a build.
+fn last_change_ms(build: &Build) -> u64 {
+    build.steady_ms.unwrap_or(build.changed_ms)
+}
+
 /// Gives builds that have become ready their tags, and drops old builds without any.
 fn tidy(environment: &mut Environment) -> Result<(), Invalid> {
     let Environment { tags, builds, .. } = environment;
@@ -158,7 +164,7 @@ fn tidy(environment: &mut Environment) -> Result<(), Invalid> {
         build.state.has_ended() && !tags.values().any(|tagged| tagged == *id)
     });
     let spare: BTreeSet<_> = spare
-        .map(|(id, build)| Reverse((build.changed_ms, *id)))
+        .map(|(id, build)| Reverse((last_change_ms(build), *id)))
         .collect();
     for Reverse((_, id)) in spare.into_iter().skip(UNTAGGED) {
         builds.remove(&id);
@@ -374,10 +380,19 @@ impl Environments {
         })
     }
 
+    /// Returns the date for a build that changes, and the steady time if that differs.
+    fn stamp(&self) -> (u64, Option<u64>) {
+        let steady_ms = self.sessions.steady_ms();
+        let date_ms = self.sessions.date_of(steady_ms);
+        (date_ms, (steady_ms != date_ms).then_some(steady_ms))
+    }
+
     pub(super) fn new_build(&self, target: &Target, state: BuildState) -> Build {
+        let (changed_ms, steady_ms) = self.stamp();
         Build {
             state,
-            changed_ms: self.sessions.time_ms(),
+            changed_ms,
+            steady_ms,
             tags: target.tags.clone(),
             taken_of: None,
             log: Vec::new(),
@@ -391,8 +406,22 @@ impl Environments {
         target: &Target,
         build: Build,
     ) -> Result<BuildId, Error> {
-        self.settled(self.local(owner, &target.name).await?).await?;
-        let id = Uuid::now_v7();
+        self.sessions.node.jobs.linearize().await?;
+        let known = self.settled(self.local(owner, &target.name).await?).await?;
+
+        // The highest ID gets the tag, and earlier builds may be from a date that was ahead.
+        let mut id = new_id(&self.sessions.node.consensus);
+        if let Some((last, _)) = known.builds.last_key_value()
+            && id < *last
+        {
+            let later = Duration::from_millis(JobId::new(*last).time_ms() + 1);
+            id = Uuid::new_v7(Timestamp::from_unix(
+                NoContext,
+                later.as_secs(),
+                later.subsec_nanos(),
+            ));
+        }
+
         let edit = |environment: &mut Environment| {
             environment.builds.insert(id, build.clone());
             Ok(())
@@ -418,7 +447,7 @@ impl Environments {
                 .filter(|build| !build.state.has_ended());
             let build =
                 build.ok_or_else(|| unknown(&place.name, " any more, or its build has ended"))?;
-            build.changed_ms = self.sessions.time_ms();
+            (build.changed_ms, build.steady_ms) = self.stamp();
             edit(build);
             Ok(())
         };
@@ -456,13 +485,11 @@ impl Environments {
                     .get_mut(&id)
                     .filter(|build| !build.state.has_ended())
                 {
-                    (build.state, build.changed_ms) = (
-                        BuildState::Failed {
-                            step: None,
-                            reason: reason.clone(),
-                        },
-                        self.sessions.time_ms(),
-                    );
+                    build.state = BuildState::Failed {
+                        step: None,
+                        reason: reason.clone(),
+                    };
+                    (build.changed_ms, build.steady_ms) = self.stamp();
                 }
                 Ok(())
             };
@@ -489,7 +516,7 @@ impl Environments {
             }
         }
         Ok(
-            (self.sessions.time_ms() > build.changed_ms + STALLED_MS).then(|| {
+            (self.sessions.steady_ms() > last_change_ms(build) + STALLED_MS).then(|| {
                 format!(
                     "the build has made no progress for {} minutes",
                     STALLED_MS / 60_000

@@ -147,7 +147,8 @@ async fn store(
     };
     let location = [(header::LOCATION, format!("/v1/files/{hash}"))];
     let users = uploads.files.users(owner.clone(), hash).await?;
-    Ok((status, location, Json(show(owner, hash, &file, &users))).into_response())
+    let shown = show(owner, hash, &file, &users, |at| uploads.files.date_of(at));
+    Ok((status, location, Json(shown)).into_response())
 }
 
 /// Writes a body to this node's disk. Returns its hash and its size.
@@ -220,7 +221,10 @@ pub async fn get(
         (header::ETAG, tag.clone()),
         (header::ACCEPT_RANGES, "bytes".to_owned()),
         (CREATED_AT, values::time(file.created_ms)),
-        (EXPIRES_AT, values::time(users::kept_until(&file, &users))),
+        (
+            EXPIRES_AT,
+            values::time(files.date_of(users::kept_until(&file, &users))),
+        ),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
     ];
     let needed_by = describe_users(&users::show(&users), users.more);
@@ -339,10 +343,19 @@ pub async fn list(
         Some(text) => Some(cursor::read_position(text, &filter)?),
     };
     let page = files.list(filter.clone(), behind, limit, stale).await?;
+    let date_of = |at| files.date_of(at);
     let files = page.files.into_iter();
     Ok(Json(FileList {
         files: files
-            .map(|listed| show(listed.owner, listed.hash, &listed.file, &listed.users))
+            .map(|listed| {
+                show(
+                    listed.owner,
+                    listed.hash,
+                    &listed.file,
+                    &listed.users,
+                    date_of,
+                )
+            })
             .collect(),
         next_cursor: page
             .next
@@ -378,10 +391,16 @@ fn file_hash(part: Result<Path<String>, PathRejection>) -> Result<FileHash, ApiE
     })
 }
 
-fn show(owner: String, hash: FileHash, file: &ledger::StoredFile, users: &FileUsers) -> StoredFile {
+fn show(
+    owner: String,
+    hash: FileHash,
+    file: &ledger::StoredFile,
+    users: &FileUsers,
+    date_of: impl Fn(u64) -> u64,
+) -> StoredFile {
     StoredFile {
         created_at: values::time(file.created_ms),
-        expires_at: values::time(users::kept_until(file, users)),
+        expires_at: values::time(date_of(users::kept_until(file, users))),
         needed_by: users::show(users),
         needed_by_more: users.more,
         owner: Some(owner).filter(|owner| !owner.is_empty()),
@@ -401,6 +420,7 @@ fn example() -> StoredFile {
         FileHash::new([0xab; 32]),
         &file,
         &FileUsers::default(),
+        |at| at,
     )
 }
 

@@ -28,10 +28,10 @@ pub fn show(users: &FileUsers) -> Vec<api::FileUser> {
     shown.collect()
 }
 
-/// Returns the time until which a file is kept at least, in Unix milliseconds. The state of a session
+/// Returns the steady time until which a file is kept at least. The state of a session
 /// stays as long as its runs.
 pub fn kept_until(file: &StoredFile, users: &FileUsers) -> u64 {
-    let earliest_end = |run: &Job| run.submitted_ms.saturating_add(run.retention_ms);
+    let earliest_end = |run: &Job| run.since_ms().saturating_add(run.retention_ms);
     let runs = users.found.iter().filter_map(|user| match user {
         FileUser::Run(run) => Some(run.expires_ms().unwrap_or_else(|| earliest_end(run))),
         _ => None,
