@@ -314,6 +314,19 @@ impl Handle {
         shared.metrics.clocks.now_ms(&shared.status.borrow().voters)
     }
 
+    /// Returns the [steady time](quorun_ledger::time), for ages and deadlines, in milliseconds.
+    #[must_use]
+    pub fn steady_ms(&self) -> u64 {
+        let steady_ms = self.shared.metrics.clocks.steady_ms();
+        steady_ms.unwrap_or_else(|| self.time_ms())
+    }
+
+    /// Returns the date at which a steady time is reached, in Unix milliseconds.
+    #[must_use]
+    pub fn date_of(&self, steady_ms: u64) -> u64 {
+        steady_ms.saturating_add_signed(self.shared.metrics.clocks.date_offset_ms())
+    }
+
     /// Returns a channel with this node's role in the cluster.
     #[must_use]
     pub fn status(&self) -> watch::Receiver<Status> {

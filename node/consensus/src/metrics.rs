@@ -74,7 +74,7 @@ impl Metrics {
 
     /// Updates the ledger's counters and time.
     pub(crate) fn show(&self, counters: &Counters) {
-        self.clocks.applied(counters.time_ms);
+        self.clocks.follow(counters);
         self.figures.follow(counters);
     }
 }

@@ -273,6 +273,7 @@ mod tests {
         };
         let batch = Batch {
             time_ms: 1_000,
+            stopwatch: None,
             eligible: BTreeSet::new(),
             queue: None,
             commands: vec![command],

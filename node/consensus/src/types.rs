@@ -50,11 +50,12 @@ impl EncodedBatch {
     /// Builds a batch from commands that are already encoded.
     pub(crate) fn of(
         time_ms: u64,
+        stopwatch: quorun_ledger::time::Stopwatch,
         eligible: BTreeSet<NodeId>,
         queue: Option<QueueBound>,
         commands: &[Bytes],
     ) -> Self {
-        Self(Batch::encode_with(time_ms, eligible, queue, commands).into())
+        Self(Batch::encode_with(time_ms, Some(stopwatch), eligible, queue, commands).into())
     }
 }
 

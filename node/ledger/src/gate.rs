@@ -520,7 +520,10 @@ impl Gated for Environment {
     #[rustfmt::skip] // lists of fields
     fn rules(&self) -> u32 {
         let Self { owner: _, name: _, revision: _, tags: _, builds } = self;
-        for Build { state, changed_ms: _, tags: _, taken_of: _, log: _, files: _ } in builds.values() {
+        if builds.values().any(|build| build.steady_ms.is_some()) {
+            return crate::versions::RULES_HEALTH;
+        }
+        for Build { state, changed_ms: _, steady_ms: _, tags: _, taken_of: _, log: _, files: _ } in builds.values() {
             if matches!(state, BuildState::Waiting { memory_kb: _, millicpus: Some(_) }) {
                 return RULES_RECORDS;
             }

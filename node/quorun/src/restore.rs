@@ -51,7 +51,7 @@ pub struct RestoreArgs {
     cluster: Option<String>,
     /// Keep finished jobs, sessions and stored files for at least S seconds after the backup was
     /// made; use the same value for every node. Without it, those whose retention has expired are
-    /// removed half a minute after the start
+    /// removed seconds after the start
     #[arg(long, value_name = "S", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=LONGEST_S))]
     retention_s: u64,
     /// Configuration file of the node, as for quorun serve
@@ -120,7 +120,7 @@ fn expiry_warning(restored: &Restored) -> String {
     // Whole days, so that all nodes print the same value.
     let days = now.as_secs().saturating_sub(restored.time_ms / 1000) / DAY_S + 2;
     format!(
-        "{jobs} finished jobs, {sessions} sessions and {files} stored files are over their retention, and will be removed half a minute after the start. To keep them for at least another day, empty the folder and restore every node with --retention-s {}, which counts from {}",
+        "{jobs} finished jobs, {sessions} sessions and {files} stored files are over their retention, and will be removed seconds after the start. To keep them for at least another day, empty the folder and restore every node with --retention-s {}, which counts from {}",
         days * DAY_S,
         time(restored)
     )

@@ -325,6 +325,12 @@ impl Files {
         self.inner.quota(owner, Some(hash)).await?.check(size)
     }
 
+    /// Returns the date of an expiry, in Unix milliseconds.
+    #[must_use]
+    pub fn date_of(&self, steady_ms: u64) -> u64 {
+        self.inner.consensus.date_of(steady_ms)
+    }
+
     /// Returns a file, and extends its retention. `only` restricts the search to one owner.
     ///
     /// # Errors
@@ -361,7 +367,11 @@ impl Files {
     /// so that reading does not cost a write of the log.
     fn keep(&self, owner: &str, hash: FileHash, file: StoredFile) {
         let retention_ms = self.inner.retention_ms();
-        let until = self.inner.consensus.time_ms().saturating_add(retention_ms);
+        let until = self
+            .inner
+            .consensus
+            .steady_ms()
+            .saturating_add(retention_ms);
         if until.saturating_sub(file.expires_ms) <= retention_ms / 16 {
             return;
         }

@@ -136,7 +136,7 @@ impl Files {
     /// Returns the files that are gone, and a time of the ledger from before it was read.
     async fn gone_files(&self) -> Result<(BTreeSet<FileHash>, u64), Error> {
         let read = ledger::read(&self.inner.consensus, |view| {
-            let time_ms = view.counters()?.time_ms;
+            let time_ms = view.counters()?.steady_ms();
             Ok((view.gone_files()?, time_ms))
         });
         Ok(read.await?)

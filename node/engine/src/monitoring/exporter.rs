@@ -82,7 +82,9 @@ impl Exporter {
         let read = ledger::read(&self.consensus, move |view| {
             let counters = view.counters()?;
             let now = now.max(counters.time_ms);
-            let overdue_ms = view.next_due()?.map_or(0, |at| now.saturating_sub(at));
+            let overdue_ms = view.next_due()?.map_or(0, |at| {
+                now.saturating_sub(at.saturating_add_signed(counters.date_offset_ms()))
+            });
             let mut storing = 0;
             for job in view.nodes()?.into_iter().flat_map(|node| node.storing) {
                 // It may be at a prompt, or wait for its image.

@@ -166,6 +166,7 @@ pub(super) fn finish<S: Store>(
     job.state = JobState::Finished;
     job.storage_wait = None;
     job.finished_ms = Some(tx.counters.time_ms);
+    job.steady_ms = tx.counters.steady_stamp();
     job.weight += if tx.counters.has_older_rules() {
         released::size_of_result(&tx.counters, &result)
     } else {

@@ -148,7 +148,7 @@ fn is_being_saved<S>(tx: &Transaction<S>, session: &Session, job: &Job) -> bool 
     let node = session.live.and_then(|live| tx.nodes.get(&live.node));
     tx.counters.rules >= RULES_RECORDS
         && node.is_some_and(|node| session.is_live_on(node))
-        && tx.counters.time_ms < job.submitted_ms.saturating_add(SAVED_WITHIN_MS)
+        && tx.counters.steady_ms() < job.since_ms().saturating_add(SAVED_WITHIN_MS)
 }
 
 /// Makes a session live on a node that is large enough, and has given the least parts of its memory and

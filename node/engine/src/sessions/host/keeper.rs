@@ -218,7 +218,7 @@ impl Host {
         memory: &Memory,
     ) -> Option<&'static str> {
         let node = &self.0.node;
-        let now_ms = node.consensus.time_ms();
+        let now_ms = node.consensus.steady_ms();
         let is_quiet = session.active.is_empty();
         let drained_for = memory.draining_since.map(|since| since.elapsed());
         let is_overdue = drained_for.is_some_and(|time| is_quiet || time >= DRAIN_GRACE);

@@ -267,6 +267,7 @@ mod tests {
         };
         let batch = Batch {
             time_ms: 1_000 + index,
+            stopwatch: None,
             eligible: BTreeSet::new(),
             queue: None,
             commands: vec![command],

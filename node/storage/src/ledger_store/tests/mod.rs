@@ -66,6 +66,7 @@ fn submit(number: u64, size: usize) -> Command {
 fn batch(commands: Vec<Command>) -> Batch {
     Batch {
         time_ms: 1_000,
+        stopwatch: None,
         eligible: std::collections::BTreeSet::new(),
         queue: None,
         commands,
