@@ -16,6 +16,10 @@ pub const KEPT_MB: RangeInclusive<u64> = 1..=1 << 30;
 /// know that the proposal succeeded. The ledger treats the submission of a job that it no longer
 /// has as a new one. Proposals end at their deadline, and this time is several times as long.
 pub const MIN_RETENTION: Duration = Duration::from_secs(30);
+
+/// Maximum number of runs that one command removes with their session, so that no batch takes long to
+/// apply.
+pub(crate) const RUNS_REMOVED_AT_ONCE: u32 = 100;
 /// Maximum length of a DNS host name, in bytes.
 const MAX_HOST: usize = 253;
 

@@ -54,6 +54,7 @@
 //! | `W` | session | current [`Checkpoint`](crate::checkpoint::Checkpoint) of the session |
 //! | `X` | owner, 0, name | [`Environment`](crate::environment::Environment) |
 //! | `Y` | owner | number of the owner's environments |
+//! | `Z` | session | the session's ID; removed sessions that still have runs |
 //!
 //! The requirement of a queued job is what a node must meet to run it, see [`Job::needs`]. The queue
 //! key determines the job's position within the queue and contains its level, see [`Priority`]. The
@@ -746,6 +747,18 @@ pub fn run(id: RunId) -> Vec<u8> {
 pub fn runs(session: Uuid) -> Range {
     let session = session.as_bytes();
     (key(b'V', &[session]), key(b'V', &[session, &[u8::MAX; 5]]))
+}
+
+/// Key of the marker of a removed session that still has runs.
+#[must_use]
+pub fn removed_session(id: Uuid) -> Vec<u8> {
+    key(b'Z', &[id.as_bytes()])
+}
+
+/// Range of these markers.
+#[must_use]
+pub fn removed_sessions() -> Range {
+    table(b'Z')
 }
 
 /// Key of the number of an owner's sessions.

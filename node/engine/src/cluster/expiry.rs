@@ -9,7 +9,7 @@ use tracing::debug;
 
 use crate::cluster::settings::ClusterSettings;
 use crate::ledger;
-use crate::limits::MIN_RETENTION;
+use crate::limits::{MIN_RETENTION, RUNS_REMOVED_AT_ONCE};
 
 /// Time limit of a proposal.
 const DEADLINE: Duration = Duration::from_secs(2);
@@ -46,9 +46,10 @@ impl Expiry {
         }
     }
 
-    /// Removes the jobs that exceed their retention period, then those that exceed the maximum
-    /// total size.
+    /// Removes the runs of removed sessions, what exceeds its retention period, and then the jobs that
+    /// exceed the maximum total size.
     async fn expire(&self) {
+        self.remove(|view, _| left_of_sessions(view)).await;
         self.remove(over_time).await;
         self.remove(files_over_time).await;
         let keep_bytes = self.settings.current().retention_bytes;
@@ -101,6 +102,14 @@ fn over_time<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, Stor
             keep_bytes: u64::MAX,
         }),
     })
+}
+
+/// Returns the command that continues the removal of a session.
+fn left_of_sessions<S: Store>(view: &View<S>) -> Result<Option<Command>, StoreError> {
+    let limit = RUNS_REMOVED_AT_ONCE;
+    Ok(view
+        .partly_removed_session()?
+        .map(|id| Command::RemoveSession { id, limit }))
 }
 
 /// Returns the command that removes files whose retention period is over.

@@ -46,7 +46,8 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, Records};
 use quorun_ledger::session::{Session, SessionSettings};
 use quorun_ledger::{
-    Command, IdempotencyKey, Job, JobId, JobState, Limits, Rejection, Reply, StoreError, View,
+    Command, IdempotencyKey, Job, JobId, JobState, Limits, RULES_HEALTH, Rejection, Reply,
+    StoreError, View,
 };
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -59,6 +60,7 @@ use crate::files::Files;
 use crate::jobs::{self, Jobs};
 use crate::languages::registry::LanguageRegistry;
 use crate::ledger;
+use crate::limits::RUNS_REMOVED_AT_ONCE;
 use crate::submission::Submissions;
 
 pub use archive::{Archive, Entry, PIECE};
@@ -80,7 +82,7 @@ const LABEL: &str = "session";
 pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time for which a machine without processes stays by default, in seconds.
 const IDLE_S: u32 = 600;
-/// Maximum number of runs that one command removes or converts, so that no batch takes long to apply.
+/// Maximum number of runs that one command converts, so that no batch takes long to apply.
 const RUNS_AT_ONCE: u32 = 500;
 
 /// Returns when a request gives up waiting for a session.
@@ -504,9 +506,18 @@ impl Sessions {
             futures::future::join_all(under_way.into_keys().map(|job| jobs.cancel(job))).await;
             let command = Command::RemoveSession {
                 id,
-                limit: RUNS_AT_ONCE,
+                limit: RUNS_REMOVED_AT_ONCE,
             };
-            while jobs.propose(command.clone(), last).await? == (Reply::Session { more: true }) {}
+            let leader_goes_on = self.read(View::counters).await?.rules >= RULES_HEALTH;
+            let mut reply = jobs.propose(command.clone(), last).await?;
+            while reply == (Reply::Session { more: true }) {
+                reply = match jobs.propose(command.clone(), last).await {
+                    // The session is gone, so the client could not repeat its request.
+                    Err(_) if leader_goes_on => return Ok(()),
+                    reply => reply?,
+                };
+            }
+
             self.refresh(&session).await;
             Ok(jobs.linearize().await?)
         })

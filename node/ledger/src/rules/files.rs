@@ -331,6 +331,10 @@ pub(super) fn discard<S: Store>(
 ) -> Result<(), StoreError> {
     let mut selecting = Selecting::default();
     for hash in hashes {
+        // Most segments belong to the next run too, and naming their users is slow.
+        if tx.view().is_held(owner, hash)? {
+            continue;
+        }
         if let Some(file) = of_run(tx, owner, hash)?
             && (tx.view().file_users(owner, hash, &mut selecting)?.found).is_empty()
         {

@@ -9,6 +9,7 @@ use crate::session::{InMachine, RunId, Session, SessionSettings};
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
+use crate::versions::RULES_HEALTH;
 use crate::view;
 
 use super::{cancel, checkpoints, expire, purge, submit};
@@ -182,6 +183,14 @@ pub(super) fn remove<S: Store>(
         discard(tx, view::decode(&key, &job)?)?;
     }
     let more = tx.first(&from, &to)?.is_some();
+
+    // The leader goes on if the node that has asked does not.
+    if tx.counters.rules >= RULES_HEALTH {
+        match more {
+            true => tx.put(keys::removed_session(id), &id)?,
+            false => tx.remove(keys::removed_session(id))?,
+        }
+    }
     Ok(Reply::Session { more })
 }
 

@@ -106,6 +106,12 @@ impl<S: Store> View<S> {
         Ok(users)
     }
 
+    /// Returns whether a job, a session, a problem or an environment refers to an owner's file.
+    pub(crate) fn is_held(&self, owner: &str, hash: FileHash) -> Result<bool, StoreError> {
+        let (from, to) = keys::file_users(hash, owner);
+        Ok(self.store.last(&from, &to)?.is_some())
+    }
+
     /// Returns the first owner whose file is needed, with its users. `only` restricts the search to
     /// one owner.
     ///

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use uuid::Uuid;
 
-use super::{View, malformed};
+use super::{View, decode, malformed};
 use crate::checkpoint::Checkpoint;
 use crate::job::JobId;
 use crate::keys;
@@ -19,6 +19,16 @@ impl<S: Store> View<S> {
     /// Returns an error if the store cannot be read.
     pub fn session(&self, id: Uuid) -> Result<Option<Session>, StoreError> {
         self.read(&keys::session(id))
+    }
+
+    /// Returns a session whose removal has not reached all of its runs.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn partly_removed_session(&self) -> Result<Option<Uuid>, StoreError> {
+        let (from, to) = keys::removed_sessions();
+        let first = self.store.first(&from, &to)?;
+        first.map(|(key, id)| decode(&key, &id)).transpose()
     }
 
     /// Returns the current checkpoint of a session. One that an older version has run last has none.

@@ -134,3 +134,25 @@ fn run_waits_for_the_last_checkpoint_of_a_draining_node() {
         assert_eq!(cluster.job(job.id).node, Some(2));
     }
 }
+
+#[test]
+fn interrupted_removal_is_remembered() {
+    let (mut cluster, id) = Cluster::with_session();
+    for n in 1..=3 {
+        cluster.run(id, saved((1, n.into()), &[n]));
+    }
+
+    cluster.apply(Command::RemoveSession { id, limit: 1 });
+    assert!(!cluster.has(id));
+    assert_eq!(
+        cluster.ledger.view().partly_removed_session().unwrap(),
+        Some(id)
+    );
+
+    cluster.apply(Command::RemoveSession { id, limit: 9 });
+    assert_eq!(
+        cluster.ledger.view().partly_removed_session().unwrap(),
+        None
+    );
+    assert_eq!(cluster.ledger.view().bytes_of("").unwrap(), 0);
+}
