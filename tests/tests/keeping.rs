@@ -152,3 +152,65 @@ async fn node_beside_restored_data_forms_no_cluster() {
         assert_eq!(printed.contains("a backup was restored into"), !starts);
     }
 }
+
+#[test]
+async fn history_gives_way_to_new_runs() {
+    let cluster = Cluster::start(single().arg("--files-per-owner-mb=2")).await;
+    let client = cluster.any();
+    let post = async |path: &str, request: Value| client.post_json(path, &request).await;
+    let run = async |session: &str, command: &str| {
+        let run = post(&format!("{session}/runs"), json!({ "command": command }))
+            .await
+            .expect(200);
+        assert_eq!(run["not_saved"], Value::Null, "{run}");
+        run
+    };
+    let id = post("/v1/sessions", json!({})).await.expect(201)["id"].clone();
+    let session = path("sessions", &id);
+    let rewrite = "head -c 400000 /dev/urandom > f; cksum f";
+
+    let of_environment = run(&session, rewrite).await;
+    let request = client.request(Method::PUT, "/v1/environments/kept");
+    client
+        .send(request.json(&json!({ "session": id })))
+        .await
+        .expect(200);
+    let of_fork = run(&session, rewrite).await;
+    let fork = post(&format!("{session}/fork"), json!({}))
+        .await
+        .expect(201);
+
+    let mut runs = Vec::new();
+    for _ in 0..8 {
+        runs.push(run(&session, rewrite).await);
+    }
+    assert_eq!(runs[0]["notice"], Value::Null);
+    assert!(
+        runs[7]["notice"].to_string().contains("1 earlier run"),
+        "{}",
+        runs[7]
+    );
+    assert_eq!(run(&session, ":").await["notice"], Value::Null);
+
+    let rewind = format!("{session}/rewind");
+    let refused = post(&rewind, json!({ "to": runs[0]["run"] }))
+        .await
+        .problem(422, "invalid-request");
+    assert!(refused["detail"].to_string().contains("quota"), "{refused}");
+    client.get(&path("jobs", &runs[0]["id"])).await.expect(200);
+
+    let rewound = post(&rewind, json!({ "to": runs[6]["run"] }))
+        .await
+        .expect(200);
+    let begun = post("/v1/sessions", json!({ "environment": "kept" }))
+        .await
+        .expect(201);
+    for (session, expected) in [
+        (rewound, &runs[6]),
+        (fork, &of_fork),
+        (begun, &of_environment),
+    ] {
+        let found = run(&path("sessions", &session["id"]), "cksum f").await;
+        assert_eq!(found["stdout"], expected["stdout"]);
+    }
+}

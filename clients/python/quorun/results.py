@@ -100,6 +100,7 @@ class Run(Job):
     error: CodeError | None
     restored: Restored | None
     not_saved: str | None = None
+    notice: str | None = None
 
     @property
     def text(self) -> str | None:

@@ -80,6 +80,7 @@ export interface Run extends Job {
     processes: string[];
   } | null;
   not_saved?: string;
+  notice?: string;
 }
 
 export interface SessionFile {

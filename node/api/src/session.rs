@@ -314,6 +314,10 @@ pub struct SessionRun {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub not_saved: Option<String>,
+    /// Set if checkpoints of earlier runs were removed, because the owner's quota was full.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub notice: Option<String>,
     /// Process of its command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

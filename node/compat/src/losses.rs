@@ -14,6 +14,7 @@ pub fn of(report: &RunReport, details: &Details) -> Vec<String> {
         .unwrap_or_default();
     let image = details.job.outcome.as_ref().and_then(wording::notice);
     notes.extend(image.map(str::to_owned));
+    notes.extend(details.history_notice());
     let output = &details.output;
     for (name, is_cut, kept) in [
         ("stdout", output.stdout_truncated, output.stdout.len()),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::is_false;
+use crate::codec::{is_default, is_false};
 use crate::content::{Content, StoredContent};
 
 /// Saved state of a session: the changes to its image, which include the variables.
@@ -69,4 +69,7 @@ pub struct Saved {
     /// them. The ledger puts it in.
     #[serde(skip_serializing_if = "is_false")]
     pub partly: bool,
+    /// Number of earlier runs whose checkpoints have given way to newer files. The ledger puts it in.
+    #[serde(skip_serializing_if = "is_default")]
+    pub dropped_checkpoints: u32,
 }

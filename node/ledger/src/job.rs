@@ -274,6 +274,12 @@ impl Job {
         self.run.as_ref().is_some_and(|run| run.last)
     }
 
+    /// Returns whether the job is a run whose [checkpoint was dropped](Run::checkpoint_dropped).
+    #[must_use]
+    pub fn has_lost_checkpoint(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| run.checkpoint_dropped)
+    }
+
     /// Returns the job's place in its session, if it is a run.
     #[must_use]
     pub fn run_id(&self) -> Option<RunId> {

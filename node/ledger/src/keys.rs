@@ -43,7 +43,10 @@
 //! | `y` | owner | [`FileTotals`] of an owner with files |
 //! | `y` | 0 | [`FileTotals`] of all owners, with each file counted once |
 //! | `G` | file hash | time; files that are gone, whose content an object storage may still have |
+//! | `H` | owner | [`FileTotals`] of the owner's history |
+//! | `H` | owner, 0, time, file hash | file hash; history: segments that sessions have replaced |
 //! | `I` | – | random identity of the cluster |
+//! | `J` | file hash, owner | time in the file's key in `H` |
 //! | `N` | owner, 0, problem, 0, other owner | [`Grades`](crate::grades::Grades) of that owner's expired submissions |
 //! | `P` | other owner, 0, key of a problem | empty; problems that are shared with that owner |
 //! | `R` | rejudging | [`Rejudging`] |
@@ -747,6 +750,39 @@ pub fn run(id: RunId) -> Vec<u8> {
 pub fn runs(session: Uuid) -> Range {
     let session = session.as_bytes();
     (key(b'V', &[session]), key(b'V', &[session, &[u8::MAX; 5]]))
+}
+
+/// Key of a segment in an owner's history, which it has entered at `time_ms`.
+#[must_use]
+pub fn history(owner: &str, time_ms: u64, hash: FileHash) -> Vec<u8> {
+    key(
+        b'H',
+        &[
+            owner.as_bytes(),
+            &[0],
+            &time_ms.to_be_bytes(),
+            hash.as_bytes(),
+        ],
+    )
+}
+
+/// Range of an owner's history, oldest segment first.
+#[must_use]
+pub fn history_of(owner: &str) -> Range {
+    let owner = owner.as_bytes();
+    (key(b'H', &[owner, &[0]]), key(b'H', &[owner, &[1]]))
+}
+
+/// Key of the totals of an owner's history.
+#[must_use]
+pub fn history_totals(owner: &str) -> Vec<u8> {
+    key(b'H', &[owner.as_bytes()])
+}
+
+/// Key of the time at which a segment has entered an owner's history.
+#[must_use]
+pub fn history_since(hash: FileHash, owner: &str) -> Vec<u8> {
+    key(b'J', &[hash.as_bytes(), owner.as_bytes()])
 }
 
 /// Key of the marker of a removed session that still has runs.

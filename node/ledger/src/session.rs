@@ -68,6 +68,9 @@ pub struct Session {
     /// Time of its last run or change, in [steady time](crate::time).
     #[serde(default, skip_serializing_if = "is_default")]
     pub used_ms: u64,
+    /// Number of [dropped checkpoints](Run::checkpoint_dropped) that its next run reports.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub dropped_checkpoints: u32,
 }
 
 /// Place of a session's machine.
@@ -108,6 +111,7 @@ impl Session {
             epoch: 0,
             failed_on: BTreeSet::new(),
             used_ms: 0,
+            dropped_checkpoints: 0,
         }
     }
 

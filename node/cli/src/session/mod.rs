@@ -330,6 +330,9 @@ fn show(run: &SessionRun) {
     for note in run.restored.iter().flat_map(Restored::notes) {
         eprintln!("quorun: {}", crate::printable::line(&note));
     }
+    if let Some(notice) = &run.notice {
+        eprintln!("quorun: {}", crate::printable::line(notice));
+    }
     if let Some(why) = &run.not_saved {
         eprintln!("quorun: files and variables may not be saved: {why}");
     }

@@ -24,6 +24,21 @@ pub struct Details {
     pub submitted: Submitted,
 }
 
+impl Details {
+    /// Returns the notice of a run about the history that has given way to newer files.
+    #[must_use]
+    pub fn history_notice(&self) -> Option<String> {
+        let lost = match self.output.saved.as_ref()?.dropped_checkpoints {
+            0 => return None,
+            1 => "1 earlier run has lost its checkpoint".to_owned(),
+            count => format!("{count} earlier runs have lost their checkpoints"),
+        };
+        Some(format!(
+            "the owner's quota of files was full, so {lost} for fork, rewind and diff"
+        ))
+    }
+}
+
 /// Parts of a submission that are shown with the job.
 #[derive(Clone, Debug, Default)]
 pub struct Submitted {

@@ -240,6 +240,9 @@ impl Sessions {
                 Err(Error::Invalid(_)) => return Ok(None),
                 run => self.finished(run?.job, deadline()).await?,
             };
+            if details.job.has_lost_checkpoint() {
+                return Ok(None);
+            }
             let is_old = self.steady_ms() > details.job.since_ms() + details.job.retention_ms / 2;
             Ok(Some((self.state_of(&details).await?, is_old)))
         })

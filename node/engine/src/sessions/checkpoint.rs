@@ -16,6 +16,7 @@ use super::host::asks::Ask;
 use super::released::state;
 use super::{Archive, Error, Sessions, deadline};
 use crate::jobs::{self, Details};
+use crate::submission::Invalid;
 
 /// Maximum size of a report, in bytes.
 const MAX_REPORT: u64 = 10 << 20;
@@ -123,7 +124,15 @@ impl Sessions {
         if session.active.get(&job) == Some(&None) {
             return Err(Error::Busy(job));
         }
-        self.finished(job, deadline()).await
+
+        let details = self.finished(job, deadline()).await?;
+        if details.job.has_lost_checkpoint() {
+            let text = format!(
+                "{field}: the checkpoint of run {run} was removed, because the owner's quota of files was full; use a later run"
+            );
+            return Err(Invalid::new(field, text).with_value(run).into());
+        }
+        Ok(details)
     }
 
     /// Waits for the runs that are not in the background.

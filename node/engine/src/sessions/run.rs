@@ -559,7 +559,9 @@ impl Sessions {
         let read = || {
             let owner = owner.to_owned();
             ledger::read_few(&self.node.consensus, move |view| {
-                let bytes = view.bytes_of(&owner)?;
+                let bytes = view
+                    .bytes_of(&owner)?
+                    .saturating_sub(view.history_bytes(&owner)?);
                 let last = after.filter(|_| bytes > limit).map(|job| view.job(job));
                 let last = last.transpose()?.flatten();
                 Ok(bytes.saturating_sub(last.map_or(0, |run| run.quota_bytes())))

@@ -127,6 +127,9 @@ pub struct Run {
     /// True if no run has followed. The job has the session's checkpoint, and therefore never gives
     /// way to other finished jobs. It counts towards the owner's quota instead of their size.
     pub last: bool,
+    /// True if segments of its checkpoint have given way to newer files of its owner.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub checkpoint_dropped: bool,
     /// See [`InSession::recorded`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded: Option<Recorded>,

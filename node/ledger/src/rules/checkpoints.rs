@@ -19,7 +19,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::versions::RULES_RECORDS;
 
-use super::{files, identity};
+use super::{files, history, identity};
 
 /// Retention of a segment that is saved between runs, in milliseconds. It is short, because a process that
 /// keeps writing replaces such segments every few seconds. Those in use stay.
@@ -99,6 +99,7 @@ pub(super) fn replace<S: Store>(
         let owner = session.owner.as_deref().unwrap_or_default();
         for hash in old.difference(&kept) {
             files::expire_soon(tx, owner, *hash, SEGMENT_RETENTION_MS)?;
+            history::add(tx, owner, *hash)?;
         }
     }
     kept.difference(&old)
@@ -242,7 +243,7 @@ pub(super) fn finish<S: Store>(
     let Some(mut session) = session_of(tx, job)? else {
         return Ok(());
     };
-    session.active.remove(&job.id);
+    let is_awaited = session.active.remove(&job.id).flatten().is_some();
     let was_saved = session.partly_saved.remove(&job.id);
     let mut saved = match reported {
         Some(mut saved) => {
@@ -276,6 +277,11 @@ pub(super) fn finish<S: Store>(
     let before = std::mem::replace(&mut session.last_ended, number);
     // In the usual order, the record stays smaller.
     saved.follows = Some(before).filter(|before| *before != number.saturating_sub(1));
+    // Nobody may read the result of a run in the background, or of one that does nothing.
+    saved.dropped_checkpoints = session.dropped_checkpoints;
+    if is_awaited && !run.instant {
+        session.dropped_checkpoints = 0;
+    }
     output.saved = Some(saved);
     tx.put(keys::session(session.id), &session)
 }
@@ -326,6 +332,8 @@ pub(super) fn save<S: Store>(
         )?;
     }
     identity::discard_unrecorded(tx, new)?;
+    // Making room for the segments can have changed the record.
+    session = tx.view().session(id)?.unwrap_or(session);
     let was_live = session.live.is_some();
     take_over(tx, &mut session, epoch, &mut saved)?;
     // No run has this reason in its answer, so the next restore reports it.

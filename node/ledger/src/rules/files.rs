@@ -13,6 +13,8 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_KEEPING;
 use crate::view::{self, Selecting};
 
+use super::history;
+
 /// Time by which the expiry of a file is postponed that is still needed, in milliseconds.
 const POSTPONED_MS: u64 = 3_600_000;
 /// Maximum number of names of a file. It is part of the rules, so it must be the same on all nodes.
@@ -187,6 +189,7 @@ pub(super) fn store<S: Store>(
         let created = false;
         return Ok(Reply::FileStored { file, created });
     }
+    history::make_room(tx, owner, size, max_bytes, None)?;
     let held = tx.view().bytes_of(owner)?;
     if held.saturating_add(size) > max_bytes {
         return Ok(Reply::Rejected(Rejection::FileQuota {
@@ -299,7 +302,7 @@ pub(super) fn remove<S: Store>(
 }
 
 /// Returns a file that a run has left, unless a client has asked to keep the same content for longer.
-fn of_run<S: Store>(
+pub(super) fn of_run<S: Store>(
     tx: &Transaction<S>,
     owner: &str,
     hash: FileHash,
@@ -433,7 +436,7 @@ fn set_expiry<S: Store>(
     Ok(file)
 }
 
-fn remove_one<S: Store>(
+pub(super) fn remove_one<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
     hash: FileHash,
@@ -443,6 +446,7 @@ fn remove_one<S: Store>(
         remove_name(tx, owner, hash, &name)?;
     }
     forget_versions(tx, owner, hash)?;
+    history::forget(tx, owner, hash, file.size)?;
     tx.remove(keys::file(hash, owner))?;
     tx.remove(keys::owned_file(owner, hash))?;
     tx.remove(keys::file_expiry(file.expires_ms, hash, owner))?;
@@ -459,12 +463,12 @@ fn remove_one<S: Store>(
     Ok(())
 }
 
-const fn add(all: &mut FileTotals, size: u64) {
+pub(super) const fn add(all: &mut FileTotals, size: u64) {
     all.files += 1;
     all.bytes += size;
 }
 
-fn count<S: Store>(
+pub(super) fn count<S: Store>(
     tx: &mut Transaction<S>,
     key: Vec<u8>,
     how: impl FnOnce(&mut FileTotals),

@@ -12,6 +12,7 @@ mod environments;
 mod expire;
 mod files;
 mod grades;
+mod history;
 mod identity;
 mod jobs;
 mod languages;

@@ -12,7 +12,7 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_HEALTH;
 use crate::view;
 
-use super::{cancel, checkpoints, expire, purge, submit};
+use super::{cancel, checkpoints, expire, history, purge, submit};
 
 /// Creates a session with its first run. A repeated command or request joins that run, as with any
 /// job.
@@ -200,7 +200,7 @@ fn discard<S: Store>(tx: &mut Transaction<S>, job: JobId) -> Result<(), StoreErr
     purge::purge(tx, job).map(drop)
 }
 
-/// Returns a rejection if an owner exceeds its quota even without `freed` bytes.
+/// Returns a rejection if an owner exceeds its quota even without `freed` bytes and its history.
 pub(super) fn over_quota<S: Store>(
     tx: &Transaction<S>,
     owner: Option<&str>,
@@ -209,7 +209,10 @@ pub(super) fn over_quota<S: Store>(
 ) -> Result<Option<Rejection>, StoreError> {
     let bytes = tx.view().bytes_of(owner.unwrap_or_default())?;
     let bytes = bytes.saturating_sub(freed);
-    Ok((bytes > limit).then_some(Rejection::FileQuota { bytes, limit }))
+    if bytes <= limit || history::can_free(tx, owner.unwrap_or_default(), bytes - limit)? {
+        return Ok(None);
+    }
+    Ok(Some(Rejection::FileQuota { bytes, limit }))
 }
 
 /// Replaces `old` bytes of an owner's sessions by `new` ones.

@@ -129,6 +129,16 @@ impl<S: Store> View<S> {
         Ok(self.files_of(owner)?.bytes + runs.unwrap_or_default())
     }
 
+    /// Returns the size of the segments that an owner's sessions have replaced. At most this much
+    /// gives way to new files.
+    ///
+    /// # Errors
+    /// Returns an error if the store cannot be read.
+    pub fn history_bytes(&self, owner: &str) -> Result<u64, StoreError> {
+        let totals: Option<FileTotals> = self.read(&keys::history_totals(owner))?;
+        Ok(totals.unwrap_or_default().bytes)
+    }
+
     /// Returns the number and size of all files. A file that several owners have counts once.
     ///
     /// # Errors

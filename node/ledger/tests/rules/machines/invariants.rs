@@ -69,7 +69,16 @@ pub fn check(ledger: &Ledger) {
         let checkpoint = output.saved.unwrap_or_default().checkpoint;
         let segments = checkpoint.stored_files().map(|stored| stored.hash);
         let files = output.files.iter().filter_map(|file| file.stored);
-        needed.extend(segments.chain(files).map(|hash| (hash, job.id)));
+        let is_held = |hash: &_| {
+            let key = keys::file_user(*hash, "", job.id);
+            !job.has_lost_checkpoint() || ledger.store.iter().any(|(held, _)| held[..] == key[..])
+        };
+        needed.extend(
+            segments
+                .chain(files)
+                .filter(is_held)
+                .map(|hash| (hash, job.id)),
+        );
     }
     assert!(
         needed.iter().all(|(hash, _)| view.has_file(*hash).unwrap()),

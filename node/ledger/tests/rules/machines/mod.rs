@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod fixture;
+mod history;
 mod invariants;
 mod once;
 mod placement;

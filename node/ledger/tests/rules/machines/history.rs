@@ -1,0 +1,48 @@
+//! History that gives way to new files. The quota has room for three segments.
+
+use quorun_ledger::Command;
+use uuid::Uuid;
+
+use super::fixture::{Cluster, STAYS, saved};
+use crate::rules::session_records::settings;
+
+/// Returns a session whose runs 1 to 3 have saved one of the files 1 to 3 each.
+fn full() -> (Cluster, Uuid) {
+    let (mut cluster, session) = Cluster::with_session();
+    for n in 1..=3 {
+        cluster.run(session, saved((1, n.into()), &[n]));
+    }
+    (cluster, session)
+}
+
+#[test]
+fn oldest_history_gives_way_to_another_session() {
+    let (mut cluster, first) = full();
+    let second = cluster.create(settings(), saved((0, 0), &[]).checkpoint);
+
+    let new = cluster.run(second, saved((2, 1), &[4]));
+    assert_eq!((new.failure, new.dropped_checkpoints), (None, 1));
+    assert_eq!(cluster.files_after(0), [2, 3, 4]);
+    assert_eq!(
+        cluster.run(first, saved((1, 4), &[3])).dropped_checkpoints,
+        1
+    );
+
+    for id in [first, second] {
+        cluster.apply(Command::RemoveSession { id, limit: 9 });
+    }
+    assert_eq!(cluster.ledger.view().history_bytes("").unwrap(), 0);
+}
+
+#[test]
+fn state_of_a_fork_stays() {
+    let (mut cluster, session) = full();
+    cluster.create(settings(), saved((1, 1), &[1]).checkpoint);
+
+    assert_eq!(cluster.save(session, 1, saved((1, 4), &[3, 4])), STAYS);
+    assert_eq!(cluster.files_after(0), [1, 3, 4]);
+    assert_eq!(cluster.session(session).dropped_checkpoints, 1);
+
+    assert!(cluster.run(session, saved((1, 5), &[5])).failure.is_some());
+    assert_eq!(cluster.files_after(0), [1, 3, 4]);
+}
