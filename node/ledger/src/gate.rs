@@ -161,8 +161,10 @@ impl Gated for SessionLimits {
 impl Gated for Saved {
     #[rustfmt::skip] // list of fields
     fn rules(&self) -> u32 {
-        let Self { checkpoint, failure: _, parks: _, follows: _, partly } = self;
-        if_used(*partly, RULES_RECORDS).max(checkpoint.rules())
+        let Self { checkpoint, failure: _, parks: _, follows: _, partly, dropped_checkpoints } = self;
+        if_used(*partly, RULES_RECORDS)
+            .max(if_used(*dropped_checkpoints > 0, crate::versions::RULES_HEALTH))
+            .max(checkpoint.rules())
     }
 }
 

@@ -446,7 +446,9 @@ impl Inner {
                 Some(hash) => view.file(&owner, hash)?.is_some(),
                 None => false,
             };
-            Ok((known, view.bytes_of(&owner)?))
+            // The history of sessions gives way. The ledger decides how much of it can.
+            let history = view.history_bytes(&owner)?;
+            Ok((known, view.bytes_of(&owner)?.saturating_sub(history)))
         })
         .await?;
         let limit = self.limits.owner_bytes;

@@ -16,7 +16,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::versions::RULES_RECORDS;
 
-use super::{chains, checkpoints, expire, files, sessions};
+use super::{chains, checkpoints, expire, files, history, sessions};
 
 /// Age from which an attempt holds up the runs behind it, in milliseconds.
 const HELD_UP_MS: u64 = 500;
@@ -89,6 +89,7 @@ pub(super) fn accepted<S: Store>(
         interpreter: session.interpreter,
         key: session.key.as_ref().map(|key| key.key.clone()),
         last: true,
+        checkpoint_dropped: false,
         recorded,
         machine: session.machine.as_ref().map(|run| MachineRun {
             epoch: 0,
@@ -174,7 +175,7 @@ pub(super) fn uncount_bytes<S: Store>(
 /// Drops the output and the state of a run whose owner has exceeded the quota since it was submitted.
 /// Further runs are refused then, but many runs can be under way at once.
 pub(super) fn limit_output<S: Store>(
-    tx: &Transaction<S>,
+    tx: &mut Transaction<S>,
     job: &Job,
     output: &mut Output,
 ) -> Result<(), StoreError> {
@@ -182,6 +183,7 @@ pub(super) fn limit_output<S: Store>(
         return Ok(());
     };
     let owner = job.owner.as_deref().unwrap_or_default();
+    history::make_room_for_run(tx, owner, recorded, output)?;
     if tx.view().bytes_of(owner)? <= recorded.max_bytes {
         return Ok(());
     }
