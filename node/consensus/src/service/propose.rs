@@ -36,7 +36,7 @@ pub(super) async fn answer(
     let commands = message.commands;
     // The commands go into the log unchanged, and one that cannot be decoded would stop every
     // node. They are therefore decoded here as they will be later: as one batch.
-    let together = Batch::encode_with(0, BTreeSet::new(), None, &commands);
+    let together = Batch::encode_with(0, None, BTreeSet::new(), None, &commands);
     let read = Batch::from_record(&together)
         .map_err(|error| Status::invalid_argument(format!("a command: {error}")))?;
     if read.commands.len() != commands.len() || read.to_record() != together {

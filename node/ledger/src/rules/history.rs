@@ -51,7 +51,7 @@ pub(super) fn add<S: Store>(
     tx.put(keys::history(owner, now, hash), &hash)?;
     tx.put(keys::history_since(hash, owner), &now)?;
     files::count(tx, keys::history_totals(owner), |all| {
-        files::add(all, file.size)
+        files::add(all, file.size);
     })
 }
 

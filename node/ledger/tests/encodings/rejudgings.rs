@@ -35,6 +35,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
         "rejudging" => encode(&Rejudging {
             selection: selection(),
             created_ms: 1 << 40,
+            steady_ms: None,
             phase: Phase::Applying,
             behind: Some(id(1)),
             jobs: 3,

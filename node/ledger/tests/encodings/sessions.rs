@@ -152,6 +152,7 @@ fn saved() -> Saved {
         parks: true,
         follows: Some(4),
         partly: false,
+        dropped_checkpoints: 0,
     }
 }
 
@@ -209,6 +210,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             ..link()
         }),
         "record-of-run" => encode(&Run {
+            checkpoint_dropped: false,
             interpreter: None,
             key: None,
             last: true,
