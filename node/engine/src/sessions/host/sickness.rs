@@ -22,6 +22,15 @@ use crate::worker::NotRun;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Host {
+    /// Returns whether a node can take work, as far as this one knows.
+    pub(in crate::sessions) async fn is_well(&self, id: quorun_ledger::NodeId) -> bool {
+        let node = &self.0.node;
+        if id == node.node {
+            return node.membership.health().is_well();
+        }
+        node.membership.ready_peers().await.contains(&id)
+    }
+
     /// Returns whether a healthy node can take a session. If all nodes are sick, it stays.
     async fn has_other_home(&self, session: &Session) -> bool {
         let node = &self.0.node;

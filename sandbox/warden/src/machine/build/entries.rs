@@ -21,6 +21,8 @@ const COMPRESSORS: [(&[u8], &str); 3] = [
 ];
 const GZIP: &[u8] = b"\x1F\x8B";
 const BLOCK: u64 = 512;
+/// Maximum number of names in a path of an archive. The time of a copy grows with their cube.
+const MAX_DEPTH: usize = 256;
 
 /// A path with what is there.
 pub(super) struct Entry {
@@ -227,9 +229,18 @@ fn relative(path: &Path) -> io::Result<PathBuf> {
         return Err(io::Error::other(text));
     }
     let parts = path.components();
-    Ok(parts
+    let path: PathBuf = parts
         .filter(|part| matches!(part, Component::Normal(_)))
-        .collect())
+        .collect();
+
+    let depth = path.components().count();
+    if depth > MAX_DEPTH {
+        return Err(io::Error::other(format!(
+            "the archive has a path with {depth} levels, and at most {MAX_DEPTH} are allowed: {:.100}…",
+            path.to_string_lossy()
+        )));
+    }
+    Ok(path)
 }
 
 pub(super) fn write_tar(
