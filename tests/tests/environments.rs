@@ -150,6 +150,29 @@ async fn failed_build_keeps_previous_version() {
 }
 
 #[test]
+async fn step_over_a_limit_is_not_repeated() {
+    let plan = Plan::new(Executor::Process).nodes(1);
+    let cluster = Cluster::start(plan.arg("--files-per-owner-mb=2")).await;
+
+    for (disk_mb, cause) in [(1, "disk"), (64, "2097152")] {
+        // The step is still under way at the next checkpoint.
+        let steps = json!([{ "run": "head -c 3000000 /dev/urandom > f; sleep 600" }]);
+        let request = json!({ "steps": steps, "limits": { "disk_mb": disk_mb } });
+        let error = put(cluster.any(), "app", &request)
+            .await
+            .problem(422, "build-failed");
+        assert_has(&error["detail"], cause);
+
+        let build = cluster
+            .any()
+            .get(error["build"].as_str().unwrap())
+            .await
+            .expect(200);
+        assert_eq!(logged(&build, "warning"), [""; 0]);
+    }
+}
+
+#[test]
 async fn invalid_requests_name_their_cause() {
     let cluster = SharedCluster::join().await;
     let client = cluster.any();
@@ -185,6 +208,7 @@ async fn invalid_requests_name_their_cause() {
             json!({ "image": "a", "environment": "b" }),
             "cannot be combined",
         ),
+        (json!({ "ready": ":".repeat(65_537) }), "65536"),
         (json!({ "run": 1 }), "needs `session`"),
         (json!({ "steps": [{ "run": "a", "to": "b" }] }), "steps[0]"),
         (

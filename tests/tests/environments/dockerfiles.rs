@@ -229,6 +229,25 @@ END"#;
 }
 
 #[test]
+async fn deep_context_is_refused() {
+    let site = Site::new().await;
+    let pack = r#"python3 - <<'END'
+import tarfile
+with tarfile.open("deep.tar", "w") as archive:
+    archive.addfile(tarfile.TarInfo("d/" * 5000 + "f"))
+END"#;
+    shell(site.folder.path(), pack, &[]).await;
+    let archive = std::fs::read(site.folder.path().join("deep.tar")).unwrap();
+    let stored = crate::files::put(site.client(), &archive).await.expect(201);
+
+    let refused = site
+        .build("COPY . .", json!({ "context": stored["sha256"] }))
+        .await;
+    assert_has(&refused["detail"], "5001 levels, and at most 256");
+    site.close().await;
+}
+
+#[test]
 async fn refused_upload_names_the_folder() {
     let plan = Plan::new(Executor::Process).nodes(1);
     let cluster = Cluster::start(plan.arg("--max-stored-file-mb=1")).await;

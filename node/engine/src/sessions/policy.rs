@@ -9,7 +9,7 @@ use crate::submission::{Invalid, limit};
 /// Time for which a machine without processes can stay, in seconds.
 const MAX_IDLE_S: u32 = 3600;
 /// Maximum size of a session's `start` commands, user and folder together, in bytes.
-const MAX_TEXTS: usize = 64 << 10;
+pub(super) const MAX_TEXTS: usize = 64 << 10;
 
 /// Least processors of a session, in thousandths. Its warden needs some time too.
 const LEAST_MILLICPUS: u32 = 100;

@@ -10,6 +10,7 @@ use quorun_ledger::session::SessionLimits;
 use quorun_ledger::{Content, FileHash, StoredContent};
 
 use super::dockerfile::Dockerfile;
+use crate::sessions::policy::MAX_TEXTS;
 use crate::submission::{self, DraftFile, Invalid};
 
 /// Time for which a step can run, in milliseconds.
@@ -170,6 +171,10 @@ impl Recipe {
         let count = self.steps.iter().filter(is_asked).count();
         if count > MAX_STEPS {
             return Err(Invalid::too_long("steps", count, MAX_STEPS, "steps"));
+        }
+        let ready = self.ready.as_ref().map_or(0, String::len);
+        if ready > MAX_TEXTS {
+            return Err(Invalid::too_long("ready", ready, MAX_TEXTS, "bytes"));
         }
         for (n, file) in self.files.iter().enumerate() {
             submission::file_name(&format!("files[{n}].name"), &file.name)?;

@@ -293,9 +293,17 @@ impl Builder {
         let code = outcome
             .exit_code
             .filter(|_| outcome.verdict == Verdict::RuntimeError);
+
         // Unlike a client, a node that ends a machine saves it, or gives the same reason for both.
-        let is_evicted = outcome.verdict == Verdict::Cancelled
-            && (saved.failure.is_none() || outcome.message == saved.failure);
+        // What a healthy node cannot save is over a limit, and would be so again.
+        let is_evicted = match (outcome.verdict, &saved.failure, details.job.node) {
+            (Verdict::Cancelled, None, _) => true,
+            (Verdict::Cancelled, failure, Some(node)) if *failure == outcome.message => {
+                !sessions.node.host.is_well(node).await
+            }
+            _ => false,
+        };
+
         let reason = code
             .map(|code| format!("exit code {code}"))
             .or(outcome.message)
