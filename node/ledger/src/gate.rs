@@ -161,8 +161,10 @@ impl Gated for SessionLimits {
 impl Gated for Saved {
     #[rustfmt::skip] // list of fields
     fn rules(&self) -> u32 {
-        let Self { checkpoint, failure: _, parks: _, follows: _, partly } = self;
-        if_used(*partly, RULES_RECORDS).max(checkpoint.rules())
+        let Self { checkpoint, failure: _, parks: _, follows: _, partly, dropped_checkpoints } = self;
+        if_used(*partly, RULES_RECORDS)
+            .max(if_used(*dropped_checkpoints > 0, crate::versions::RULES_HEALTH))
+            .max(checkpoint.rules())
     }
 }
 
@@ -520,7 +522,10 @@ impl Gated for Environment {
     #[rustfmt::skip] // lists of fields
     fn rules(&self) -> u32 {
         let Self { owner: _, name: _, revision: _, tags: _, builds } = self;
-        for Build { state, changed_ms: _, tags: _, taken_of: _, log: _, files: _ } in builds.values() {
+        if builds.values().any(|build| build.steady_ms.is_some()) {
+            return crate::versions::RULES_HEALTH;
+        }
+        for Build { state, changed_ms: _, steady_ms: _, tags: _, taken_of: _, log: _, files: _ } in builds.values() {
             if matches!(state, BuildState::Waiting { memory_kb: _, millicpus: Some(_) }) {
                 return RULES_RECORDS;
             }

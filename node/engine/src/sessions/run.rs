@@ -18,6 +18,7 @@ use super::released::request;
 use super::{Error, Sessions, Step, User, deadline};
 use crate::admission::Resource;
 use crate::caller::Principal;
+use crate::clock::new_id;
 use crate::jobs::{self, Details, NewSession};
 use crate::ledger;
 use crate::streams::input_channel::InputEvent;
@@ -346,7 +347,7 @@ impl Sessions {
             }
             let place = Place {
                 id: RunId {
-                    session: Uuid::now_v7(),
+                    session: new_id(&self.node.consensus),
                     number: 0,
                 },
                 session: None,
@@ -558,7 +559,9 @@ impl Sessions {
         let read = || {
             let owner = owner.to_owned();
             ledger::read_few(&self.node.consensus, move |view| {
-                let bytes = view.bytes_of(&owner)?;
+                let bytes = view
+                    .bytes_of(&owner)?
+                    .saturating_sub(view.history_bytes(&owner)?);
                 let last = after.filter(|_| bytes > limit).map(|job| view.job(job));
                 let last = last.transpose()?.flatten();
                 Ok(bytes.saturating_sub(last.map_or(0, |run| run.quota_bytes())))

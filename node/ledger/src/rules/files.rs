@@ -13,6 +13,8 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_KEEPING;
 use crate::view::{self, Selecting};
 
+use super::history;
+
 /// Time by which the expiry of a file is postponed that is still needed, in milliseconds.
 const POSTPONED_MS: u64 = 3_600_000;
 /// Maximum number of names of a file. It is part of the rules, so it must be the same on all nodes.
@@ -187,6 +189,7 @@ pub(super) fn store<S: Store>(
         let created = false;
         return Ok(Reply::FileStored { file, created });
     }
+    history::make_room(tx, owner, size, max_bytes, None)?;
     let held = tx.view().bytes_of(owner)?;
     if held.saturating_add(size) > max_bytes {
         return Ok(Reply::Rejected(Rejection::FileQuota {
@@ -194,10 +197,10 @@ pub(super) fn store<S: Store>(
             limit: max_bytes,
         }));
     }
-    let now = tx.counters.time_ms;
+    let now = tx.counters.steady_ms();
     let file = StoredFile {
         size,
-        created_ms: now,
+        created_ms: tx.counters.time_ms,
         expires_ms: now.saturating_add(retention_ms),
     };
     if !tx.view().has_file(hash)? {
@@ -299,12 +302,12 @@ pub(super) fn remove<S: Store>(
 }
 
 /// Returns a file that a run has left, unless a client has asked to keep the same content for longer.
-fn of_run<S: Store>(
+pub(super) fn of_run<S: Store>(
     tx: &Transaction<S>,
     owner: &str,
     hash: FileHash,
 ) -> Result<Option<StoredFile>, StoreError> {
-    let latest_ms = tx.counters.time_ms.saturating_add(POSTPONED_MS);
+    let latest_ms = tx.counters.steady_ms().saturating_add(POSTPONED_MS);
     let file = tx.view().file(owner, hash)?;
     Ok(file.filter(|file| file.expires_ms <= latest_ms))
 }
@@ -316,7 +319,7 @@ pub(super) fn expire_soon<S: Store>(
     hash: FileHash,
     retention_ms: u64,
 ) -> Result<(), StoreError> {
-    let until = tx.counters.time_ms.saturating_add(retention_ms);
+    let until = tx.counters.steady_ms().saturating_add(retention_ms);
     match of_run(tx, owner, hash)?.filter(|file| file.expires_ms > until) {
         Some(file) => set_expiry(tx, owner, hash, file, until).map(drop),
         None => Ok(()),
@@ -331,6 +334,10 @@ pub(super) fn discard<S: Store>(
 ) -> Result<(), StoreError> {
     let mut selecting = Selecting::default();
     for hash in hashes {
+        // Most segments belong to the next run too, and naming their users is slow.
+        if tx.view().is_held(owner, hash)? {
+            continue;
+        }
         if let Some(file) = of_run(tx, owner, hash)?
             && (tx.view().file_users(owner, hash, &mut selecting)?.found).is_empty()
         {
@@ -351,7 +358,7 @@ pub(super) fn expire<S: Store>(tx: &mut Transaction<S>, limit: u32) -> Result<Re
         };
         let (expires_ms, hash, owner) =
             keys::parts_of_file_expiry(&key).ok_or_else(|| view::malformed(&key))?;
-        if expires_ms > tx.counters.time_ms {
+        if expires_ms > tx.counters.steady_ms() {
             break;
         }
         let file = tx.view().file(owner, hash)?.ok_or_else(|| missing(hash))?;
@@ -399,7 +406,7 @@ fn extend<S: Store>(
     hash: FileHash,
     retention_ms: u64,
 ) -> Result<Option<StoredFile>, StoreError> {
-    let until = tx.counters.time_ms.saturating_add(retention_ms);
+    let until = tx.counters.steady_ms().saturating_add(retention_ms);
     extend_until(tx, owner, hash, until)
 }
 
@@ -429,7 +436,7 @@ fn set_expiry<S: Store>(
     Ok(file)
 }
 
-fn remove_one<S: Store>(
+pub(super) fn remove_one<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
     hash: FileHash,
@@ -439,6 +446,7 @@ fn remove_one<S: Store>(
         remove_name(tx, owner, hash, &name)?;
     }
     forget_versions(tx, owner, hash)?;
+    history::forget(tx, owner, hash, file.size)?;
     tx.remove(keys::file(hash, owner))?;
     tx.remove(keys::owned_file(owner, hash))?;
     tx.remove(keys::file_expiry(file.expires_ms, hash, owner))?;
@@ -455,12 +463,12 @@ fn remove_one<S: Store>(
     Ok(())
 }
 
-const fn add(all: &mut FileTotals, size: u64) {
+pub(super) const fn add(all: &mut FileTotals, size: u64) {
     all.files += 1;
     all.bytes += size;
 }
 
-fn count<S: Store>(
+pub(super) fn count<S: Store>(
     tx: &mut Transaction<S>,
     key: Vec<u8>,
     how: impl FnOnce(&mut FileTotals),

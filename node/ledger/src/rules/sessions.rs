@@ -9,9 +9,10 @@ use crate::session::{InMachine, RunId, Session, SessionSettings};
 use crate::store::{Store, StoreError};
 use crate::stored_size;
 use crate::transaction::Transaction;
+use crate::versions::RULES_HEALTH;
 use crate::view;
 
-use super::{cancel, checkpoints, expire, purge, submit};
+use super::{cancel, checkpoints, expire, history, purge, submit};
 
 /// Creates a session with its first run. A repeated command or request joins that run, as with any
 /// job.
@@ -104,7 +105,8 @@ pub(super) fn append<S: Store>(
     if let Some(machine) = machine {
         // The session expires with this run, which may end before those that clients wait for.
         let busy_until = session.active.values().flatten().max();
-        job.retention_ms += busy_until.map_or(0, |until| until.saturating_sub(tx.counters.time_ms));
+        job.retention_ms +=
+            busy_until.map_or(0, |until| until.saturating_sub(tx.counters.steady_ms()));
         checkpoints::begin(tx, &mut session, job.id, machine)?;
     }
     session.last_run = run.number;
@@ -144,7 +146,10 @@ pub(super) fn change<S: Store>(
     let last = tx.view().job(session.last_job)?;
     let mut last = last.ok_or_else(|| expire::missing(session.last_job))?;
     if let Some(expires) = last.expires_ms() {
-        let until = tx.counters.time_ms.saturating_add(settings.retention_ms);
+        let until = tx
+            .counters
+            .steady_ms()
+            .saturating_add(settings.retention_ms);
         expire::postpone(tx, last, expires, until.max(expires))?;
     } else {
         last.retention_ms = last.retention_ms.max(settings.retention_ms);
@@ -153,7 +158,7 @@ pub(super) fn change<S: Store>(
     if settings.paused && !session.settings.paused {
         checkpoints::park(tx, &mut session);
     }
-    session.used_ms = tx.counters.time_ms;
+    session.used_ms = tx.counters.steady_ms();
     session.settings = settings;
     session.version += 1;
     tx.put(keys::session(id), &session)?;
@@ -178,6 +183,14 @@ pub(super) fn remove<S: Store>(
         discard(tx, view::decode(&key, &job)?)?;
     }
     let more = tx.first(&from, &to)?.is_some();
+
+    // The leader goes on if the node that has asked does not.
+    if tx.counters.rules >= RULES_HEALTH {
+        match more {
+            true => tx.put(keys::removed_session(id), &id)?,
+            false => tx.remove(keys::removed_session(id))?,
+        }
+    }
     Ok(Reply::Session { more })
 }
 
@@ -187,7 +200,7 @@ fn discard<S: Store>(tx: &mut Transaction<S>, job: JobId) -> Result<(), StoreErr
     purge::purge(tx, job).map(drop)
 }
 
-/// Returns a rejection if an owner exceeds its quota even without `freed` bytes.
+/// Returns a rejection if an owner exceeds its quota even without `freed` bytes and its history.
 pub(super) fn over_quota<S: Store>(
     tx: &Transaction<S>,
     owner: Option<&str>,
@@ -196,7 +209,10 @@ pub(super) fn over_quota<S: Store>(
 ) -> Result<Option<Rejection>, StoreError> {
     let bytes = tx.view().bytes_of(owner.unwrap_or_default())?;
     let bytes = bytes.saturating_sub(freed);
-    Ok((bytes > limit).then_some(Rejection::FileQuota { bytes, limit }))
+    if bytes <= limit || history::can_free(tx, owner.unwrap_or_default(), bytes - limit)? {
+        return Ok(None);
+    }
+    Ok(Some(Rejection::FileQuota { bytes, limit }))
 }
 
 /// Replaces `old` bytes of an owner's sessions by `new` ones.
