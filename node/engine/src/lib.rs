@@ -14,6 +14,7 @@
 //!
 //! Work that the ledger or another node asks for:
 //!
+//! - `dispatch` passes the ledger's events to the services.
 //! - `worker` executes the attempts that are assigned to this node.
 //! - `network` is the proxy through which jobs reach allowed hosts.
 //! - `callbacks` delivers the results of jobs to the URLs that they name.
@@ -39,6 +40,7 @@ pub mod caller;
 pub mod clock;
 pub mod cluster;
 pub mod compilations;
+pub mod dispatch;
 pub mod files;
 pub mod hosts;
 pub mod job_executor;

@@ -2,11 +2,10 @@
 //!
 //! A node starts from the bottom up. [`run`] claims the data folder and the ports, `base` starts the
 //! executor and the consensus, `services` starts the engine on top of them, and `api` opens the node
-//! to clients. From then on, `dispatch` passes the ledger's events to the services.
+//! to clients.
 
 mod api;
 mod base;
-mod dispatch;
 mod services;
 
 use std::net::{SocketAddr, TcpListener};

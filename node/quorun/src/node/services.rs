@@ -8,6 +8,7 @@ use quorun_engine::cluster::membership::{self, Membership};
 use quorun_engine::cluster::reconciler::MembershipReconciler;
 use quorun_engine::cluster::scheduler::Scheduler;
 use quorun_engine::cluster::settings::{ClusterSettings, Effective};
+use quorun_engine::dispatch::Dispatcher;
 use quorun_engine::files::{Files, StorageWatch};
 use quorun_engine::job_executor::ExecutorWithFiles;
 use quorun_engine::jobs::throughput::Throughput;
@@ -28,7 +29,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::Tasks;
 use super::base::{Base, Notices};
-use super::dispatch::Dispatcher;
 use crate::config::{Config, sessions};
 
 /// Services of the engine. Cheap to clone.
@@ -146,10 +146,27 @@ impl Services {
         if !consensus.is_executor() {
             services.start_leader_tasks(config, base, tasks)?;
         }
-        tasks.spawn(Dispatcher::new(base, services.clone()).run(notices));
+        tasks.spawn(services.dispatcher(base).run(notices));
         let reporting = services.membership.clone();
         tasks.spawn(async move { reporting.report().await });
         Ok(services)
+    }
+
+    fn dispatcher(&self, base: &Base) -> Dispatcher {
+        Dispatcher {
+            consensus: base.consensus.clone(),
+            watchers: base.peers.watchers.clone(),
+            worker: self.worker.clone(),
+            membership: self.membership.clone(),
+            registry: self.registry.clone(),
+            settings: self.settings.clone(),
+            files: self.files.clone(),
+            rejudgings: self.rejudgings.clone(),
+            history: self.history.clone(),
+            metrics: self.metrics.clone(),
+            throughput: self.throughput.clone(),
+            callback_due: Arc::clone(&self.callback_due),
+        }
     }
 
     /// Starts the tasks that act only while this node leads.
