@@ -11,6 +11,8 @@ pub(crate) enum Backend {
     Process(Processes),
     /// Creates no sandboxes; see [`crate::noop`].
     Noop,
+    #[cfg(feature = "simulation")]
+    Simulated(crate::simulation::SimulatedEngine),
     #[cfg(test)]
     Fake(crate::fake::Fake),
 }
@@ -26,6 +28,12 @@ impl Backend {
             },
             #[cfg(test)]
             Self::Fake(_) => SandboxKey {
+                image: image.to_owned(),
+                memory_kb,
+                network: false,
+            },
+            #[cfg(feature = "simulation")]
+            Self::Simulated(_) => SandboxKey {
                 image: image.to_owned(),
                 memory_kb,
                 network: false,
@@ -49,6 +57,8 @@ impl Backend {
         match self {
             Self::Docker(docker) => docker.create(key, None).await,
             Self::Process(processes) => processes.create(key.network, false).await,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(engine) => engine.create(false).await,
             Self::Noop => Err(CreateError::Other(
                 "the no-op executor has no sandboxes".to_owned(),
             )),
@@ -70,6 +80,8 @@ impl Backend {
         match self {
             Self::Docker(docker) => docker.create(&key, Some(size)).await,
             Self::Process(processes) => processes.create(true, true).await,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(engine) => engine.create(true).await,
             _ => self.create(&key).await,
         }
     }
@@ -78,6 +90,8 @@ impl Backend {
     pub(crate) fn creations(&self) -> quorun_metrics::Times {
         match self {
             Self::Docker(docker) => docker.creations.times(),
+            #[cfg(feature = "simulation")]
+            Self::Simulated(engine) => engine.creations.times(),
             _ => quorun_metrics::Times::default(),
         }
     }
@@ -92,6 +106,8 @@ impl Backend {
         match self {
             Self::Docker(docker) => docker.remove(handle).await,
             Self::Process(processes) => processes.remove(handle).await,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(_) => {}
             Self::Noop => {}
             #[cfg(test)]
             Self::Fake(fake) => fake.remove(handle).await,
@@ -110,6 +126,8 @@ impl Backend {
     pub(crate) async fn check(&self) -> Result<(), String> {
         match self {
             Self::Docker(docker) => docker.check().await,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(engine) => engine.check().await,
             _ => Ok(()),
         }
     }
@@ -150,6 +168,8 @@ impl Backend {
         match self {
             Self::Docker(docker) => docker.remove_all().await,
             Self::Process(processes) => processes.remove_all().await,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(_) => {}
             Self::Noop => {}
             #[cfg(test)]
             Self::Fake(fake) => fake.remove_all(),

@@ -44,7 +44,7 @@ use crate::options::{Labels, Options};
 use crate::warden_client::Link;
 
 /// Timeout of a ping to the engine.
-const PING_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Combined timeout of the requests for the engine's version and settings. They are only needed
 /// once per connection.
@@ -52,7 +52,7 @@ const INFO_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Time until the warden of a started container must be ready. Engines are slow when many
 /// containers start at once.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Mount point of the warden's volume in a container.
 const WARDEN_FOLDER: &str = "/.quorun";

@@ -123,10 +123,18 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
             Backend::Noop
         }
     };
+    start_with(backend, &options)
+}
+
+/// Like [`start`], with a backend in place of the one that the options name.
+pub(crate) fn start_with(
+    backend: Backend,
+    options: &Options,
+) -> Result<(Executor, BoxFuture<'static, ()>), Error> {
     let folder = options.data_dir.join("artefacts");
     let artefacts = Artefacts::open(folder.clone(), options.artefact_bytes)
         .map_err(|source| Error::Folder { folder, source })?;
-    let config = pool_config(&backend, &options);
+    let config = pool_config(&backend, options);
     let health = HealthState::new();
     let pool = Pool::new(backend, config);
     // A template pays off with its second program.
@@ -136,7 +144,7 @@ pub fn start(options: Options) -> Result<(Executor, BoxFuture<'static, ()>), Err
     let servers = has_templates.then(|| Servers::new(pool.clone()));
     let executor = Executor {
         cores: options.cores.iter().map(u32::to_string).collect(),
-        machines: MachineSupply::new(pool.clone(), health.clone(), &options),
+        machines: MachineSupply::new(pool.clone(), health.clone(), options),
         sandboxes: Sandboxes::new(pool, artefacts, servers, health),
         slots: Slots::new(options.slots),
         // Without containers, waiting interpreters would run directly on the node's machine.

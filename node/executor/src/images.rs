@@ -40,6 +40,8 @@ impl Executor {
                     id: "noop".to_owned(),
                     digest: None,
                 }),
+                #[cfg(feature = "simulation")]
+                Backend::Simulated(_) => Presence::Present(Image::default()),
                 #[cfg(test)]
                 Backend::Fake(_) => Presence::Present(Image::default()),
             }

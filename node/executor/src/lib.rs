@@ -39,6 +39,8 @@ mod program;
 mod quiet;
 mod runtime_errors;
 mod sandboxes;
+#[cfg(feature = "simulation")]
+pub mod simulation;
 mod slots;
 mod spare;
 mod task;

@@ -20,6 +20,8 @@ pub enum Bug {
     SlowAssign = 5,
     /// The channel from an interactor stays open after the program has ended, but nobody reads it.
     UnreadChannel = 6,
+    /// The ledger repeats a run although a checkpoint has a part of its writes.
+    RepeatSavedRun = 7,
 }
 
 impl Bug {
@@ -33,6 +35,7 @@ impl Bug {
             "assign_without_fence" => Self::AssignWithoutFence,
             "slow_assign" => Self::SlowAssign,
             "unread_channel" => Self::UnreadChannel,
+            "repeat_saved_run" => Self::RepeatSavedRun,
             _ => return None,
         })
     }

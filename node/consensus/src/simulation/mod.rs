@@ -26,18 +26,29 @@ mod rng;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use quorun_ledger::codec::Record as _;
 use quorun_ledger::{Batch, NodeId};
 pub(crate) use quorun_storage::simulation::active;
 use quorun_storage::simulation::{self as disks, random};
-pub use quorun_storage::simulation::{crash, slow_disks};
+pub use quorun_storage::simulation::{DiskFault, crash, disk_fault, slow_disks};
 use rand::RngExt as _;
 
 pub(crate) use self::rng::SimulationRng;
 
+/// A fault of a host's connections that a partition cannot express.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PortFault {
+    /// Nothing reaches the host's peer port. Its own calls work.
+    Blocked,
+    /// The host can connect and send, but receives no byte, as behind a broken proxy.
+    Deaf,
+}
+
 struct World {
+    port_faults: BTreeMap<IpAddr, PortFault>,
     /// A leader delays one in this many batches before it writes them.
     late_batches: u32,
     /// See [`unconfirmed_reads`].
@@ -96,6 +107,7 @@ pub fn enter(seed: u64) -> Entered {
         _disks: disks::enter(seed),
     };
     WORLD.set(Some(World {
+        port_faults: BTreeMap::new(),
         late_batches: LATE_BATCHES,
         unconfirmed_reads: false,
         wrong_clocks: BTreeMap::new(),
@@ -128,6 +140,18 @@ pub(crate) fn reads_are_unconfirmed() -> bool {
 /// ahead.
 pub fn wrong_clock(node: NodeId, ahead_ms: i64) {
     with(|world| world.wrong_clocks.insert(node, ahead_ms));
+}
+
+/// Begins or ends a fault of a host's connections.
+pub fn port_fault(host: IpAddr, fault: Option<PortFault>) {
+    with(|world| match fault {
+        Some(fault) => world.port_faults.insert(host, fault),
+        None => world.port_faults.remove(&host),
+    });
+}
+
+fn port_fault_of(host: IpAddr) -> Option<PortFault> {
+    with(|world| world.port_faults.get(&host).copied()).flatten()
 }
 
 /// Returns the true time in Unix milliseconds, or `None` if this thread does not run a simulation

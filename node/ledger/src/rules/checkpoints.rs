@@ -226,6 +226,8 @@ pub(super) fn would_act_twice<S: Store>(
         tx.put(keys::session(session.id), &session)?;
     }
     let repeats = run.machine.is_some_and(|run| run.repeats);
+    #[cfg(feature = "bugs")]
+    let repeats = repeats || crate::bugs::Bug::RepeatSavedRun.is_on();
     Ok(!repeats && session.partly_saved.contains(&job.id))
 }
 

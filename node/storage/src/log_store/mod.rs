@@ -144,7 +144,7 @@ impl LogStore {
         if crate::simulation::active() {
             return Ok(Self {
                 shared,
-                ops: writer.simulate(),
+                ops: writer.simulate(location.data_dir.clone()),
                 writer: Arc::default(),
                 covered: None,
             });

@@ -167,7 +167,7 @@ impl Writer {
     /// Runs the writer as a task of the simulation. A simulated crash can occur while the disk is
     /// written.
     #[cfg(feature = "simulation")]
-    pub(super) fn simulate(mut self) -> WriterQueue {
+    pub(super) fn simulate(mut self, data_dir: std::path::PathBuf) -> WriterQueue {
         let (ops, mut waiting) = tokio::sync::mpsc::unbounded_channel();
         tokio::spawn(async move {
             let mut ops = Vec::new();
@@ -177,8 +177,8 @@ impl Writer {
                 let written = self.write(ops);
                 #[cfg(feature = "bugs")]
                 let written = self.answer_early(written);
-                tokio::time::sleep(crate::simulation::sync_time()).await;
-                self.settle(written);
+                let result = crate::simulation::sync(&data_dir).await.and(written.result);
+                self.settle(Written { result, ..written });
                 self.follow(self.behind.has_garbage(), close);
                 if close {
                     return;

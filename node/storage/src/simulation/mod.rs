@@ -17,12 +17,27 @@ pub(crate) mod file;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::io;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
+use tokio::sync::watch;
+
+const EIO: i32 = 5;
+
+/// A fault of the syncs of one node's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskFault {
+    /// No sync returns until the fault ends.
+    Stalled,
+    /// Each sync takes about this long.
+    Slow(Duration),
+    /// Each sync fails with EIO.
+    Failing,
+}
 
 struct World {
     rng: SmallRng,
@@ -30,6 +45,8 @@ struct World {
     files: BTreeMap<PathBuf, file::Image>,
     /// Maximum duration of a sync.
     slowest_sync: Duration,
+    /// Faults by data folder.
+    faults: BTreeMap<PathBuf, watch::Sender<Option<DiskFault>>>,
 }
 
 thread_local! {
@@ -70,6 +87,7 @@ pub fn enter(seed: u64) -> Entered {
         disks: BTreeMap::new(),
         files: BTreeMap::new(),
         slowest_sync: Duration::from_millis(4),
+        faults: BTreeMap::new(),
     }));
     Entered {
         not_send: PhantomData,
@@ -109,11 +127,35 @@ pub fn crash(data_dir: &Path) -> usize {
     lost.unwrap_or(0)
 }
 
-/// Returns a random duration for the next sync.
-pub(crate) fn sync_time() -> Duration {
-    let time = with(|world| {
-        let micros = u64::try_from(world.slowest_sync.as_micros()).unwrap_or(u64::MAX);
-        Duration::from_micros(world.rng.random_range(0..=micros))
+/// Begins or ends a fault of the disk of a data folder.
+pub fn disk_fault(data_dir: &Path, fault: Option<DiskFault>) {
+    with(|world| {
+        let current = world.faults.entry(data_dir.to_owned()).or_default();
+        current.send_replace(fault);
     });
-    time.unwrap_or_default()
+}
+
+/// Waits for as long as a sync in a data folder takes, and returns its result.
+pub(crate) async fn sync(data_dir: &Path) -> io::Result<()> {
+    let drawn = with(|world| {
+        let faults = world.faults.entry(data_dir.to_owned()).or_default();
+        let durations = match *faults.borrow() {
+            Some(DiskFault::Slow(usual)) => usual * 3 / 4..=usual * 5 / 4,
+            _ => Duration::ZERO..=world.slowest_sync,
+        };
+        (world.rng.random_range(durations), faults.subscribe())
+    });
+    let Some((duration, mut faults)) = drawn else {
+        return Ok(());
+    };
+
+    tokio::time::sleep(duration).await;
+    let fault = faults.wait_for(|fault| *fault != Some(DiskFault::Stalled));
+    if fault
+        .await
+        .is_ok_and(|fault| *fault == Some(DiskFault::Failing))
+    {
+        return Err(io::Error::from_raw_os_error(EIO));
+    }
+    Ok(())
 }
