@@ -52,7 +52,7 @@ mod voting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError, ReadError};
@@ -61,6 +61,7 @@ use quorun_ledger::{
     Command, FileFilter, FileHash, FilePage, NodeId, RULES_FILES, Rejection, Reply, StoredFile,
 };
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use tracing::{debug, info};
 
 use crate::admission::disk_space::DiskSpace;
@@ -461,7 +462,7 @@ impl Inner {
 
     pub(crate) async fn propose(&self, command: Command) -> Result<Reply, Error> {
         let deadline = Instant::now() + DEADLINE;
-        let proposed = self.consensus.propose(command, deadline.into()).await;
+        let proposed = self.consensus.propose(command, deadline).await;
         proposed.map_err(|error| match error {
             ProposeError::Unavailable => jobs::Error::NoLeader.into(),
             ProposeError::Unknown => Error::Unconfirmed,
@@ -471,7 +472,7 @@ impl Inner {
 
     pub(crate) async fn linearize(&self) -> Result<(), Error> {
         let deadline = Instant::now() + DEADLINE;
-        let linearized = self.consensus.linearize(deadline.into()).await;
+        let linearized = self.consensus.linearize(deadline).await;
         linearized.map_err(|error| match error {
             ReadError::Stopped => jobs::Error::Stopped.into(),
             _ => jobs::Error::NoLeader.into(),

@@ -1,10 +1,11 @@
 //! The orderly stop of a machine's processes, which precedes its last checkpoint.
 
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_warden::protocol::machine::{Call, Process};
+use tokio::time::Instant;
 
 use super::machine::{CALL_TIMEOUT, Machine, within};
 use super::process::SIGKILL;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::BoxFuture;
@@ -15,7 +15,7 @@ use quorun_executor::machines::protocol::Status;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Command, JobResult, Reply, View};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
 use super::{Host, Hosted, Losses};
@@ -316,12 +316,7 @@ impl Host {
 
     pub(super) async fn propose(&self, command: Command) -> Result<Reply> {
         let deadline = Instant::now() + DEADLINE;
-        Ok(self
-            .0
-            .node
-            .consensus
-            .propose(command, deadline.into())
-            .await?)
+        Ok(self.0.node.consensus.propose(command, deadline).await?)
     }
 
     /// Parks a session, unless a run is under way.

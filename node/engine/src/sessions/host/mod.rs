@@ -12,7 +12,7 @@ mod sickness;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorun_consensus::Handle;
@@ -28,6 +28,7 @@ use quorun_ledger::{
     Job, JobId, JobResult, NodeId, Outcome, Output, OutputFile, RULES_RECORDS, Verdict,
 };
 use tokio::sync::{Notify, RwLock, Semaphore, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use uuid::Uuid;

@@ -10,13 +10,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use quorun_executor::Task;
 use quorun_executor::deadline::Step;
 use quorun_ledger::Command;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tracing::debug;
 use uuid::Uuid;
 
