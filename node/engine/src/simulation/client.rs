@@ -9,24 +9,52 @@ use quorun_consensus::Handle;
 use quorun_ledger::{
     Command, IdempotencyKey, JobId, JobSpec, JobState, NodeId, Owner, Rejection, Reply, SourceFile,
 };
+use rand::RngExt as _;
 use rand::rngs::SmallRng;
-use rand::{RngExt as _, SeedableRng as _};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::history::{Seen, Shared};
+use super::history::{Seen, Shared, now};
 use super::node::{LANGUAGE, Node};
+use crate::ledger::{self, DEADLINE};
 
-/// Time limit of a node for one request.
-const DEADLINE: Duration = Duration::from_millis(1_500);
+/// Behaviour of all clients of a cluster.
+pub(super) struct Load {
+    /// True if clients give up on requests early, leave jobs behind, and have programs that outlast a
+    /// failover.
+    pub(super) is_rough: bool,
+    pub(super) max_attempts: u32,
+    pub(super) retention: Duration,
+    /// Set when clients must not submit further work.
+    pub(super) is_over: Cell<bool>,
+}
+
+impl Load {
+    /// Returns a load of short programs, with the product's defaults.
+    pub(super) const fn ordinary() -> Self {
+        Self {
+            is_rough: false,
+            max_attempts: 3,
+            retention: Duration::from_hours(24),
+            is_over: Cell::new(false),
+        }
+    }
+
+    /// Returns a rough load whose attempts no faults can exhaust.
+    pub(super) const fn for_storm() -> Self {
+        Self {
+            is_rough: true,
+            max_attempts: 1_000,
+            ..Self::ordinary()
+        }
+    }
+}
 
 /// Request from a client to a node.
 pub(super) enum Request {
     Submit {
-        id: JobId,
-        key: String,
-        weight: usize,
+        command: Box<Command>,
         reply: oneshot::Sender<JobId>,
     },
     Read {
@@ -41,24 +69,29 @@ pub(super) enum Request {
     Move(Option<NodeId>),
 }
 
-/// Returns the submission of a job. Every other client is an owner, and the others have none.
-fn spec(key: &str, weight: usize) -> JobSpec {
-    let number = key.split('-').next().unwrap_or_default();
-    let odd = number.parse().is_ok_and(|number: usize| number % 2 == 1);
+pub(super) fn idempotency_key(key: &str) -> IdempotencyKey {
+    IdempotencyKey {
+        key: key.to_owned(),
+        fingerprint: [0; 16],
+    }
+}
+
+pub(super) fn submission(id: JobId, spec: JobSpec, key: &str) -> Command {
+    let key = Some(idempotency_key(key));
+    Command::Submit { id, spec, key }
+}
+
+/// Returns a job with a source of `weight` bytes.
+pub(super) fn job(load: &Load, weight: usize) -> JobSpec {
     JobSpec {
-        owner: odd.then(|| Owner {
-            name: number.to_owned(),
-            ..Owner::default()
-        }),
         language: LANGUAGE.to_owned(),
         files: vec![SourceFile {
             name: "main".to_owned(),
             content: vec![b'#'; weight].into(),
         }],
         entrypoint: "main".to_owned(),
-        retention_ms: 86_400_000,
-        // Faults must not exhaust the attempts.
-        max_attempts: 1_000,
+        retention_ms: load.retention.as_millis() as u64,
+        max_attempts: load.max_attempts,
         ..JobSpec::default()
     }
 }
@@ -73,20 +106,14 @@ pub(super) async fn serve(consensus: Handle, mut requests: mpsc::UnboundedReceiv
 async fn answer(consensus: Handle, request: Request) {
     let deadline = Instant::now() + DEADLINE;
     match request {
-        Request::Submit {
-            id,
-            key,
-            weight,
-            reply,
-        } => {
-            let mut fingerprint = [0; 16];
-            fingerprint[..8].copy_from_slice(&weight.to_be_bytes());
-            let command = Command::Submit {
-                id,
-                spec: spec(&key, weight),
-                key: Some(IdempotencyKey { key, fingerprint }),
-            };
-            if let Ok(Reply::Submitted { job, .. }) = consensus.propose(command, deadline).await {
+        Request::Submit { command, reply } => {
+            if !matches!(
+                ledger::has_rules(&consensus, command.needed_rules()).await,
+                Ok(true)
+            ) {
+                return;
+            }
+            if let Ok(Reply::Submitted { job, .. }) = consensus.propose(*command, deadline).await {
                 let _ = reply.send(job);
             }
         }
@@ -94,13 +121,10 @@ async fn answer(consensus: Handle, request: Request) {
             if consensus.linearize(deadline).await.is_err() {
                 return;
             }
-            let view = consensus.view();
-            let (Ok(record), Ok(output)) = (view.job(job), view.output(job)) else {
-                return; // the node is ending
-            };
-            let stdout = output.unwrap_or_default().stdout;
-            let stdout = String::from_utf8_lossy(&stdout).into_owned();
-            let _ = reply.send(record.map(|record| (record, stdout)));
+            // The read fails if the node is ending.
+            if let Ok(seen) = Seen::read(&consensus, job) {
+                let _ = reply.send(seen);
+            }
         }
         Request::Cancel { job, reply } => {
             let cancelled = consensus.propose(Command::Cancel { job }, deadline).await;
@@ -117,72 +141,99 @@ async fn answer(consensus: Handle, request: Request) {
 
 /// A simulated client.
 pub(super) struct Client {
-    number: usize,
-    rng: SmallRng,
-    nodes: Rc<Vec<Rc<Node>>>,
-    history: Shared,
-    /// Set when clients must not submit further jobs.
-    stop: Rc<Cell<bool>>,
+    pub(super) number: usize,
+    /// Number of its submissions.
+    pub(super) count: usize,
+    pub(super) rng: SmallRng,
+    pub(super) nodes: Rc<Vec<Rc<Node>>>,
+    pub(super) history: Shared,
+    pub(super) load: Rc<Load>,
 }
 
 impl Client {
-    pub(super) fn new(
-        number: usize,
-        seed: u64,
-        nodes: Rc<Vec<Rc<Node>>>,
-        history: Shared,
-        stop: Rc<Cell<bool>>,
-    ) -> Self {
-        Self {
-            number,
-            rng: SmallRng::seed_from_u64(seed ^ (number as u64 + 1).wrapping_mul(0x9e37_79b9)),
-            nodes,
-            history,
-            stop,
-        }
-    }
-
-    pub(super) async fn run(mut self) {
-        let mut count = 0;
-        while !self.stop.get() {
-            self.pause(0..300).await;
-            count += 1;
-            let key = format!("{}-{count}", self.number);
+    pub(super) async fn submit_jobs(mut self) {
+        while !self.load.is_over.get() {
+            self.pause(0..if self.load.is_rough { 300 } else { 1_500 })
+                .await;
             // Some jobs are so large that the databases split them over several keys and records.
             let weight = match self.rng.random_range(0..20) {
                 0 => self.rng.random_range(10_000..40_000),
                 _ => self.rng.random_range(10..500),
             };
-            let job = self.submit(&key, weight).await;
-            self.history.lock().unwrap().acknowledged(&key, job);
-            match self.rng.random_range(0..10) {
+            let spec = self.spec(weight);
+            let key = self.begin();
+            let command = |id, spec| submission(id, spec, &key);
+            let job = self.submit(&key, &spec, command).await;
+
+            let choice = self.rng.random_range(0..10);
+            match choice {
                 0 => self.cancel(job).await,
                 1..=3 => {
                     // Simulate a lost answer: the client submits again.
-                    let again = self.submit(&key, weight).await;
-                    self.history.lock().unwrap().acknowledged(&key, again);
+                    self.submit(&key, &spec, command).await;
                 }
                 4..=6 => {
                     self.read(job).await;
                 }
-                _ => self.wait(job).await,
+                _ => {}
+            }
+            if self.load.is_rough && (1..=6).contains(&choice) {
+                self.history.lock().unwrap().awaited.remove(&key);
+            } else {
+                self.wait(&key, job).await;
             }
         }
     }
 
-    async fn pause(&mut self, millis: std::ops::Range<u64>) {
+    /// Returns the key of the next submission, whose time begins now.
+    pub(super) fn begin(&mut self) -> String {
+        self.count += 1;
+        let key = format!("{}-{}", self.number, self.count);
+        self.history
+            .lock()
+            .unwrap()
+            .awaited
+            .insert(key.clone(), now());
+        key
+    }
+
+    /// Returns a job of this client. Every other client is an owner, and the others have none.
+    pub(super) fn spec(&mut self, weight: usize) -> JobSpec {
+        let mut spec = job(&self.load, weight);
+        if self.number % 2 == 1 {
+            spec.owner = Some(Owner {
+                name: self.number.to_string(),
+                ..Owner::default()
+            });
+        }
+        // Programs take up to half of it.
+        spec.limits.wall_ms = match self.load.is_rough {
+            true if self.rng.random_ratio(1, 8) => 8_000,
+            true => 2_000,
+            false => 1_000,
+        };
+        spec
+    }
+
+    pub(super) async fn pause(&mut self, millis: std::ops::Range<u64>) {
         let millis = self.rng.random_range(millis);
         tokio::time::sleep(Duration::from_millis(millis)).await;
     }
 
-    /// Sends a request to one node after the other until one answers.
+    /// Sends a request to one healthy node after the other until one answers.
     async fn ask<T>(&mut self, request: impl Fn(JobId, oneshot::Sender<T>) -> Request) -> T {
         loop {
             let node = self.rng.random_range(0..self.nodes.len());
+            if self.nodes[node].is_sick.get() {
+                continue;
+            }
             // The node that receives a submission generates the id. The client does so here.
             let id = JobId::new(Uuid::from_u128(self.rng.random()));
-            // Some clients stop waiting before the node does.
-            let time_limit = Duration::from_millis(self.rng.random_range(200..3_000));
+            let time_limit = if self.load.is_rough {
+                Duration::from_millis(self.rng.random_range(200..2_000))
+            } else {
+                DEADLINE
+            };
             let (reply, replied) = oneshot::channel();
             self.nodes[node].ask(request(id, reply));
             if let Ok(Ok(answer)) = tokio::time::timeout(time_limit, replied).await {
@@ -192,14 +243,20 @@ impl Client {
         }
     }
 
-    async fn submit(&mut self, key: &str, weight: usize) -> JobId {
-        self.ask(|id, reply| Request::Submit {
-            id,
-            key: key.to_owned(),
-            weight,
+    /// Proposes a submission until it is acknowledged.
+    pub(super) async fn submit(
+        &mut self,
+        key: &str,
+        spec: &JobSpec,
+        command: impl Fn(JobId, JobSpec) -> Command,
+    ) -> JobId {
+        let request = |id, reply| Request::Submit {
+            command: Box::new(command(id, spec.clone())),
             reply,
-        })
-        .await
+        };
+        let job = self.ask(request).await;
+        self.history.lock().unwrap().acknowledged(key, job);
+        job
     }
 
     async fn read(&mut self, job: JobId) -> Option<Seen> {
@@ -213,16 +270,20 @@ impl Client {
     }
 
     async fn cancel(&mut self, job: JobId) {
+        self.history.lock().unwrap().cancelled.insert(job);
         self.ask(|_, reply| Request::Cancel { job, reply }).await;
-        self.wait(job).await;
     }
 
-    /// Reads the job until it has finished.
-    async fn wait(&mut self, job: JobId) {
+    /// Reads the job until it has finished. Returns `None` if it is lost.
+    pub(super) async fn wait(&mut self, key: &str, job: JobId) -> Option<Seen> {
         loop {
-            match self.read(job).await {
-                Some((job, _)) if job.state != JobState::Finished => self.pause(50..500).await,
-                _ => return,
+            self.pause(50..500).await;
+            let seen = self.read(job).await?;
+            if seen.job.state == JobState::Finished {
+                let mut history = self.history.lock().unwrap();
+                let began = history.awaited.remove(key)?;
+                history.longest_wait = history.longest_wait.max(now() - began);
+                return Some(seen);
             }
         }
     }

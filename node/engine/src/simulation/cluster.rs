@@ -1,38 +1,29 @@
-//! A run of the simulation: the hosts, the two phases, and the checks after every step.
+//! A simulated cluster with its clients, and the checks that all scenarios share.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quorun_consensus::{Member, simulation};
-use quorun_ledger::{JobState, NodeId, RULES};
+use quorun_ledger::{JobId, JobState, NodeId, RULES};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 use turmoil::Sim;
 
-use super::client::{Client, Request};
-use super::faults::{self, AT_COMMIT, Fault, NAMES, Planned, Victim};
-use super::history::Shared;
-use super::node::{self, Node, PORT};
+use super::client::{Client, Load};
+use super::history::{Seen, Shared};
+use super::node::{Node, PORT, Size};
+use super::process;
+use super::summary::Summary;
 
 const TICK: Duration = Duration::from_millis(2);
-/// Length of the phase with faults.
-const FAULTS: Duration = Duration::from_secs(20);
 /// Time limit for the cluster to settle after the last fault.
 const SETTLE: Duration = Duration::from_secs(60);
-const CLIENTS: usize = 4;
-const LATENCY: Duration = Duration::from_millis(5);
-/// Possible maximum durations of a sync. Each run uses one of them. An entry that is acknowledged
-/// too early can only be lost if the node crashes during a sync.
-const SYNC: [Duration; 3] = [
-    Duration::from_millis(4),
-    Duration::from_millis(20),
-    Duration::from_millis(80),
-];
+const JOB_CLIENTS: usize = 3;
+const SESSION_CLIENTS: usize = 2;
+pub(super) const LATENCY: Duration = Duration::from_millis(5);
 /// Maximum average number of connection attempts per second from one node to another.
 const CONNECTIONS: usize = 50;
 /// Maximum delay of the ledger's time at the end, in milliseconds. There are few batches at that
@@ -42,92 +33,16 @@ const LATE_MS: u64 = 20_000;
 /// code compares the two.
 const EPOCH: Duration = Duration::from_secs(4_102_444_800);
 
-/// Statistics of one run or of several.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Summary {
-    pub(super) runs: usize,
-    jobs: usize,
-    attempts: usize,
-    reads: usize,
-    terms: usize,
-    entries: usize,
-    connections: usize,
-    /// Number of batches that a crash could have lost.
-    at_risk: usize,
-    faults: [usize; NAMES.len()],
-}
-
-impl Summary {
-    pub(super) fn add(&mut self, other: &Self) {
-        self.runs += other.runs;
-        self.jobs += other.jobs;
-        self.attempts += other.attempts;
-        self.reads += other.reads;
-        self.terms += other.terms;
-        self.entries += other.entries;
-        self.connections += other.connections;
-        self.at_risk += other.at_risk;
-        for (sum, count) in self.faults.iter_mut().zip(other.faults) {
-            *sum += count;
-        }
-    }
-
-    /// Returns the faults that have not occurred.
-    pub(super) fn never(&self) -> Vec<&'static str> {
-        let counted = NAMES.iter().zip(self.faults);
-        counted
-            .filter(|(_, count)| *count == 0)
-            .map(|(name, _)| *name)
-            .collect()
-    }
-}
-
-impl fmt::Display for Summary {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} runs held: {} jobs acknowledged, {} attempts executed, {} reads, {} terms with a leader, {} entries, \
-             {} connections tried, {} unsynced batches at risk in crashes; faults:",
-            self.runs,
-            self.jobs,
-            self.attempts,
-            self.reads,
-            self.terms,
-            self.entries,
-            self.connections,
-            self.at_risk
-        )?;
-        for (name, count) in NAMES.iter().zip(self.faults) {
-            write!(f, " {name} {count},")?;
-        }
-        Ok(())
-    }
-}
-
-/// Action that ends a fault.
-enum Undo {
-    Restart(usize),
-    Links(Vec<(usize, usize)>),
-    Latency,
-    Disks,
-    /// Transfers the leadership to this node.
-    Back(usize),
-    LateBatches,
-}
-
-struct Run<'a> {
-    sim: Sim<'a>,
-    rng: SmallRng,
-    nodes: Rc<Vec<Rc<Node>>>,
-    history: Shared,
-    /// Actions that end the active faults, with their times.
-    active: Vec<(Duration, Undo)>,
-    down: BTreeSet<usize>,
-    /// Nodes that crash when the next entry is committed, and the duration of the crash.
-    aimed: Option<(Vec<usize>, Duration)>,
-    plan: Vec<Planned>,
-    sync: Duration,
-    summary: Summary,
+pub(super) struct Cluster<'a> {
+    pub(super) sim: Sim<'a>,
+    pub(super) rng: SmallRng,
+    pub(super) nodes: Rc<Vec<Rc<Node>>>,
+    pub(super) history: Shared,
+    pub(super) load: Rc<Load>,
+    pub(super) summary: Summary,
+    // These two must outlive the hosts.
+    _folder: tempfile::TempDir,
+    _entered: simulation::Entered,
 }
 
 /// Creates a folder for the few real files. It is in memory if possible, because they need not
@@ -145,21 +60,21 @@ pub(super) fn folder() -> Result<tempfile::TempDir, String> {
 /// Creates a simulated network with its nodes and a record of their history.
 pub(super) fn hosts<'a>(
     seed: u64,
-    count: usize,
+    sizes: &[Size],
     snapshot_after: u64,
     dir: &Path,
 ) -> (Sim<'a>, Vec<Rc<Node>>, Shared) {
     let mut sim = turmoil::Builder::new()
         .rng_seed(seed)
         .tick_duration(TICK)
-        .simulation_duration(FAULTS + SETTLE + SETTLE)
+        .simulation_duration(Duration::from_secs(600))
         .epoch(SystemTime::UNIX_EPOCH + EPOCH)
         .min_message_latency(Duration::from_micros(100))
         .max_message_latency(LATENCY)
         .tcp_capacity(4096)
         .build();
     let history = Shared::default();
-    let members: BTreeMap<NodeId, Member> = (1..=count as u64)
+    let members: BTreeMap<NodeId, Member> = (1..=sizes.len() as u64)
         .map(|id| {
             let member = Member {
                 peer: format!("node-{id}:{PORT}"),
@@ -170,12 +85,13 @@ pub(super) fn hosts<'a>(
         .collect();
     let nodes: Vec<Rc<Node>> = members
         .keys()
-        .map(|id| Rc::new(Node::new(*id, dir.join(id.to_string()))))
+        .zip(sizes)
+        .map(|(id, size)| Rc::new(Node::new(*id, *size, dir.join(id.to_string()))))
         .collect();
     for node in &nodes {
         let (of, members, history) = (Rc::clone(node), members.clone(), Arc::clone(&history));
         sim.host(node.name(), move || {
-            node::process(
+            process::run(
                 Rc::clone(&of),
                 members.clone(),
                 snapshot_after,
@@ -186,93 +102,87 @@ pub(super) fn hosts<'a>(
     (sim, nodes, history)
 }
 
-/// Runs a seed to its end. Returns an error that describes the violated invariant.
-pub(super) fn run(seed: u64) -> Result<Summary, String> {
-    let _entered = simulation::enter(seed);
-    let mut rng = SmallRng::seed_from_u64(seed);
-    let sync = SYNC[rng.random_range(0..SYNC.len())];
-    simulation::slow_disks(sync);
-    let count: usize = if rng.random_ratio(2, 3) { 3 } else { 5 };
-    let snapshot_after = rng.random_range(40..400);
-    let plan = faults::plan(&mut rng, count, FAULTS);
-    // One clock is wrong for the whole run, whichever node leads.
-    let wrong = seed % count as u64 + 1;
-    let hours = if seed.is_multiple_of(2) { 1 } else { -1 };
-    simulation::wrong_clock(wrong, hours * 3_600_000);
+impl Cluster<'_> {
+    /// Starts a simulation on this thread, with a node of each size.
+    pub(super) fn new(seed: u64, sizes: &[Size], load: Load) -> Result<Self, String> {
+        let entered = simulation::enter(seed);
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let snapshot_after = rng.random_range(40..400);
+        let folder = folder()?;
+        let (sim, nodes, history) = hosts(seed, sizes, snapshot_after, folder.path());
+        Ok(Self {
+            sim,
+            rng,
+            nodes: Rc::new(nodes),
+            history,
+            load: Rc::new(load),
+            summary: Summary::default(),
+            _folder: folder,
+            _entered: entered,
+        })
+    }
 
-    let dir = folder()?;
-    let (mut sim, nodes, history) = hosts(seed, count, snapshot_after, dir.path());
-    let nodes = Rc::new(nodes);
-    let stop = Rc::new(Cell::new(false));
-    for number in 0..CLIENTS {
-        let client = Client::new(
-            number,
-            seed,
-            Rc::clone(&nodes),
-            Arc::clone(&history),
-            Rc::clone(&stop),
-        );
-        sim.client(format!("client-{number}"), async move {
-            client.run().await;
+    pub(super) fn start_clients(&mut self) {
+        let mut clients = Vec::new();
+        for number in 0..JOB_CLIENTS + SESSION_CLIENTS {
+            let client = Client {
+                number,
+                count: 0,
+                rng: SmallRng::from_rng(&mut self.rng),
+                nodes: Rc::clone(&self.nodes),
+                history: Arc::clone(&self.history),
+                load: Rc::clone(&self.load),
+            };
+            clients.push(async move {
+                if number < JOB_CLIENTS {
+                    client.submit_jobs().await;
+                } else {
+                    client.use_sessions().await;
+                }
+            });
+        }
+        // They share a host, because each host costs time in every step.
+        self.sim.client("clients", async {
+            futures::future::join_all(clients).await;
             Ok(())
         });
     }
-    let run = Run {
-        sim,
-        rng,
-        nodes,
-        history,
-        active: Vec::new(),
-        down: BTreeSet::new(),
-        aimed: None,
-        plan,
-        sync,
-        summary: Summary {
-            runs: 1,
-            ..Summary::default()
-        },
-    };
-    run.phases(&stop)
-}
 
-impl Run<'_> {
-    fn phases(mut self, stop: &Cell<bool>) -> Result<Summary, String> {
-        let plan = std::mem::take(&mut self.plan);
-        let mut plan = plan.iter().peekable();
-        while self.sim.elapsed() < FAULTS {
-            while let Some(planned) = plan.next_if(|planned| planned.at <= self.sim.elapsed()) {
-                self.begin(planned);
-            }
-            self.end_those_that_are_due(self.sim.elapsed());
-            let entries = simulation::entries();
+    pub(super) fn run_for(&mut self, time: Duration) -> Result<(), String> {
+        let end = self.sim.elapsed() + time;
+        while self.sim.elapsed() < end {
             self.step()?;
-            if simulation::entries() > entries
-                && let Some((victims, lasts)) = self.aimed.take()
-            {
-                tracing::info!(?victims, at = ?self.sim.elapsed(), "crash at a commit");
-                self.summary.faults[AT_COMMIT] += 1;
-                self.crash_all(victims, self.sim.elapsed() + lasts);
-            }
         }
-        tracing::info!("all faults end");
-        self.aimed = None;
-        stop.set(true);
-        self.end_those_that_are_due(Duration::MAX);
+        Ok(())
+    }
+
+    /// Stops the clients, and waits until the cluster is quiet.
+    pub(super) fn settle(&mut self) -> Result<(), String> {
+        self.load.is_over.set(true);
+        self.wait_until_quiet()
+    }
+
+    /// Waits until no work is left, and all nodes are ready and have the same ledger.
+    pub(super) fn wait_until_quiet(&mut self) -> Result<(), String> {
         let deadline = self.sim.elapsed() + SETTLE;
         loop {
+            self.run_for(50 * TICK)?;
             let clients_done = self.step()?;
-            let unsettled = self.unsettled();
-            if clients_done && unsettled.is_none() {
-                break;
-            }
+            let why = match self.unsettled() {
+                None if clients_done => return Ok(()),
+                None => "a client is not answered".to_owned(),
+                Some(why) => why,
+            };
             if self.sim.elapsed() > deadline {
-                let why = unsettled.unwrap_or_else(|| "a client is not answered".to_owned());
                 return Err(format!(
-                    "not settled {SETTLE:?} after the last fault: {why}"
+                    "not settled after {SETTLE:?} without a fault: {why}"
                 ));
             }
         }
-        self.compare()?;
+    }
+
+    /// Checks the number of connections, and returns the statistics.
+    pub(super) fn summary(mut self) -> Result<Summary, String> {
         let connections = simulation::connections();
         let too_many = CONNECTIONS * self.nodes.len() * (self.nodes.len() - 1);
         let seconds = usize::try_from(self.sim.elapsed().as_secs()).unwrap_or(usize::MAX);
@@ -282,21 +192,31 @@ impl Run<'_> {
             ));
         }
         let history = self.history.lock().unwrap();
+        self.summary.runs = 1;
+        self.summary.session_runs = history.session_runs;
+        self.summary.longest_wait = history.longest_wait;
         self.summary.jobs = history.jobs.len();
         self.summary.attempts = history.attempts();
         self.summary.reads = history.reads;
         self.summary.terms = history.terms();
         self.summary.entries = simulation::entries();
         self.summary.connections = simulation::connections();
-        Ok(self.summary)
+        Ok(self.summary.clone())
     }
 
-    fn step(&mut self) -> Result<bool, String> {
+    /// Lets one tick pass, and checks the invariants. Returns whether the clients have ended.
+    pub(super) fn step(&mut self) -> Result<bool, String> {
         let at = self.sim.elapsed();
         let done = self
             .sim
             .step()
             .map_err(|error| format!("at {at:?}: {error}"))?;
+        for index in 0..self.nodes.len() {
+            if self.nodes[index].has_ended.take() {
+                self.crash(index);
+            }
+        }
+
         let mut history = self.history.lock().unwrap();
         for node in self.nodes.iter() {
             let handle = node.handle.borrow();
@@ -317,7 +237,7 @@ impl Run<'_> {
         Err(format!("at {at:?}: {}", wrong.join("; ")))
     }
 
-    fn leader(&self) -> Option<usize> {
+    pub(super) fn leader(&self) -> Option<usize> {
         let leading = self.nodes.iter().enumerate();
         leading
             .filter_map(|(n, node)| Some((node.leads()?, n)))
@@ -325,159 +245,29 @@ impl Run<'_> {
             .map(|(_, n)| n)
     }
 
-    fn begin(&mut self, planned: &Planned) {
-        let end = self.sim.elapsed() + planned.lasts;
-        let count = self.nodes.len();
-        let all: Vec<usize> = (0..count).collect();
-        let leader = self.leader();
-        tracing::info!(fault = ?planned.fault, lasts = ?planned.lasts, leader, at = ?self.sim.elapsed(), "fault");
-        match &planned.fault {
-            Fault::Crash(victim) => {
-                let victims = self.victims(*victim, leader);
-                if victims.is_empty() {
-                    return;
-                }
-                self.crash_all(victims, end);
-            }
-            Fault::CrashAtCommit(victim) => {
-                let victims = self.victims(*victim, leader);
-                self.aimed = Some((victims, planned.lasts));
-                return; // counted when it happens
-            }
-            Fault::Partition { order, first } => {
-                let (a, b) = order.split_at(*first);
-                self.cut(end, a, b);
-            }
-            Fault::CutLeader => {
-                let Some(leader) = leader else { return };
-                let others: Vec<usize> = all.into_iter().filter(|n| *n != leader).collect();
-                self.cut(end, &[leader], &others);
-            }
-            Fault::OneWay { from_leader } => {
-                let Some(leader) = leader else { return };
-                let mut links = Vec::new();
-                for other in all.into_iter().filter(|n| *n != leader) {
-                    let (from, to) = if *from_leader {
-                        (leader, other)
-                    } else {
-                        (other, leader)
-                    };
-                    self.sim
-                        .partition_oneway(self.nodes[from].name(), self.nodes[to].name());
-                    links.push((from, to));
-                }
-                self.active.push((end, Undo::Links(links)));
-            }
-            Fault::Bridge { order } => {
-                let half = (count - 1) / 2;
-                let (a, b) = (&order[1..=half], &order[half + 1..]);
-                self.cut(end, a, b);
-            }
-            Fault::Hold { a, b } => {
-                self.sim.hold(self.nodes[*a].name(), self.nodes[*b].name());
-                self.active.push((end, Undo::Links(vec![(*a, *b)])));
-            }
-            Fault::Slow { latency } => {
-                self.sim.set_max_message_latency(*latency);
-                self.active.push((end, Undo::Latency));
-            }
-            Fault::SlowDisks { sync } => {
-                simulation::slow_disks(*sync);
-                self.active.push((end, Undo::Disks));
-            }
-            Fault::Move => {
-                let Some(leader) = leader else { return };
-                self.nodes[leader].ask(Request::Move(None));
-            }
-            Fault::MoveAndBack { back } => {
-                let Some(leader) = leader else { return };
-                simulation::late_batches(2);
-                self.nodes[leader].ask(Request::Move(None));
-                let back = self.sim.elapsed() + *back;
-                self.active.push((back, Undo::Back(leader)));
-                self.active.push((end, Undo::LateBatches));
-            }
-        }
-        self.summary.faults[planned.fault.kind()] += 1;
-    }
-
-    fn victims(&mut self, victim: Victim, leader: Option<usize>) -> Vec<usize> {
-        let count = self.nodes.len();
-        let mut others: Vec<usize> = (0..count).filter(|n| Some(*n) != leader).collect();
-        match victim {
-            Victim::Leader => leader.into_iter().collect(),
-            Victim::Follower => vec![others[self.rng.random_range(0..others.len())]],
-            Victim::Majority => {
-                // Include the leader in half of the cases.
-                others.truncate(count / 2 + 1);
-                if let Some(leader) = leader.filter(|_| self.rng.random()) {
-                    others[0] = leader;
-                }
-                others
-            }
-            Victim::All => (0..count).collect(),
-        }
-    }
-
-    fn crash_all(&mut self, victims: Vec<usize>, end: Duration) {
-        for victim in victims {
-            if self.down.insert(victim) {
-                self.crash(victim);
-                // The nodes do not restart at the same time.
-                let late = Duration::from_millis(self.rng.random_range(0..500));
-                self.active.push((end + late, Undo::Restart(victim)));
-            }
-        }
-    }
-
-    fn crash(&mut self, victim: usize) {
+    pub(super) fn crash(&mut self, victim: usize) {
         let node = Rc::clone(&self.nodes[victim]);
         node.crashed();
         self.sim.crash(node.name());
         self.summary.at_risk += simulation::crash(&node.data_dir);
     }
 
-    fn cut(&mut self, end: Duration, a: &[usize], b: &[usize]) {
-        let mut links = Vec::new();
-        for a in a {
-            for b in b {
-                self.sim
-                    .partition(self.nodes[*a].name(), self.nodes[*b].name());
-                links.push((*a, *b));
-            }
-        }
-        self.active.push((end, Undo::Links(links)));
-    }
-
-    fn end_those_that_are_due(&mut self, now: Duration) {
-        let (due, active) = std::mem::take(&mut self.active)
-            .into_iter()
-            .partition(|(end, _)| *end <= now);
-        self.active = active;
-        for (_, undo) in due {
-            match undo {
-                Undo::Restart(node) => {
-                    self.down.remove(&node);
-                    self.sim.bounce(self.nodes[node].name());
-                }
-                Undo::Links(links) => {
-                    for (a, b) in links {
-                        let (a, b) = (self.nodes[a].name(), self.nodes[b].name());
-                        self.sim.release(a.as_str(), b.as_str());
-                        self.sim.repair(a, b);
-                    }
-                }
-                Undo::Latency => self.sim.set_max_message_latency(LATENCY),
-                Undo::Disks => simulation::slow_disks(self.sync),
-                Undo::Back(to) => {
-                    if let Some(leader) = self.leader() {
-                        let to = self.nodes[to].id;
-                        self.nodes[leader].ask(Request::Move(Some(to)));
-                    }
-                }
-                Undo::LateBatches => simulation::late_batches(simulation::LATE_BATCHES),
-            }
-        }
+    /// Describes the state of a submission, as a healthy node sees it.
+    pub(super) fn describe(&self, job: Option<JobId>) -> String {
+        let healthy = self.nodes.iter().find(|node| !node.is_sick.get());
+        let handle = healthy.and_then(|node| node.handle.borrow().clone());
+        let record = handle
+            .zip(job)
+            .and_then(|(handle, job)| handle.view().job(job).ok()?);
+        let leader = self.leader().map(|index| self.nodes[index].id);
+        let Some(job) = record else {
+            return format!("it is not accepted; the leader is {leader:?}");
+        };
+        let kind = if job.run.is_some() { "run" } else { "job" };
+        format!(
+            "{kind} {} is {:?} in attempt {} on node {:?}; the leader is {leader:?}",
+            job.id, job.state, job.attempt, job.node
+        )
     }
 
     /// Returns the reason why the cluster has not settled yet. Returns `None` if it has.
@@ -508,6 +298,9 @@ impl Run<'_> {
             if nodes.len() < self.nodes.len() || nodes.iter().any(|node| node.lost) {
                 return Some(format!("not all nodes are back: {nodes:?}"));
             }
+            if let Some(reason) = &*node.unready.borrow() {
+                return Some(format!("node {id} is not ready: {reason}"));
+            }
             if counters.rules != RULES {
                 return Some(format!("node {id} goes by rules {}", counters.rules));
             }
@@ -516,7 +309,7 @@ impl Run<'_> {
     }
 
     /// Checks that every acknowledged job has finished on every node, with the same result.
-    fn compare(&mut self) -> Result<(), String> {
+    pub(super) fn compare(&self) -> Result<(), String> {
         let jobs = self.history.lock().unwrap().jobs.clone();
         let now = u64::try_from((EPOCH + self.sim.elapsed()).as_millis()).unwrap_or(u64::MAX);
         for node in self.nodes.iter() {
@@ -527,7 +320,9 @@ impl Run<'_> {
             let undelivered = view.oldest_undelivered(usize::MAX);
             aged.extend(undelivered.map_err(|error| error.to_string())?);
             let finished = view.counters().map_err(|error| error.to_string())?.finished;
-            if aged.len() as u64 != finished {
+            // The last run of a session does not give way to newer jobs.
+            let is_last_run = |job: &&JobId| matches!(view.job(**job), Ok(Some(job)) if job.run.as_ref().is_some_and(|run| run.last));
+            if (aged.len() + jobs.values().filter(is_last_run).count()) as u64 != finished {
                 return Err(format!(
                     "node {} has {finished} finished jobs, and {} in the order of age",
                     node.id,
@@ -535,14 +330,11 @@ impl Run<'_> {
                 ));
             }
             for (key, job) in &jobs {
-                let found = view.job(*job).map_err(|error| error.to_string())?;
-                let Some(found) = found.filter(|job| job.state == JobState::Finished) else {
+                let found = Seen::read(handle, *job).map_err(|error| error.to_string())?;
+                let Some(found) = found.filter(|seen| seen.job.state == JobState::Finished) else {
                     return Err(format!("{key} ({job}) is not finished on node {}", node.id));
                 };
-                let output = view.output(*job).map_err(|error| error.to_string())?;
-                let stdout = output.unwrap_or_default().stdout;
-                let stdout = String::from_utf8_lossy(&stdout);
-                self.history.lock().unwrap().finished(&found, &stdout);
+                self.history.lock().unwrap().finished(&found);
             }
             let counters = view.counters().map_err(|error| error.to_string())?;
             // The other checks ensure during the whole run that the time is not ahead.

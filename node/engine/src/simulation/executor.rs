@@ -1,64 +1,102 @@
-//! Executor of a simulated node: simulated time passes instead of a program running in a sandbox.
+//! The real executor of a simulated node, with a record of what it executes.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
+use quorun_executor::simulation::Script;
 use quorun_executor::{JobStreams, Task};
-use quorun_ledger::{JobId, JobResult, NodeId, Outcome, Output, Verdict};
+use quorun_ledger::{JobId, JobResult, JobSpec, Verdict};
 use tokio_util::sync::CancellationToken;
 
-use super::history::Shared;
+use super::history::{Process, Shared};
+use crate::files;
+use crate::job_executor::ExecutorWithFiles;
 use crate::worker::{JobExecutor, NotRun};
 
-pub(super) struct SimulatedExecutor {
-    /// Node and incarnation.
-    pub(super) process: (NodeId, u64),
+pub(super) struct RecordingExecutor {
+    pub(super) executor: ExecutorWithFiles,
+    pub(super) process: Process,
+    pub(super) slots: u32,
+    /// Attempts that have a slot. Each token is cancelled when its attempt ends or is revoked.
+    pub(super) running: Mutex<BTreeMap<(JobId, u32), CancellationToken>>,
     pub(super) history: Shared,
 }
 
-/// Returns the duration of an attempt: up to 1 s, for some jobs up to 4 s. Another node can
-/// therefore take over the job before the attempt ends.
-fn duration(job: JobId, attempt: u32) -> Duration {
-    let [.., kind, last] = *job.as_bytes();
-    let factor = if kind.is_multiple_of(8) { 16 } else { 4 };
-    Duration::from_millis(5 + u64::from(last.wrapping_mul(attempt as u8)) * factor)
+impl RecordingExecutor {
+    /// Checks that there is a slot for an attempt, which keeps it until `ended`.
+    fn take_slot(&self, task: &Task, ended: CancellationToken) {
+        let mut running = self.running.lock().unwrap();
+        running.insert((task.job, task.attempt), ended);
+        running.retain(|_, ended| !ended.is_cancelled());
+        if running.len() > self.slots as usize {
+            let what = format!(
+                "{:?} has {} slots, and runs {:?}",
+                self.process,
+                self.slots,
+                running.keys()
+            );
+            self.history.lock().unwrap().wrong(what);
+        }
+    }
+
+    /// Returns the program of a job's attempt. It takes up to half of its time limit, and its output
+    /// identifies the process that has printed it.
+    fn script(&self, task: &Task) -> Script {
+        let [.., last] = *task.job.as_bytes();
+        let part = u64::from(last.wrapping_mul(task.attempt as u8));
+        Script {
+            line: format!("{} {} {:?}", task.job, task.attempt, self.process),
+            duration: Duration::from_millis(5 + task.spec.limits.wall_ms * part / 512),
+            writes_much: false,
+        }
+    }
 }
 
-impl JobExecutor for SimulatedExecutor {
+impl JobExecutor for RecordingExecutor {
     fn execute(
         &self,
-        task: Task,
-        _streams: JobStreams,
+        mut task: Task,
+        streams: JobStreams,
         cancel: CancellationToken,
     ) -> BoxFuture<'_, Result<JobResult, NotRun>> {
-        let Task { job, attempt, .. } = task;
         Box::pin(async move {
-            tokio::select! {
-                biased;
-                () = cancel.cancelled() => Ok(JobResult {
-                    outcome: Outcome::without_run(Verdict::Cancelled, "cancelled"),
-                    output: Output::default(),
-                }),
-                () = tokio::time::sleep(duration(job, attempt)) => {
-                    // The output identifies the process that has printed it.
-                    let (node, incarnation) = self.process;
-                    let printed = format!("{job} {attempt} {node} {incarnation}");
-                    let mut history = self.history.lock().unwrap();
-                    history.executed(self.process, job, attempt, printed.clone());
-                    Ok(JobResult {
-                        outcome: Outcome {
-                            exit_code: Some(0),
-                            message: None,
-                            ..Outcome::without_run(Verdict::Accepted, "")
-                        },
-                        output: Output {
-                            stdout: Bytes::from(printed),
-                            ..Output::default()
-                        },
-                    })
-                }
+            let Task { job, attempt, .. } = task;
+            let ended = cancel.child_token();
+            let _guard = ended.clone().drop_guard();
+            if task.spec.session.is_none() {
+                self.take_slot(&task, ended);
+                task.spec.stdin = self.script(&task).encode().into();
             }
+
+            let result = self.executor.execute(task, streams, cancel).await?;
+            if result.outcome.verdict == Verdict::Accepted {
+                let printed = String::from_utf8_lossy(&result.output.stdout).into_owned();
+                let mut history = self.history.lock().unwrap();
+                history.executed(self.process, job, attempt, printed);
+            }
+            Ok(result)
         })
+    }
+
+    fn image_of_machine(&self, session: uuid::Uuid) -> Option<String> {
+        self.executor.image_of_machine(session)
+    }
+
+    fn complete<'a>(&'a self, spec: &'a mut JobSpec) -> BoxFuture<'a, Result<(), files::Error>> {
+        self.executor.complete(spec)
+    }
+
+    fn store_outputs<'a>(
+        &'a self,
+        result: &'a mut JobResult,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<u64, files::Error>> {
+        self.executor.store_outputs(result, limit)
+    }
+
+    fn report_within(&self) -> Duration {
+        self.executor.report_within()
     }
 }

@@ -22,16 +22,41 @@
 //! `quorun_consensus::simulation` checks that all nodes apply the same log, each batch in the term
 //! of the leader that stamped it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use quorun_ledger::{Job, JobId, JobState, NodeId, StateHash, Verdict};
+use quorun_consensus::Handle;
+use quorun_ledger::checkpoint::Saved;
+use quorun_ledger::{Job, JobId, JobState, NodeId, StateHash, StoreError, Verdict};
 
 /// A process of a node: its id and its incarnation.
 pub(super) type Process = (NodeId, u64);
 
 /// A job with its output.
-pub(super) type Seen = (Job, String);
+pub(super) struct Seen {
+    pub(super) job: Job,
+    pub(super) stdout: String,
+    pub(super) saved: Option<Box<Saved>>,
+}
+
+impl Seen {
+    /// Reads a job from a node's ledger.
+    pub(super) fn read(consensus: &Handle, job: JobId) -> Result<Option<Self>, StoreError> {
+        let view = consensus.view();
+        let output = view.output(job)?.unwrap_or_default();
+        Ok(view.job(job)?.map(|job| Self {
+            job,
+            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+            saved: output.saved,
+        }))
+    }
+}
+
+/// Returns the true time since the start of the simulation. Only a host can call this.
+pub(super) fn now() -> Duration {
+    turmoil::sim_elapsed().unwrap()
+}
 
 /// The parts of a result that must not change.
 type Outcome = (u32, Option<NodeId>, Verdict, String);
@@ -52,6 +77,17 @@ pub(super) struct History {
     executed: BTreeMap<(JobId, u32), Process>,
     /// Output of the programs, recorded outside the cluster.
     printed: BTreeMap<(JobId, u32), String>,
+    /// Jobs that a client has tried to cancel.
+    pub(super) cancelled: BTreeSet<JobId>,
+    /// Submissions whose results clients wait for, by key, with the time of the first request.
+    pub(super) awaited: BTreeMap<String, Duration>,
+    pub(super) longest_wait: Duration,
+    /// Latest time at which each job is known not to have finished.
+    pub(super) unfinished_at: BTreeMap<JobId, Duration>,
+    /// Events that only a fault justifies.
+    pub(super) upsets: Vec<String>,
+    /// Number of runs of sessions that were answered and saved.
+    pub(super) session_runs: usize,
     violations: Vec<String>,
     /// Number of reads that were answered.
     pub(super) reads: usize,
@@ -81,6 +117,9 @@ impl History {
 
     /// Records that a node claims to lead.
     pub(super) fn leads(&mut self, term: u64, node: NodeId) {
+        if !self.leaders.contains_key(&term) {
+            self.upsets.push(format!("node {node} became the leader"));
+        }
         let leader = *self.leaders.entry(term).or_insert(node);
         if leader != node {
             self.wrong(format!("term {term} has two leaders: {leader} and {node}"));
@@ -103,6 +142,7 @@ impl History {
 
     /// Records that a client received an acknowledgement of its submission.
     pub(super) fn acknowledged(&mut self, key: &str, job: JobId) {
+        self.unfinished_at.entry(job).or_insert(self.awaited[key]);
         let first = *self.jobs.entry(key.to_owned()).or_insert(job);
         if first != job {
             self.wrong(format!("{key} was taken as {first} and as {job}"));
@@ -120,8 +160,8 @@ impl History {
         self.reads += 1;
         match found {
             None => self.wrong(format!("{job} was acknowledged, but is not there")),
-            Some((job, stdout)) if job.state == JobState::Finished => self.finished(job, stdout),
-            Some((job, _)) if had_result => {
+            Some(seen) if seen.job.state == JobState::Finished => self.finished(seen),
+            Some(Seen { job, .. }) if had_result => {
                 self.wrong(format!("{} had finished, but is {:?}", job.id, job.state));
             }
             Some(_) => {}
@@ -129,7 +169,7 @@ impl History {
     }
 
     /// Records a finished job as a node shows it.
-    pub(super) fn finished(&mut self, job: &Job, stdout: &str) {
+    pub(super) fn finished(&mut self, Seen { job, stdout, saved }: &Seen) {
         let id = job.id;
         let Some(outcome) = &job.outcome else {
             self.wrong(format!("{id} has finished without an outcome"));
@@ -142,9 +182,11 @@ impl History {
             self.wrong(format!("the result of {id} was {first:?} and is {seen:?}"));
         }
         match outcome.verdict {
-            Verdict::Cancelled => {}
+            Verdict::Cancelled if self.cancelled.contains(&id) => {}
+            // A repetition of this run would act twice.
+            Verdict::InternalError if saved.as_ref().is_some_and(|saved| saved.partly) => {}
             Verdict::Accepted => {
-                if self.printed.get(&(id, job.attempt)).map(String::as_str) != Some(stdout) {
+                if self.printed.get(&(id, job.attempt)) != Some(stdout) {
                     self.wrong(format!(
                         "attempt {} of {id} has not printed {stdout:?}",
                         job.attempt
@@ -157,6 +199,9 @@ impl History {
 
     /// Records that a process was notified of an attempt.
     pub(super) fn assigned(&mut self, process: Process, job: JobId, attempt: u32, to: Process) {
+        if attempt > 1 && !self.assigned.contains_key(&(job, attempt)) {
+            self.upsets.push(format!("{job} was repeated"));
+        }
         let first = *self.assigned.entry((job, attempt)).or_insert(to);
         if first != to {
             self.wrong(format!(
@@ -178,6 +223,15 @@ impl History {
             self.wrong(format!(
                 "attempt {attempt} of {job} was executed by {first:?} and by {process:?}"
             ));
+        }
+        // The result of the first attempt that ends, or of a later one, is yet to be proposed.
+        let is_first = self
+            .printed
+            .range((job, 0)..=(job, u32::MAX))
+            .next()
+            .is_none();
+        if is_first && !self.cancelled.contains(&job) && !self.has_result(job) {
+            self.unfinished_at.insert(job, now());
         }
         self.printed.insert((job, attempt), printed);
     }

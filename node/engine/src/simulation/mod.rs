@@ -1,25 +1,13 @@
-//! Simulation of a cluster: consensus and scheduling under faults that are generated from a seed.
+//! Simulation of a cluster under faults that are generated from a seed.
 //!
-//! A run has three or five nodes on a simulated network ([`turmoil`]), with simulated disks and one
-//! simulated clock (see `quorun_consensus::simulation`). The nodes run the production code:
-//! consensus with its stores, network, proposer and reader, the rules of the ledger, the scheduler,
-//! the worker, the membership and the peer service. Only the [`executor`] is simulated. It lets
-//! simulated time pass for an attempt instead of using a sandbox.
+//! A run has three or five unequal nodes on a simulated network ([`turmoil`]), with simulated disks
+//! and clocks (`quorun_consensus::simulation`) and container engines
+//! (`quorun_executor::simulation`). Above these, each [`process`] runs the production code.
+//! [`client`]s submit, retry, read and cancel jobs, and use [`sessions`].
 //!
-//! A run has two phases. In the first one, [`client`]s submit, retry, read and cancel through any
-//! node while [`faults`] occur. Then all faults end. Within a minute of simulated time, all jobs
-//! must be finished and all ledgers equal. The invariants are listed in [`history`].
-//!
-//! ```text
-//! # The fixed seeds
-//! cargo test -p quorun-engine simulation
-//! # Many seeds
-//! SEEDS=500 cargo test -p quorun-engine simulation::seeds
-//! # One seed, with a log
-//! SEED=7 cargo test -p quorun-engine simulation::seeds -- --nocapture
-//! # Detection of real bugs
-//! cargo test -p quorun-engine --features bugs simulation::catches_ -- --ignored --nocapture
-//! ```
+//! The invariants of [`history`] hold in every scenario. The scenarios are a [`storm`] of short
+//! faults, [`retention`] in such a storm, and the lasting [`sickness`] of one node.
+//! `docs/internals/simulation.md` has the commands.
 //!
 //! The seed determines the plan of faults exactly, and all random choices of consensus, clients,
 //! disks and network. It does not determine the order in which tokio polls futures that are ready
@@ -33,21 +21,31 @@ mod executor;
 mod faults;
 mod history;
 mod node;
+#[cfg(feature = "bugs")]
+mod planted;
+mod process;
+mod retention;
+mod sessions;
+mod sickness;
 mod stale_read;
+mod storm;
+mod summary;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, Once};
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
+use quorun_consensus::simulation::{DiskFault, PortFault};
+use quorun_executor::simulation::EngineFault;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
-use self::cluster::Summary;
+use self::sickness::{Role, Sickness};
+use self::summary::Summary;
 
-/// Seeds that every run of the tests covers.
+/// Seeds of the storms that every run of the tests covers.
 const FIXED: Range<u64> = 0..6;
 
 thread_local! {
@@ -69,72 +67,101 @@ fn note_panics() {
 
 /// Serializes the tests, because bugs are enabled for the whole process and a run uses all
 /// processors.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+fn alone() -> MutexGuard<'static, ()> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
-/// Runs seeds on one thread per processor. Returns the sum of the successful runs, and the error of
-/// each failed seed.
-fn run_all(seeds: &Range<u64>) -> (Summary, Vec<(u64, String)>) {
+#[derive(Clone, Copy, Debug)]
+enum Scenario {
+    Storm,
+    Retention,
+    Sick(Role, Sickness),
+    AllSlow(Duration),
+}
+
+impl Scenario {
+    fn run(self, seed: u64) -> Result<Summary, String> {
+        // The longer time shows whether a sick node returns too early.
+        let lasts = Duration::from_secs(if seed.is_multiple_of(2) { 14 } else { 40 });
+        match self {
+            Self::Storm => storm::run(seed),
+            Self::Retention => retention::run(seed),
+            Self::Sick(role, sickness) => sickness::one_sick(seed, sickness, role, lasts),
+            Self::AllSlow(sync) => sickness::all_slow(seed, sync, lasts),
+        }
+    }
+}
+
+/// Runs each scenario with each seed, on one thread per processor. Returns the sum of the successful
+/// runs, and the errors of the others.
+fn run_all(scenarios: &[Scenario], seeds: Range<u64>) -> (Summary, Vec<String>) {
     note_panics();
-    let next = AtomicU64::new(seeds.start);
+    let runs =
+        Mutex::new(seeds.flat_map(|seed| scenarios.iter().map(move |scenario| (scenario, seed))));
+    let next = || runs.lock().unwrap().next();
     let results = Mutex::new((Summary::default(), Vec::new()));
+    let work = || {
+        while let Some((scenario, seed)) = next() {
+            PANIC.set(None);
+            let name = format!("SEED={seed} SCENARIO='{scenario:?}'");
+            match scenario.run(seed) {
+                Ok(summary) => {
+                    eprintln!("{name} held; longest wait {:?}", summary.longest_wait);
+                    results.lock().unwrap().0.add(&summary);
+                }
+                Err(wrong) => {
+                    eprintln!("{name} failed: {wrong}");
+                    results.lock().unwrap().1.push(format!("{name}: {wrong}"));
+                }
+            }
+        }
+    };
+
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..threads {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if !seeds.contains(&seed) {
-                        return;
-                    }
-                    PANIC.set(None);
-                    let result = cluster::run(seed);
-                    let mut results = results.lock().unwrap();
-                    match result {
-                        Ok(summary) => {
-                            results.0.add(&summary);
-                            if results.0.runs % 10 == 0 {
-                                eprintln!("{} seeds held so far", results.0.runs);
-                            }
-                        }
-                        Err(wrong) => {
-                            eprintln!("seed {seed}: {wrong}");
-                            results.1.push((seed, wrong));
-                        }
-                    }
-                }
-            });
+            scope.spawn(work);
         }
     });
     results.into_inner().unwrap()
 }
 
-fn check(seeds: &Range<u64>) {
-    let _alone = ONE_AT_A_TIME
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner);
-    let (summary, mut failed) = run_all(seeds);
-    eprintln!("seeds {seeds:?}: {summary}");
-    failed.sort();
-    let failed: Vec<_> = failed
-        .into_iter()
-        .map(|(seed, wrong)| {
-            format!(
-                "seed {seed}: {wrong}\n  to repeat it: SEED={seed} cargo test -p quorun-engine simulation::seeds -- --nocapture"
-            )
-        })
-        .collect();
-    assert!(
-        failed.is_empty(),
-        "{} of {} seeds failed:\n{}",
-        failed.len(),
-        seeds.end - seeds.start,
-        failed.join("\n")
-    );
-    // A fault that never occurs is not tested. A small number of seeds need not produce all of
-    // them.
-    if seeds.end - seeds.start >= FIXED.end {
-        assert_eq!(summary.never(), Vec::<&str>::new(), "never happened");
+/// Checks scenarios with the `usual` seeds, unless the environment selects others. Of `SEEDS`, they
+/// get one in `divisor`.
+fn check(mut scenarios: Vec<Scenario>, usual: Range<u64>, divisor: u64) -> Summary {
+    let mut seeds = usual;
+    if let Some(seed) = variable("SEED") {
+        let log = std::env::var("RUST_LOG").unwrap_or_else(|_| "quorun=info".to_owned());
+        let _ = tracing_subscriber::fmt()
+            .with_env_filter(log)
+            .with_writer(std::io::stderr)
+            .try_init();
+        seeds = seed..seed + 1;
+    } else if let Some(count) = variable("SEEDS") {
+        let first = variable("FIRST").unwrap_or(0);
+        seeds = first..first + count.div_ceil(divisor);
     }
+    if let Ok(part) = std::env::var("SCENARIO") {
+        scenarios.retain(|scenario| format!("{scenario:?}").contains(&part));
+    }
+
+    let _alone = alone();
+    let (summary, failures) = run_all(&scenarios, seeds);
+    eprintln!("{summary}");
+    assert!(
+        failures.is_empty(),
+        "set the variables to repeat a run:\n{}",
+        failures.join("\n")
+    );
+    summary
+}
+
+/// Returns whether the tests run only a selection of their scenarios.
+fn is_short() -> bool {
+    ["SEED", "SEEDS", "SCENARIO"]
+        .iter()
+        .all(|name| std::env::var_os(name).is_none())
 }
 
 fn variable(name: &str) -> Option<u64> {
@@ -142,22 +169,49 @@ fn variable(name: &str) -> Option<u64> {
     Some(text.parse().unwrap_or_else(|_| panic!("{name}={text}")))
 }
 
-/// Runs the fixed seeds, unless the environment selects others.
 #[test]
 fn seeds() {
-    if let Some(seed) = variable("SEED") {
-        let log = std::env::var("RUST_LOG").unwrap_or_else(|_| "quorun=info".to_owned());
-        let _ = tracing_subscriber::fmt()
-            .with_env_filter(log)
-            .with_writer(std::io::stderr)
-            .try_init();
-        check(&(seed..seed + 1));
-    } else if let Some(count) = variable("SEEDS") {
-        let first = variable("FIRST").unwrap_or(0);
-        check(&(first..first + count));
-    } else {
-        check(&FIXED);
+    let summary = check(vec![Scenario::Storm], FIXED, 1);
+    // What never occurs is not tested. A small number of seeds need not produce all faults.
+    if summary.runs as u64 >= FIXED.end {
+        assert_eq!(summary.never(), Vec::<&str>::new(), "never happened");
+        assert!(summary.session_runs > 0, "no session was used");
     }
+}
+
+#[test]
+fn records_expire_on_time() {
+    check(vec![Scenario::Retention], 0..1, 5);
+}
+
+#[test]
+fn work_finishes_beside_a_sick_node() {
+    let scenarios = if is_short() {
+        vec![
+            Scenario::Sick(Role::Leader, Sickness::Log(DiskFault::Stalled)),
+            Scenario::Sick(Role::Leader, Sickness::Port(PortFault::Blocked)),
+            Scenario::Sick(Role::Follower, Sickness::FullDisk),
+            Scenario::Sick(Role::Follower, Sickness::Engine(EngineFault::CreationHangs)),
+        ]
+    } else {
+        let in_both_roles =
+            |sickness| [Role::Leader, Role::Follower].map(|role| Scenario::Sick(role, sickness));
+        Sickness::ALL.map(in_both_roles).concat()
+    };
+    check(scenarios, 0..1, 10);
+}
+
+#[test]
+fn equally_slow_disks_raise_no_alarm() {
+    let syncs_ms: &[u64] = if is_short() {
+        &[1_000]
+    } else {
+        &[5, 300, 1_000, 2_500]
+    };
+    let scenarios = syncs_ms
+        .iter()
+        .map(|ms| Scenario::AllSlow(Duration::from_millis(*ms)));
+    check(scenarios.collect(), 0..1, 10);
 }
 
 #[test]
@@ -179,50 +233,4 @@ fn fault_plan_depends_only_on_seed() {
         faults::NAMES.len(),
         "some fault is never drawn"
     );
-}
-
-/// Checks that the simulation detects a bug. Stops at the first seed that fails, or runs all seeds
-/// with `ALL=1`.
-#[cfg(feature = "bugs")]
-fn catches(bug: quorun_ledger::bugs::Bug) {
-    use quorun_ledger::bugs::Bug;
-
-    const MOST: u64 = 30;
-    let _alone = ONE_AT_A_TIME
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner);
-    let all = variable("ALL").is_some();
-    bug.switch_on();
-    let mut failed = Vec::new();
-    let mut next = 0;
-    while next < MOST && (all || failed.is_empty()) {
-        let (_, mut some) = run_all(&(next..next + 2));
-        failed.append(&mut some);
-        next += 2;
-    }
-    Bug::switch_off();
-    failed.sort();
-    eprintln!("{bug:?}: {} of {next} seeds failed", failed.len());
-    assert!(!failed.is_empty(), "{bug:?} is not found in {MOST} seeds");
-}
-
-#[cfg(feature = "bugs")]
-#[test]
-#[ignore = "it proves the simulation, not the product"]
-fn catches_an_acknowledgement_before_the_sync() {
-    catches(quorun_ledger::bugs::Bug::AckBeforeSync);
-}
-
-#[cfg(feature = "bugs")]
-#[test]
-#[ignore = "it proves the simulation, not the product"]
-fn catches_a_result_of_a_stale_attempt() {
-    catches(quorun_ledger::bugs::Bug::StaleAttempt);
-}
-
-#[cfg(feature = "bugs")]
-#[test]
-#[ignore = "it proves the simulation, not the product"]
-fn catches_a_decision_outside_of_its_term() {
-    catches(quorun_ledger::bugs::Bug::AssignWithoutFence);
 }

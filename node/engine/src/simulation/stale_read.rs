@@ -16,16 +16,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use quorun_consensus::simulation;
-use quorun_ledger::JobId;
+use quorun_ledger::{Command, JobId};
 use tokio::sync::oneshot;
 use turmoil::Sim;
 use uuid::Uuid;
 
-use super::ONE_AT_A_TIME;
-use super::client::Request;
+use super::alone;
+use super::client::{self, Load, Request};
 use super::cluster;
 use super::history::Seen;
-use super::node::{Node, PORT};
+use super::node::{Node, PORT, Size};
 
 /// Latency of messages between the first leader and the others. It is long enough to intercept
 /// acknowledgements on their way.
@@ -45,6 +45,12 @@ enum Read {
     Silent,
     /// The read was answered with the job.
     Fresh,
+}
+
+fn submission(number: u128) -> Box<Command> {
+    let id = JobId::new(Uuid::from_u128(number));
+    let spec = client::job(&Load::for_storm(), 10);
+    Box::new(client::submission(id, spec, &number.to_string()))
 }
 
 struct Scenario<'a> {
@@ -76,9 +82,7 @@ impl Scenario<'_> {
         loop {
             let (reply, mut replied) = oneshot::channel();
             self.nodes[node].ask(Request::Submit {
-                id: JobId::new(Uuid::from_u128(number)),
-                key: number.to_string(),
-                weight: 10,
+                command: submission(number),
                 reply,
             });
             let answered = self.until("an answer", |_| match replied.try_recv() {
@@ -132,7 +136,7 @@ fn scenario(seed: u64, confirmed: bool) -> Read {
         simulation::unconfirmed_reads();
     }
     let dir = cluster::folder().unwrap();
-    let (sim, nodes, history) = cluster::hosts(seed, 3, 1_000, dir.path());
+    let (sim, nodes, history) = cluster::hosts(seed, &[Size::LARGE; 3], 1_000, dir.path());
     let mut run = Scenario { sim, nodes };
     let leads = |nodes: &[Rc<Node>]| nodes.iter().position(|node| node.leads().is_some());
     let first = run.until("a leader", leads);
@@ -150,9 +154,7 @@ fn scenario(seed: u64, confirmed: bool) -> Read {
     let end = run.last_log(first);
     let (reply, mut never_told) = oneshot::channel();
     run.nodes[first].ask(Request::Submit {
-        id: JobId::new(Uuid::from_u128(3)),
-        key: "3".to_owned(),
-        weight: 10,
+        command: submission(3),
         reply,
     });
     run.until("the entry on the others", |nodes| {
@@ -237,9 +239,7 @@ const FOUND: usize = 2;
 /// such seed is found, openraft may have been fixed, or the scenario no longer proves anything.
 #[test]
 fn deposed_leader_ignores_old_acknowledgements() {
-    let _alone = ONE_AT_A_TIME
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    let _alone = alone();
     let stale: Vec<u64> = SEEDS
         .filter(|seed| scenario(*seed, false) == Read::Stale)
         .take(FOUND)
