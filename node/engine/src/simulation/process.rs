@@ -209,7 +209,9 @@ fn start_services(
     let storage = StorageWatch::new(files.clone());
     tokio::spawn(storage.clone().run());
     let proxy = Proxy::new(Arc::default(), files.clone());
+    let metrics = Metrics::default();
     let host = Host::new(HostParts {
+        metrics: metrics.clone(),
         node: id,
         consensus: consensus.clone(),
         membership: membership.clone(),
@@ -228,7 +230,6 @@ fn start_services(
     tokio::spawn(host.clone().run());
 
     let problems = Problems::new(files.clone());
-    let metrics = Metrics::default();
     let executor = RecordingExecutor {
         executor: ExecutorWithFiles {
             executor,
