@@ -45,12 +45,12 @@ pub(crate) fn applied(index: u64, committed: u64, batch: Option<&[u8]>) {
         return;
     };
     let mut stamped = STAMPED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(term) = stamped.remove(batch) {
-        if committed != term {
-            tracing::error!(
-                index,
-                "the fence is broken: what was decided in term {term} was committed in term {committed}"
-            );
-        }
+    if let Some(term) = stamped.remove(batch)
+        && committed != term
+    {
+        tracing::error!(
+            index,
+            "the fence is broken: what was decided in term {term} was committed in term {committed}"
+        );
     }
 }

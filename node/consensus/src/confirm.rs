@@ -50,10 +50,6 @@ impl Confirmer {
     /// Returns an index such that a node that has applied it shows everything that was committed on
     /// any node before the call.
     pub(crate) async fn read_index(&self, time_limit: Duration) -> Result<u64, Unconfirmed> {
-        #[cfg(feature = "simulation")]
-        if crate::simulation::reads_are_unconfirmed() {
-            return self.openrafts_own(ReadPolicy::ReadIndex, time_limit).await;
-        }
         let term = match self.raft.as_leader() {
             Ok(leader) => leader.term(),
             Err(forward) => return Err(Unconfirmed::NotLeader(forward.leader_id)),

@@ -51,8 +51,6 @@ struct World {
     port_faults: BTreeMap<IpAddr, PortFault>,
     /// A leader delays one in this many batches before it writes them.
     late_batches: u32,
-    /// See [`unconfirmed_reads`].
-    unconfirmed_reads: bool,
     /// Clock errors in milliseconds, by node. Positive if the clock is ahead.
     wrong_clocks: BTreeMap<NodeId, i64>,
     /// Term and batch digest of every entry that any node has applied, by index.
@@ -109,7 +107,6 @@ pub fn enter(seed: u64) -> Entered {
     WORLD.set(Some(World {
         port_faults: BTreeMap::new(),
         late_batches: LATE_BATCHES,
-        unconfirmed_reads: false,
         wrong_clocks: BTreeMap::new(),
         applied: BTreeMap::new(),
         stamped: BTreeMap::new(),
@@ -123,17 +120,6 @@ pub fn enter(seed: u64) -> Entered {
 /// write to the log.
 pub fn late_batches(of: u32) {
     with(|world| world.late_batches = of);
-}
-
-/// Makes leaders use openraft's own ReadIndex from now on, without confirming their leadership.
-/// Tests use this to show the effect.
-pub fn unconfirmed_reads() {
-    with(|world| world.unconfirmed_reads = true);
-}
-
-/// See [`unconfirmed_reads`].
-pub(crate) fn reads_are_unconfirmed() -> bool {
-    with(|world| world.unconfirmed_reads).unwrap_or(false)
 }
 
 /// Sets the error of a node's wall clock from now on, in milliseconds. Positive if the clock is

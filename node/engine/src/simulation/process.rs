@@ -305,9 +305,7 @@ fn start_leader_tasks(
 /// Publishes the node's readiness. It must be read within the host, which has the simulated clock.
 async fn watch_readiness(node: Rc<Node>, membership: Membership) {
     loop {
-        let report = membership.own_report();
-        node.unready
-            .replace((!report.ready).then_some(report.not_ready_reason));
+        node.unready.replace(membership.health().reason());
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
 }

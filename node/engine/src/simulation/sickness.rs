@@ -83,10 +83,10 @@ impl Sickness {
             Self::Engine(fault) => node.engine.set_fault(Some(fault)),
             Self::Port(fault) => simulation::port_fault(sim.lookup(node.name()), Some(fault)),
             Self::OutgoingLoss => {
-                others.for_each(|to| sim.partition_oneway(node.name(), to.name()))
+                others.for_each(|to| sim.partition_oneway(node.name(), to.name()));
             }
             Self::IncomingLoss => {
-                others.for_each(|from| sim.partition_oneway(from.name(), node.name()))
+                others.for_each(|from| sim.partition_oneway(from.name(), node.name()));
             }
             Self::Clock(days) => simulation::wrong_clock(node.id, days * DAY_MS),
         }

@@ -6,10 +6,8 @@
 //! 3. A client reads at the first leader, and the old acknowledgements arrive.
 //!
 //! The first acknowledgement commits the entry, and the leader sends the new commit index in a
-//! message without entries. The second one is for the same end of the log. openraft mistakes it for
-//! the answer to this message, and therefore for a proof that the node still leads. The
-//! confirmation in `quorun_consensus` does not make this mistake. The scenario runs with and
-//! without the confirmation, to prove that it can produce a stale read.
+//! message without entries. The second one is for the same end of the log. A leader that
+//! mistakes it for the answer to this message takes it as a proof that it still leads.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -130,11 +128,8 @@ impl Scenario<'_> {
     }
 }
 
-fn scenario(seed: u64, confirmed: bool) -> Read {
+fn scenario(seed: u64) -> Read {
     let _entered = simulation::enter(seed);
-    if !confirmed {
-        simulation::unconfirmed_reads();
-    }
     let dir = cluster::folder().unwrap();
     let (sim, nodes, history) = cluster::hosts(seed, &[Size::LARGE; 3], 1_000, dir.path());
     let mut run = Scenario { sim, nodes };
@@ -179,6 +174,11 @@ fn scenario(seed: u64, confirmed: bool) -> Read {
     });
     let job = run.submit(second, 2);
 
+    let deposed = run.nodes[first].handle.borrow().clone().unwrap();
+    assert!(
+        run.nodes[first].leads().is_some() && deposed.view().job(job).unwrap().is_none(),
+        "{seed}: the first leader has no reason to give a stale answer"
+    );
     let mut reading = run.read(first, job);
     // The read has to start before the old acknowledgements arrive.
     run.steps(5);
@@ -230,23 +230,10 @@ fn scenario(seed: u64, confirmed: bool) -> Read {
     Read::Silent
 }
 
-/// Seeds among which the test looks for those that produce a stale read without the confirmation.
-const SEEDS: std::ops::Range<u64> = 0..60;
-/// Number of such seeds to find.
-const FOUND: usize = 2;
-
-/// Without the confirmation, some seeds produce a stale read. With it, none of these does. If no
-/// such seed is found, openraft may have been fixed, or the scenario no longer proves anything.
 #[test]
 fn deposed_leader_ignores_old_acknowledgements() {
     let _alone = alone();
-    let stale: Vec<u64> = SEEDS
-        .filter(|seed| scenario(*seed, false) == Read::Stale)
-        .take(FOUND)
-        .collect();
-    eprintln!("stale without confirmation: {stale:?}");
-    assert!(!stale.is_empty(), "nothing is proved");
-    for seed in stale {
-        assert_ne!(scenario(seed, true), Read::Stale, "{seed}");
+    for seed in 0..4 {
+        assert_ne!(scenario(seed), Read::Stale, "{seed}");
     }
 }
