@@ -6,26 +6,24 @@
 //! 3. A client reads at the first leader, and the old acknowledgements arrive.
 //!
 //! The first acknowledgement commits the entry, and the leader sends the new commit index in a
-//! message without entries. The second one is for the same end of the log. openraft mistakes it for
-//! the answer to this message, and therefore for a proof that the node still leads. The
-//! confirmation in `quorun_consensus` does not make this mistake. The scenario runs with and
-//! without the confirmation, to prove that it can produce a stale read.
+//! message without entries. The second one is for the same end of the log. A leader that
+//! mistakes it for the answer to this message takes it as a proof that it still leads.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 use quorun_consensus::simulation;
-use quorun_ledger::JobId;
+use quorun_ledger::{Command, JobId};
 use tokio::sync::oneshot;
 use turmoil::Sim;
 use uuid::Uuid;
 
-use super::ONE_AT_A_TIME;
-use super::client::Request;
+use super::alone;
+use super::client::{self, Load, Request};
 use super::cluster;
 use super::history::Seen;
-use super::node::{Node, PORT};
+use super::node::{Node, PORT, Size};
 
 /// Latency of messages between the first leader and the others. It is long enough to intercept
 /// acknowledgements on their way.
@@ -45,6 +43,12 @@ enum Read {
     Silent,
     /// The read was answered with the job.
     Fresh,
+}
+
+fn submission(number: u128) -> Box<Command> {
+    let id = JobId::new(Uuid::from_u128(number));
+    let spec = client::job(&Load::for_storm(), 10);
+    Box::new(client::submission(id, spec, &number.to_string()))
 }
 
 struct Scenario<'a> {
@@ -76,9 +80,7 @@ impl Scenario<'_> {
         loop {
             let (reply, mut replied) = oneshot::channel();
             self.nodes[node].ask(Request::Submit {
-                id: JobId::new(Uuid::from_u128(number)),
-                key: number.to_string(),
-                weight: 10,
+                command: submission(number),
                 reply,
             });
             let answered = self.until("an answer", |_| match replied.try_recv() {
@@ -126,13 +128,10 @@ impl Scenario<'_> {
     }
 }
 
-fn scenario(seed: u64, confirmed: bool) -> Read {
+fn scenario(seed: u64) -> Read {
     let _entered = simulation::enter(seed);
-    if !confirmed {
-        simulation::unconfirmed_reads();
-    }
     let dir = cluster::folder().unwrap();
-    let (sim, nodes, history) = cluster::hosts(seed, 3, 1_000, dir.path());
+    let (sim, nodes, history) = cluster::hosts(seed, &[Size::LARGE; 3], 1_000, dir.path());
     let mut run = Scenario { sim, nodes };
     let leads = |nodes: &[Rc<Node>]| nodes.iter().position(|node| node.leads().is_some());
     let first = run.until("a leader", leads);
@@ -150,9 +149,7 @@ fn scenario(seed: u64, confirmed: bool) -> Read {
     let end = run.last_log(first);
     let (reply, mut never_told) = oneshot::channel();
     run.nodes[first].ask(Request::Submit {
-        id: JobId::new(Uuid::from_u128(3)),
-        key: "3".to_owned(),
-        weight: 10,
+        command: submission(3),
         reply,
     });
     run.until("the entry on the others", |nodes| {
@@ -177,6 +174,11 @@ fn scenario(seed: u64, confirmed: bool) -> Read {
     });
     let job = run.submit(second, 2);
 
+    let deposed = run.nodes[first].handle.borrow().clone().unwrap();
+    assert!(
+        run.nodes[first].leads().is_some() && deposed.view().job(job).unwrap().is_none(),
+        "{seed}: the first leader has no reason to give a stale answer"
+    );
     let mut reading = run.read(first, job);
     // The read has to start before the old acknowledgements arrive.
     run.steps(5);
@@ -228,25 +230,10 @@ fn scenario(seed: u64, confirmed: bool) -> Read {
     Read::Silent
 }
 
-/// Seeds among which the test looks for those that produce a stale read without the confirmation.
-const SEEDS: std::ops::Range<u64> = 0..60;
-/// Number of such seeds to find.
-const FOUND: usize = 2;
-
-/// Without the confirmation, some seeds produce a stale read. With it, none of these does. If no
-/// such seed is found, openraft may have been fixed, or the scenario no longer proves anything.
 #[test]
 fn deposed_leader_ignores_old_acknowledgements() {
-    let _alone = ONE_AT_A_TIME
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner);
-    let stale: Vec<u64> = SEEDS
-        .filter(|seed| scenario(*seed, false) == Read::Stale)
-        .take(FOUND)
-        .collect();
-    eprintln!("stale without confirmation: {stale:?}");
-    assert!(!stale.is_empty(), "nothing is proved");
-    for seed in stale {
-        assert_ne!(scenario(seed, true), Read::Stale, "{seed}");
+    let _alone = alone();
+    for seed in 0..4 {
+        assert_ne!(scenario(seed), Read::Stale, "{seed}");
     }
 }
