@@ -38,6 +38,44 @@ const ALLOWED: &[(&str, &str)] = &[
         "a session leaves with its previous checkpoint",
         "its node was sick",
     ),
+    (
+        "reason=\"the container engine ",
+        "a container engine has failed",
+    ),
+    (
+        "could not be made: no space left",
+        "a container engine has failed",
+    ),
+    ("removal: not removed", "a container engine has failed"),
+    (
+        "the connection to the session's machine has ended",
+        "a container engine has failed",
+    ),
+    ("reason=\"its disk ", "a sick node gave an attempt back"),
+    (
+        "reason=\"its ledger has been behind",
+        "a sick node gave an attempt back",
+    ),
+    (
+        "reason=\"it has applied no entry",
+        "a sick node gave an attempt back",
+    ),
+    (
+        "reason=\"it is recovering",
+        "a sick node gave an attempt back",
+    ),
+    (
+        "reason=\"other nodes have not reached",
+        "a sick node gave an attempt back",
+    ),
+    (
+        "reason=\"neither a leader nor a majority",
+        "a sick node gave an attempt back",
+    ),
+    (
+        "its submission is not in the ledger",
+        "a node that caught up began an attempt of a finished job",
+    ),
     ("StorageFull", "a disk was full"),
     ("RaftCore stopped", "a peer called a node that was ending"),
     ("this node has a bug", "somebody has switched it on"),
