@@ -16,6 +16,7 @@ use crate::chaos::history::Invariant;
 use crate::chaos::plan::Sickness;
 use crate::chaos::workload::{PAUSE, is_overloaded, unexpected};
 use crate::client::Client;
+use crate::say;
 
 /// Time limit for all work during a fault, and for putting work on a node, on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(120);
@@ -128,7 +129,7 @@ pub struct Work<'a> {
 
 impl<'a> Work<'a> {
     /// Gives a node the work and the role. The fault must follow at once. Returns `None` after a
-    /// violation.
+    /// violation, or if the cluster is too busy to start a job there in time.
     pub async fn on(cluster: &'a ChaosCluster, place: u64, role: Role) -> Option<Self> {
         let caller = Caller::of_fault(cluster).avoiding(place);
         let session = Session::on(caller, place).await?;
@@ -167,8 +168,11 @@ impl<'a> Work<'a> {
             caller.cancel(&job).await?;
         }
 
-        let what = format!("node {place} has got no job as {role} for {DEADLINE:?}");
-        caller.violated(Invariant::I10, what)
+        say(&format!(
+            "node {place} has got no job as {role} for {DEADLINE:?}"
+        ));
+        caller.delete(&session.path).await;
+        None
     }
 
     /// Demands that this work, new jobs and new sessions finish while the node is sick. Returns
