@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
+use openraft::{ChangeMembers, Instant as _};
 use quorun_ledger::NodeId;
 use quorun_storage::Member;
 use tokio::time::timeout;
@@ -85,6 +85,14 @@ impl Handle {
             .into_iter()
             .map(|(id, matched)| (id, last.saturating_sub(next_index(matched.as_ref()))))
             .collect()
+    }
+
+    /// Returns the age of the last heartbeat that a majority has answered, if this node leads.
+    #[must_use]
+    pub fn last_acknowledged(&self) -> Option<Duration> {
+        let metrics = self.shared.raft().ok()?.metrics();
+        let acknowledged = metrics.borrow_watched().last_quorum_acked;
+        acknowledged.map(|at| at.elapsed())
     }
 
     async fn change(&self, change: ChangeMembers<NodeId, Member>) -> Result<(), Error> {

@@ -13,6 +13,7 @@ use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
@@ -44,6 +45,7 @@ pub struct PeerCertificates {
 struct Loaded {
     certificates: PeerCertificates,
     verifier: Arc<WebPkiServerVerifier>,
+    callers: Arc<dyn ClientCertVerifier>,
     acceptor: TlsAcceptor,
     connector: TlsConnector,
 }
@@ -62,10 +64,11 @@ impl Loaded {
         }
         let roots = Arc::new(roots);
 
-        let callers = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+        let callers =
+            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build()?;
         let mut server = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()?
-            .with_client_cert_verifier(callers.build()?)
+            .with_client_cert_verifier(callers.clone())
             .with_single_cert(chain.clone(), key.clone_key())?;
         server.alpn_protocols = vec![b"h2".to_vec()];
 
@@ -82,6 +85,7 @@ impl Loaded {
         Ok(Self {
             certificates,
             verifier,
+            callers,
             acceptor: Arc::new(server).into(),
             connector: Arc::new(client).into(),
         })
@@ -93,6 +97,7 @@ impl Loaded {
         let (leaf, intermediates) = chain.ok_or("there is no certificate")?;
         let name = ServerName::try_from(NAME)?;
         let verify = |time| {
+            self.callers.verify_client_cert(leaf, intermediates, time)?;
             self.verifier
                 .verify_server_cert(leaf, intermediates, &name, &[], time)
         };

@@ -277,7 +277,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder(self.store.clone())
+        Builder {
+            store: self.store.clone(),
+            skipped: *self.skipped.borrow(),
+        }
     }
 
     async fn install_snapshot(
@@ -298,20 +301,29 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 /// Builds snapshots while entries continue to be applied.
 #[derive(Debug)]
-pub(crate) struct Builder(LedgerStore);
+pub(crate) struct Builder {
+    store: LedgerStore,
+    /// Index after the last entry that was skipped before the snapshot was asked for.
+    skipped: u64,
+}
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
     type SnapshotData = LedgerSnapshot;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         // An error would end Raft, which the repair of a damaged ledger needs.
-        let mut damage = self.0.watch_damage();
+        let mut damage = self.store.watch_damage();
         loop {
             damage
                 .wait_for(Option::is_none)
                 .await
                 .map_err(io::Error::other)?;
-            let store = self.0.clone();
+            self.store
+                .applied()
+                .wait_for(|next| *next >= self.skipped)
+                .await
+                .map_err(io::Error::other)?;
+            let store = self.store.clone();
             match blocking(move || store.build()).await? {
                 Err(error) if is_damage(&error) => {}
                 built => return with_meta(built?),

@@ -4,7 +4,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use quorun_consensus::Handle;
-use uuid::{ContextV7, Timestamp, Uuid};
+use quorun_ledger::JobId;
+use uuid::{ContextV7, NoContext, Timestamp, Uuid};
 
 /// Difference between two times above which one of them is wrong, in milliseconds.
 const TOLERATED_MS: u64 = 5_000;
@@ -42,5 +43,19 @@ pub(crate) fn new_id(consensus: &Handle) -> Uuid {
         &*context,
         time.as_secs(),
         time.subsec_nanos(),
+    ))
+}
+
+/// Returns a new ID that sorts after `earlier`, even if that is from a date that was ahead.
+pub(crate) fn id_after(consensus: &Handle, earlier: Option<Uuid>) -> Uuid {
+    let id = new_id(consensus);
+    let Some(earlier) = earlier.filter(|earlier| id < *earlier) else {
+        return id;
+    };
+    let later = Duration::from_millis(JobId::new(earlier).time_ms() + 1);
+    Uuid::new_v7(Timestamp::from_unix(
+        NoContext,
+        later.as_secs(),
+        later.subsec_nanos(),
     ))
 }

@@ -20,7 +20,7 @@ impl FileStore {
 
     /// Returns the age of the oldest unfinished write. Never blocks.
     #[must_use]
-    pub fn stalled(&self) -> Duration {
+    pub fn oldest_write(&self) -> Duration {
         self.inner.writes.times().pending
     }
 

@@ -26,3 +26,9 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     fs::rename(&fresh, path)?;
     sync_parent(path)
 }
+
+/// Returns the free space of the file system that has a folder, in bytes.
+pub fn free_bytes(folder: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(folder)?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
+}

@@ -44,6 +44,7 @@ pub use blocking::blocking;
 pub use cluster::{ClusterId, InvalidClusterId, Member};
 pub use entry::{Entry, IncompleteEntry, LogId, Membership, Payload, Vote, next_index};
 pub use error::{Error, NewerFormat};
+pub use files::free_bytes;
 pub use history::{Difference, History, of_part};
 pub use ledger_store::{
     Backup, Group, LedgerMeta, LedgerSnapshot, LedgerStore, Origin, Received, SnapshotReader,

@@ -191,7 +191,7 @@ fn begin(
     }
     let keep_until_ms = match retention_ms {
         0 => 0,
-        _ => counters.time_ms.saturating_add(retention_ms),
+        _ => counters.steady_ms().saturating_add(retention_ms),
     };
     let begin = ledger.begin_anew(membership(target.members), keep_until_ms)?;
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();

@@ -25,8 +25,8 @@ use std::time::Duration;
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
 use quorun_storage::{
-    LedgerMeta, LedgerSnapshot, Member, Received, SnapshotReader, blocking, failure, next_index,
-    snapshot_folder,
+    LedgerMeta, LedgerSnapshot, Member, Received, SnapshotReader, blocking, failure, free_bytes,
+    next_index, snapshot_folder,
 };
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -43,12 +43,14 @@ use crate::status::Status;
 
 /// Time limit for each chunk of a copy, and for the log to reach the copy's position.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Free space that a repair leaves to the log, in bytes.
+const RESERVE: u64 = 64 << 20;
 /// Pause after the first round in which no member had a copy. It doubles with each further one.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
 /// What the operator can do if a repair fails.
-const REMEDY: &str = "it could not be repaired from another member: start one with an intact ledger, or restore a backup (quorun restore)";
+const REMEDY: &str = "it could not be repaired from another member: start one with an intact ledger, restart this node if the read error has passed, or restore a backup (quorun restore)";
 
 fn pause(failed_rounds: u32) -> Duration {
     FIRST_PAUSE
@@ -166,6 +168,16 @@ impl Repairer {
         let offer = Offer::ask(&self.peers, id, member, wanted).await?;
         let end = next_index(offer.meta.applied.as_ref());
 
+        // The copy is received, and then unpacked.
+        let needed = offer.bytes.saturating_mul(2).saturating_add(RESERVE);
+        let folder = self.guard.data_dir.clone();
+        if blocking(move || free_bytes(&folder)).await?? < needed {
+            return Err(io::Error::other(format!(
+                "its copy needs {} MiB of free space here",
+                needed >> 20
+            )));
+        }
+
         self.copies += 1;
         let name = format!("{}.repair", self.copies);
         let received = Received::at(snapshot_folder(&self.guard.data_dir).join(name));
@@ -188,15 +200,16 @@ impl Repairer {
         repaired.await.map_err(io::Error::other)?
     }
 
-    /// Waits until the entries before `end` are committed and on this node's disk.
+    /// Waits until the entries before `end` are committed and on this node's disk, for as long as the
+    /// log advances.
     async fn log_reaches(&mut self, end: u64) -> io::Result<()> {
-        let mut applied = self.guard.ledger.applied();
-        tokio::select! {
-            biased;
-            Ok(_) = applied.wait_for(|next| *next >= end) => Ok(()),
-            Ok(_) = self.skipped.wait_for(|next| *next >= end) => Ok(()),
-            () = sleep(TIMEOUT) => Err(io::Error::other("this node's log has not reached its copy")),
+        let applied = self.guard.ledger.applied();
+        while *self.skipped.borrow_and_update() < end && *applied.borrow() < end {
+            if !matches!(timeout(TIMEOUT, self.skipped.changed()).await, Ok(Ok(()))) {
+                return Err(io::Error::other("this node's log has not reached its copy"));
+            }
         }
+        Ok(())
     }
 }
 

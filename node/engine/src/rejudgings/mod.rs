@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use self::selection::{Batch, OpenJobs, select};
-use crate::clock::new_id;
+use crate::clock::{id_after, new_id};
 use crate::files::{self};
 use crate::problems::Problems;
 use crate::submission::Submissions;
@@ -314,8 +314,13 @@ impl Rejudgings {
             .rules;
         let mut jobs = Vec::with_capacity(found.len());
         for (job, spec, problem) in found {
+            // The result with the highest ID counts.
+            let counted = job
+                .replaced_by
+                .as_ref()
+                .map(|by| uuid::Uuid::from_bytes(*by.job.as_bytes()));
             let mut new = NewJob {
-                id: JobId::new(new_id(&self.consensus)),
+                id: JobId::new(id_after(&self.consensus, counted)),
                 of: job.id,
                 manifest: None,
                 limits: None,

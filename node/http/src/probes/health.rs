@@ -100,7 +100,9 @@ pub async fn serving(
     for ailment in membership.health().ailments {
         let error = match ailment.cause {
             Cause::Diverged => ErrorType::LedgerDiffers,
-            Cause::DiskStalled | Cause::Unreachable if !is_stale => ErrorType::NodeFailing,
+            Cause::DiskStalled | Cause::Unreachable | Cause::Damaged if !is_stale => {
+                ErrorType::NodeFailing
+            }
             _ => continue,
         };
         let detail = format!("this node does not serve clients: {}", ailment.message);

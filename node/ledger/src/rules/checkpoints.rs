@@ -318,6 +318,14 @@ pub(super) fn save<S: Store>(
         identity::discard_unrecorded(tx, new)?;
         return Ok(Reply::Rejected(Rejection::UnknownSession));
     };
+    if has_machine(tx, &session, epoch) {
+        let segments = saved
+            .checkpoint
+            .stored_files()
+            .map(|stored| (stored.hash, stored.size));
+        let owner = session.owner.as_deref().unwrap_or_default();
+        history::make_room(tx, owner, &segments.collect(), max_bytes, Some(id))?;
+    }
     for stored in saved
         .checkpoint
         .stored_files()

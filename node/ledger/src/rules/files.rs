@@ -120,6 +120,7 @@ pub(super) fn store_outputs<S: Store>(
         Some(_) => POSTPONED_MS,
         None => job.retention_ms.saturating_add(POSTPONED_MS),
     };
+    history::make_room_for_result(tx, job, output, max_bytes)?;
     for file in &mut output.files {
         let Some(hash) = file.stored else {
             continue;
@@ -189,7 +190,6 @@ pub(super) fn store<S: Store>(
         let created = false;
         return Ok(Reply::FileStored { file, created });
     }
-    history::make_room(tx, owner, size, max_bytes, None)?;
     let held = tx.view().bytes_of(owner)?;
     if held.saturating_add(size) > max_bytes {
         return Ok(Reply::Rejected(Rejection::FileQuota {

@@ -5,16 +5,17 @@
 //! replaced. That has the following invariants:
 //!
 //! - A segment stays if anything but an earlier run needs it, such as a fork or an environment.
-//! - Nothing goes for a file unless that makes enough room for it.
+//! - Nothing goes unless that makes enough room for all files of a command, and none of those goes.
 //! - A run loses only its checkpoint. Its result and its idempotency key stay.
 //! - The next run that ends in its session reports the loss.
+
+use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
 use crate::file::{FileHash, StoredFile};
 use crate::job::{Job, JobId, JobState, Output};
 use crate::keys;
-use crate::session::Recorded;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::versions::RULES_HEALTH;
@@ -25,6 +26,9 @@ use super::files;
 /// Number of segments and runs after which a search gives up, so that no batch takes long to apply.
 /// It is part of the rules.
 const MAX_EXAMINED: usize = 50_000;
+
+/// Files that are stored together, with their sizes. The owner may have some of them already.
+pub(super) type NewFiles = BTreeMap<FileHash, u64>;
 
 /// A segment that may go, with the runs that hold it.
 struct Spare {
@@ -80,24 +84,29 @@ pub(super) fn can_free<S: Store>(
     owner: &str,
     bytes: u64,
 ) -> Result<bool, StoreError> {
-    Ok(!select(tx, owner, bytes)?.is_empty())
+    Ok(!select(tx, owner, bytes, &NewFiles::new())?.is_empty())
 }
 
-/// Removes history if that gives an owner room for `size` more bytes. The session that needs them
+/// Removes history if that gives an owner room for new files. The session that needs them
 /// also learns what the others have lost.
 pub(super) fn make_room<S: Store>(
     tx: &mut Transaction<S>,
     owner: &str,
-    size: u64,
+    new: &NewFiles,
     max_bytes: u64,
     needed_by: Option<Uuid>,
 ) -> Result<(), StoreError> {
-    let wanted = tx.view().bytes_of(owner)?.saturating_add(size);
+    let mut wanted = tx.view().bytes_of(owner)?;
+    for (hash, size) in new {
+        if tx.view().file(owner, *hash)?.is_none() {
+            wanted = wanted.saturating_add(*size);
+        }
+    }
     if wanted <= max_bytes {
         return Ok(());
     }
 
-    for Spare { hash, file, runs } in select(tx, owner, wanted - max_bytes)? {
+    for Spare { hash, file, runs } in select(tx, owner, wanted - max_bytes, new)? {
         for run in runs {
             tx.remove(keys::file_user(hash, owner, run))?;
             drop_checkpoint(tx, run, needed_by)?;
@@ -107,22 +116,32 @@ pub(super) fn make_room<S: Store>(
     Ok(())
 }
 
-/// Makes room for the new files of a run that ends.
-pub(super) fn make_room_for_run<S: Store>(
+/// Makes room for the output files and the checkpoint of a job that ends.
+pub(super) fn make_room_for_result<S: Store>(
     tx: &mut Transaction<S>,
-    owner: &str,
-    run: Recorded,
+    job: &Job,
     output: &Output,
+    max_bytes: u64,
 ) -> Result<(), StoreError> {
-    let mut size = 0_u64;
-    for file in &output.files {
-        if let Some(hash) = file.stored
-            && tx.view().file(owner, hash)?.is_none()
-        {
-            size = size.saturating_add(file.size);
-        }
-    }
-    make_room(tx, owner, size, run.max_bytes, Some(run.id.session))
+    let outputs = output
+        .files
+        .iter()
+        .filter_map(|file| Some((file.stored?, file.size)));
+    let segments = output
+        .saved
+        .iter()
+        .flat_map(|saved| saved.checkpoint.stored_files());
+    let new = outputs
+        .chain(segments.map(|stored| (stored.hash, stored.size)))
+        .collect();
+    let owner = job.owner.as_deref().unwrap_or_default();
+    make_room(
+        tx,
+        owner,
+        &new,
+        max_bytes,
+        job.run_id().map(|run| run.session),
+    )
 }
 
 /// Returns the oldest segments that may go and have `bytes` together, or none.
@@ -130,6 +149,7 @@ fn select<S: Store>(
     tx: &Transaction<S>,
     owner: &str,
     mut bytes: u64,
+    needed: &NewFiles,
 ) -> Result<Vec<Spare>, StoreError> {
     let view = tx.view();
     if view.history_bytes(owner)? < bytes {
@@ -140,7 +160,10 @@ fn select<S: Store>(
     let mut examined = 0;
     for pair in view.pairs(keys::history_of(owner)) {
         let (key, hash) = pair?;
-        if let Some(spare) = examine(tx, owner, view::decode(&key, &hash)?, &mut examined)? {
+        let hash = view::decode(&key, &hash)?;
+        if !needed.contains_key(&hash)
+            && let Some(spare) = examine(tx, owner, hash, &mut examined)?
+        {
             bytes = bytes.saturating_sub(spare.file.size);
             selected.push(spare);
         }

@@ -201,6 +201,7 @@ fn apply<S: Store>(
             name,
         } => {
             let name = name.as_deref();
+            history::make_room(tx, &owner, &[(hash, size)].into(), max_bytes, None)?;
             files::store(tx, &owner, hash, size, retention_ms, max_bytes, name)
         }
         Command::KeepFile {

@@ -183,7 +183,7 @@ pub(super) fn limit_output<S: Store>(
         return Ok(());
     };
     let owner = job.owner.as_deref().unwrap_or_default();
-    history::make_room_for_run(tx, owner, recorded, output)?;
+    history::make_room_for_result(tx, job, output, recorded.max_bytes)?;
     if tx.view().bytes_of(owner)? <= recorded.max_bytes {
         return Ok(());
     }

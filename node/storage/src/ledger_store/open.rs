@@ -87,6 +87,10 @@ impl LedgerStore {
         snapshot::clean(data_dir)?;
 
         let mut manifest = Manifest::read(data_dir).ok().flatten().unwrap_or_default();
+        if manifest.meta == meta && meta.applied.is_some() {
+            // A repair that was interrupted has left a part of its copy.
+            manifest.remove_others(data_dir)?;
+        }
         manifest.meta = meta;
         // A new SSTable must not take the name of a missing one that the manifest lists.
         let unlisted = manifest.tables.iter().max().map_or(0, |number| number + 1);

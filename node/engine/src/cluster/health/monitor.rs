@@ -93,7 +93,9 @@ impl Monitor {
     fn is_unanswered(&self) -> bool {
         let status = self.sources.consensus.status().borrow().clone();
         if status.leading {
-            return !status.quorum;
+            // On a busy machine, answers can arrive too late for the lease.
+            let age = self.sources.consensus.last_acknowledged();
+            return !status.quorum && age.is_none_or(|age| age > self.sources.node_timeout / 2);
         }
         status.leader.is_some() && !self.sources.liveness.in_touch()
     }
@@ -102,7 +104,7 @@ impl Monitor {
         self.sources
             .files
             .as_ref()
-            .map_or(Duration::ZERO, FileStore::stalled)
+            .map_or(Duration::ZERO, FileStore::oldest_write)
     }
 
     /// Returns a channel with the causes of the current ailments.
@@ -208,6 +210,7 @@ impl Monitor {
             ..
         } = &self.sources;
         let mut causes = self.causes();
+        let mut given_up = None;
         while causes.wait_for(|causes| !causes.is_empty()).await.is_ok() {
             let health = self.health();
             let status = consensus.status().borrow().clone();
@@ -216,11 +219,13 @@ impl Monitor {
             let is_deaf = health.has(Cause::Unreachable) || health.has(Cause::Isolated);
             if status.quorum && !health.can_lead() || status.leading && is_deaf {
                 let successor = liveness.successor(*id, &status.voters, health.is_stalled());
-                if (successor.is_some() || is_deaf)
-                    && let Err(error) = consensus.transfer_leadership(successor).await
-                {
-                    // A stalled node does not learn that its successor leads.
-                    debug!(%error, "the handover was not confirmed");
+                // A transfer that fails ends in an election too, so a term needs only one.
+                if (successor.is_some() || is_deaf) && given_up != Some(status.term) {
+                    given_up = Some(status.term);
+                    if let Err(error) = consensus.transfer_leadership(successor).await {
+                        // A stalled node does not learn that its successor leads.
+                        debug!(%error, "the handover was not confirmed");
+                    }
                 }
             }
             sleep(TICK).await;

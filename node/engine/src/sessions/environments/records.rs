@@ -10,12 +10,12 @@ use quorun_ledger::environment::{Build, BuildState, Environment};
 use quorun_ledger::{
     Command, JobId, RULES_KEEPING, RULES_RECORDS, Rejection, Reply, StoredContent,
 };
-use uuid::{NoContext, Timestamp, Uuid};
+use uuid::Uuid;
 
 use super::recipe::STEP_MS;
 use super::{Environments, LogEntry};
 use crate::caller::Principal;
-use crate::clock::new_id;
+use crate::clock::id_after;
 use crate::sessions::{Error, deadline, owners};
 use crate::submission::Invalid;
 use crate::{jobs, ledger};
@@ -409,18 +409,11 @@ impl Environments {
         self.sessions.node.jobs.linearize().await?;
         let known = self.settled(self.local(owner, &target.name).await?).await?;
 
-        // The highest ID gets the tag, and earlier builds may be from a date that was ahead.
-        let mut id = new_id(&self.sessions.node.consensus);
-        if let Some((last, _)) = known.builds.last_key_value()
-            && id < *last
-        {
-            let later = Duration::from_millis(JobId::new(*last).time_ms() + 1);
-            id = Uuid::new_v7(Timestamp::from_unix(
-                NoContext,
-                later.as_secs(),
-                later.subsec_nanos(),
-            ));
-        }
+        // The highest ID gets the tag.
+        let id = id_after(
+            &self.sessions.node.consensus,
+            known.builds.keys().next_back().copied(),
+        );
 
         let edit = |environment: &mut Environment| {
             environment.builds.insert(id, build.clone());

@@ -46,3 +46,22 @@ fn state_of_a_fork_stays() {
     assert!(cluster.run(session, saved((1, 5), &[5])).failure.is_some());
     assert_eq!(cluster.files_after(0), [1, 3, 4]);
 }
+
+#[test]
+fn segment_that_returns_stays() {
+    let (mut cluster, session) = full();
+    assert_eq!(cluster.run(session, saved((1, 4), &[1, 4])).failure, None);
+    assert_eq!(cluster.files_after(0), [1, 3, 4]);
+}
+
+#[test]
+fn nothing_goes_for_a_checkpoint_that_cannot_fit() {
+    let (mut cluster, session) = full();
+    assert!(
+        cluster
+            .run(session, saved((1, 4), &[4, 5, 6]))
+            .failure
+            .is_some()
+    );
+    assert_eq!(cluster.files_after(0), [1, 2, 3]);
+}
