@@ -191,7 +191,7 @@ fn work_finishes_beside_a_sick_node() {
             Scenario::Sick(Role::Leader, Sickness::Log(DiskFault::Stalled)),
             Scenario::Sick(Role::Leader, Sickness::Port(PortFault::Blocked)),
             Scenario::Sick(Role::Follower, Sickness::FullDisk),
-            Scenario::Sick(Role::Follower, Sickness::Engine(EngineFault::CreationHangs)),
+            Scenario::Sick(Role::Leader, Sickness::Engine(EngineFault::CreationHangs)),
         ]
     } else {
         let in_both_roles =

@@ -144,7 +144,7 @@ fn start_executor(node: &Node) -> turmoil::Result<Executor> {
     options.images = vec![(language.image, language.limits.memory_kb)];
     options.templates = false;
     // Otherwise warm sandboxes would hide a broken engine from all jobs.
-    options.max_jobs_per_sandbox = Some(2);
+    options.max_jobs_per_sandbox = Some(1);
 
     let (executor, upkeep) = node.engine.start(&options)?;
     tokio::spawn(upkeep);

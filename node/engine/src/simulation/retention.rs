@@ -1,5 +1,5 @@
 //! Retention under faults: no job or run is removed early, and in the end all are, with their
-//! sessions and files. Ages are measured in true time, which no node knows.
+//! sessions. Ages are measured in true time, which no node knows.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -64,15 +64,27 @@ fn remains(handle: &Handle) -> Result<Vec<(&'static str, u64)>, StoreError> {
     let view = handle.view();
     let counters = view.counters()?;
     let nodes = view.nodes()?;
+
+    // Segments stay for an hour in any case. They go then unless something still needs them.
+    let mut needed_files = 0;
+    let mut last = None;
+    while let Some(hash) = view.next_file(last)? {
+        needed_files += u64::from(view.needed_file(None, hash)?.is_some());
+        last = Some(hash);
+    }
+
     let mut remains = vec![
         (
             "jobs",
             counters.queued + counters.running + counters.finished,
         ),
         ("bytes of jobs", counters.finished_bytes),
-        ("files", view.all_files()?.files),
+        ("needed files", needed_files),
         ("sessions", view.sessions(None)?),
-        ("bytes of the quota", view.bytes_of("")?),
+        (
+            "bytes of the quota",
+            view.bytes_of("")? - view.files_of("")?.bytes,
+        ),
         (
             "reserved MiB",
             nodes.iter().map(|node| node.hosting.reserved_mb).sum(),
