@@ -80,7 +80,7 @@ impl Offer {
         let call = async {
             let request = v1::CopyLedgerRequest { next_index };
             let mut chunks = client.copy_ledger(request).await?.into_inner();
-            Ok((chunks.message().await?, chunks))
+            Ok::<_, tonic::Status>((chunks.message().await?, chunks))
         };
         let (first, chunks) = timeout(TIMEOUT, call)
             .await?
