@@ -62,10 +62,10 @@ impl Certificates {
                 match days {
                     Some(WARNING_DAYS) => info!(certificate, %expiry, "certificate in use"),
                     Some(_) => {
-                        warn!(certificate, %expiry, "a certificate expires soon; renew its file")
+                        warn!(certificate, %expiry, "a certificate expires soon; renew its file");
                     }
                     None => {
-                        error!(certificate, %expiry, "a certificate has expired; renew its file")
+                        error!(certificate, %expiry, "a certificate has expired; renew its file");
                     }
                 }
             }
