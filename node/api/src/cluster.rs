@@ -69,7 +69,7 @@ pub struct NodeHealth {
     pub can_lead: bool,
     /// False if the node gets no new jobs or sessions.
     pub can_run_jobs: bool,
-    /// False if its sessions move to other nodes, even at the cost of their processes.
+    /// False if the node cannot start or save the containers of sessions.
     pub can_host_sessions: bool,
     /// Empty if the node is healthy.
     pub ailments: Vec<Ailment>,

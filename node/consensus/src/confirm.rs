@@ -54,9 +54,7 @@ impl Confirmer {
             Ok(leader) => leader.term(),
             Err(forward) => return Err(Unconfirmed::NotLeader(forward.leader_id)),
         };
-        let index = self
-            .openrafts_own(ReadPolicy::LeaseRead, time_limit)
-            .await?;
+        let index = self.unconfirmed_index(time_limit).await?;
         match timeout(time_limit, self.leads(term)).await {
             Ok(true) => Ok(index),
             Ok(false) => Err(Unconfirmed::Unknown(
@@ -68,13 +66,9 @@ impl Confirmer {
         }
     }
 
-    /// Returns openraft's read index under the given policy.
-    async fn openrafts_own(
-        &self,
-        policy: ReadPolicy,
-        time_limit: Duration,
-    ) -> Result<u64, Unconfirmed> {
-        let option = LinearizerOption::from(policy).with_wait_timeout(time_limit);
+    /// Returns openraft's read index, which relies on the lease.
+    async fn unconfirmed_index(&self, time_limit: Duration) -> Result<u64, Unconfirmed> {
+        let option = LinearizerOption::from(ReadPolicy::LeaseRead).with_wait_timeout(time_limit);
         match self.raft.get_read_linearizer(option).await {
             Ok(linearizer) => Ok(linearizer.read_log_id().index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {

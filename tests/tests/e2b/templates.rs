@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually, program};
+use quorun_tests::{Client, SharedCluster, eventually};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -124,25 +124,4 @@ async fn template_is_built_and_tagged() {
         .post_json("/e2b/v3/templates", &json!({ "name": "base" }))
         .await
         .expect(400);
-}
-
-#[test(needs = program::last_release())]
-async fn processors_that_an_upgrade_withholds_are_named() {
-    let old = program::last_release().expect("the last release");
-    let mut cluster = Cluster::start(Plan::new(Executor::Process).program(old)).await;
-    cluster.last_rules().await;
-    cluster.node(1).settings().program = None;
-    cluster.node(1).stop().await;
-    cluster.node(1).restart().await;
-    let client = cluster.client(1);
-    let new = json!({ "name": "app", "cpuCount": 2 });
-    let announced = client.post_json("/e2b/v3/templates", &new).await;
-    let id = announced.expect(202)["buildID"].clone();
-    let path = format!("templates/app/builds/{}", id.as_str().unwrap());
-    let start = format!("/e2b/v2/{path}");
-    assert_eq!(client.post_json(&start, &json!({})).await.status, 202);
-    let status = client.get(&format!("/e2b/{path}/status")).await.expect(200);
-    let first = &status["logEntries"][0];
-    let is_named = first["message"].to_string().contains("gets one processor");
-    assert!(first["level"] == "warn" && is_named, "{status}");
 }

@@ -174,10 +174,10 @@ impl Health {
         !self.has(Cause::DiskFull) && !self.has(Cause::FileStore)
     }
 
-    /// Returns whether the node can keep the sessions that it has.
+    /// Returns whether the node can start and save the machines of sessions.
     #[must_use]
     pub fn can_host_sessions(&self) -> bool {
-        self.can_save() && !self.is_stalled()
+        self.can_save() && !self.has(Cause::Engine) && !self.is_stalled()
     }
 
     /// Returns whether the node cannot finish the work that it has.
