@@ -155,7 +155,7 @@ async fn damage_at_start_is_repaired() {
         |data| {
             tables(data)
                 .keys()
-                .for_each(|path| fs::remove_file(path).unwrap())
+                .for_each(|path| fs::remove_file(path).unwrap());
         },
         |data| corrupt(&data.join("ledger/manifest")),
         |data| fs::remove_dir_all(data.join("ledger")).unwrap(),
