@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_consensus::{Error, Notice, ProposeError, ReadError, Secrets};
-use quorun_ledger::{Event, JobState, RULES_KEEPING, Reply};
+use quorun_ledger::{Event, JobState, RULES_RECORDS, Reply};
 use quorun_proto::v1;
 use quorun_storage::Error as StorageError;
 use tokio::time::{Instant, timeout};
@@ -67,7 +67,7 @@ async fn first_job_follows_newest_rules() {
     cluster.propose(1, submit(1, 100)).await;
     let view = cluster.nodes[&1].handle.view();
     let counters = view.counters().unwrap();
-    assert_eq!(counters.rules, RULES_KEEPING);
+    assert_eq!(counters.rules, RULES_RECORDS);
     // A job that was queued under older rules has no round.
     let job = view.job(job(1)).unwrap().unwrap();
     let queue = counters.fair_queue(job.priority);

@@ -340,6 +340,8 @@ async fn probe(caller: Caller<'_>, sick: &SickNode<'_>) -> Option<Probe> {
 fn urgent_job(mut fields: Value) -> Value {
     fields["language"] = json!("bash");
     fields["priority"] = json!("high");
+    // The final check tells jobs apart by their labels.
+    fields["labels"] = json!([new_key()]);
     fields["limits"] = json!({ "cpu_ms": 20_000, "wall_ms": 60_000 });
     fields
 }
