@@ -301,6 +301,7 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
     let has_worked = tokio::sync::Notify::new();
     let counting = async {
         let mut seen = None;
+        let mut was_working = false;
         loop {
             sleep(CHECK_EVERY[0]).await;
             // Opening these takes too little time to show in the counters below.
@@ -321,9 +322,14 @@ async fn guard(machine: &Machine, disk: &DiskThread) -> io::Result<()> {
                 .is_some_and(|(used, seen)| used < seen + 2000)
             {
                 let _ = timeout(CHECK_EVERY[1], machine.activity.notified()).await;
+                // The end of the work can be too short to count, and still exceed a limit.
+                if std::mem::take(&mut was_working) {
+                    has_worked.notify_one();
+                }
                 continue;
             }
             seen = used;
+            was_working = true;
             has_worked.notify_one();
             if !machine.is_contained {
                 sleep(CHECK_EVERY[1]).await;
