@@ -128,7 +128,10 @@ impl Mix {
         kinds::await_other_rejudgings(caller).await;
     }
 
-    async fn job(&self, caller: Caller<'_>, plan: JobPlan) {
+    async fn job(&self, caller: Caller<'_>, mut plan: JobPlan) {
+        if caller.cluster.executor == crate::Executor::Docker {
+            plan.spare_interactor();
+        }
         let client = JobClient {
             caller,
             plan: &plan,

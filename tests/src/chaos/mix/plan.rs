@@ -104,6 +104,14 @@ impl JobPlan {
         }
     }
 
+    /// Replaces a program that floods its interactor. Between containers, pipes have no output limit,
+    /// so each of its cases would keep a core busy until a time limit.
+    pub(super) fn spare_interactor(&mut self) {
+        if self.program == Program::Floods && matches!(self.judge, Some((_, Role::Interactor))) {
+            self.program = Program::Chatters;
+        }
+    }
+
     /// Returns the name, which is also the job's label and idempotency key.
     pub(super) fn name(&self) -> String {
         format!("mix-{}", self.number)

@@ -159,7 +159,8 @@ pub async fn trial(
 }
 
 /// Gives each lasting fault of the settings once to a leader and once to a follower, in a cluster
-/// without other clients.
+/// without other clients. Each gets a new cluster, because nodes tolerate more for a while after a
+/// peer's disk has been slow.
 pub async fn measure(settings: &Settings) -> (Vec<Recovery>, Vec<Violation>) {
     let shape = Shape {
         nodes: settings.nodes,
@@ -168,33 +169,32 @@ pub async fn measure(settings: &Settings) -> (Vec<Recovery>, Vec<Violation>) {
         env: settings.env.clone(),
         ..Shape::default()
     };
-    let cluster = ChaosCluster::start(&shape, Arc::default()).await;
-    let history = &cluster.history;
 
     let mut recoveries = Vec::new();
-    let mut places = cluster.ids().into_iter().cycle();
+    let mut violations = Vec::new();
     for kind in &settings.kinds {
         let Kind::Lasting(sickness) = *kind else {
             continue;
         };
-        for (role, place) in [Role::Leader, Role::Follower].into_iter().zip(&mut places) {
-            match Box::pin(trial(&cluster, place, role, sickness)).await {
+        for role in [Role::Leader, Role::Follower] {
+            let cluster = ChaosCluster::start(&shape, Arc::default()).await;
+            match Box::pin(trial(&cluster, 1, role, sickness)).await {
                 Ok(recovery) => {
-                    let now = history.now().as_secs_f64();
-                    say(&format!("{now:8.2}s node {place} {recovery}"));
+                    say(&recovery.to_string());
                     recoveries.push(recovery);
                 }
                 Err(why) => {
-                    let what = format!("{sickness} on node {place}, a {role}: {why}");
-                    history.violated(Invariant::Faults, what);
+                    let what = format!("{sickness} on a {role}: {why}");
+                    cluster.history.violated(Invariant::Faults, what);
                 }
             }
-        }
-    }
 
-    let violations = history.violations();
-    if settings.keep || !violations.is_empty() {
-        cluster.keep();
+            let found = cluster.history.violations();
+            if settings.keep || !found.is_empty() {
+                cluster.keep();
+            }
+            violations.extend(found);
+        }
     }
     (recoveries, violations)
 }
