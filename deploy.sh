@@ -25,14 +25,16 @@ Options:
                      to the group docker (Debian and Ubuntu; as root, or with sudo)
   --rebuild          with up, images: build the images even if their recipes are unchanged
   --extra[=NAMES]    with images: build the extra images too, all or those named: --extra=light,jvm
-  --long             with test: run the long suites and the rolling upgrade too, and the others at their full size
+  --long             with test: all suites at their full size, and the rolling upgrade, the extra images, packaging, publishing
+                     and a machine with cgroup v2 too
+  --strict           with test: warnings fail the run also with a newer Rust than that of Cargo.toml
   --upgrade          with test: only the rolling upgrade from the last release, which it builds
   --volumes          with down: remove the nodes' data as well
   --help             this text
 
-Needed: Linux or macOS, and a Docker engine with compose (or --install-engine). The program is compiled by cargo with a C compiler
-and make, or else in a container. test needs Linux, cargo-nextest, python3 with venv, node with npm, and micromamba (or helm and
-Node.js 22). Debian's image is taken from the registry; where none is reached, it is made from Debian's packages.
+Needed: Linux or macOS, and a Docker engine with compose (or --install-engine). The program is compiled by cargo with a C compiler,
+or else in a container. test needs Linux, and names the missing tools at its start; CHROMIUM can name its browser. Debian's image is
+taken from the registry; where none is reached, it is made from Debian's packages.
 
 From the environment, or from a file .env in this folder, all optional:
   QUORUN_HTTP_PORT_1, _2, _3   ports of the nodes (8080, 8081, 8082)
@@ -251,7 +253,7 @@ clean_up() {
 }
 
 main() {
-    local command='' argument node='' long=0 upgrade=0 filters=()
+    local command='' argument node='' long=0 upgrade=0 strict=0 filters=()
     RESTART=$(printf '%q ' exec "$BASH" ./deploy.sh "$@")
     for argument in "$@"; do
         if [[ $command == test && $argument != -* ]]; then
@@ -270,6 +272,7 @@ main() {
             --install-engine) INSTALL=1 ;;
             --rebuild) FORCE=1 ;;
             --long) long=1 ;;
+            --strict) strict=1 ;;
             --upgrade) upgrade=1 ;;
             --volumes) VOLUMES=1 ;;
             --extra) EXTRA=$(extra_images) ;;
@@ -283,7 +286,7 @@ main() {
     done
     command=${command:-up}
     [[ $command == down ]] || ((! VOLUMES)) || misuse "--volumes goes with down only"
-    [[ $command == test ]] || ((! long && ! upgrade)) || misuse "--long and --upgrade go with test only"
+    [[ $command == test ]] || ((! long && ! upgrade && ! strict)) || misuse "--long, --strict and --upgrade go with test only"
     [[ $command == @(up|images) ]] || ((! FORCE)) || misuse "--rebuild goes with up and images only"
     [[ $command == images || -z $EXTRA ]] || misuse "--extra goes with images only"
     [[ $command != @(upgrade|down|replace) ]] || ((! INSTALL)) || misuse "--install-engine does not go with $command"
@@ -292,11 +295,10 @@ main() {
     if [[ $command == test ]]; then
         is_linux || die "the tests need Linux"
         at_most 4.4 "$BASH_VERSION" || die "the tests need bash 4.4 or later"
-        . deploy/lib/steps.sh
-        . deploy/lib/guards.sh
-        . deploy/lib/test.sh
+        . deploy/test/run.sh
         ((! long)) || TEST_PROFILE=long
         TEST_UPGRADE=$upgrade
+        TEST_STRICT=$strict
         TEST_FILTERS=("${filters[@]}")
     fi
 

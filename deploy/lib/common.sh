@@ -126,7 +126,8 @@ apt_install() ( # PACKAGE...
         || die "apt-get install $* failed; what it said is above"
 )
 
-packaged() { apt-cache show "$1" > /dev/null 2>&1; }
+# apt-cache succeeds also for a name that other packages only mention.
+packaged() { [[ "$(apt-cache show "$1" 2> /dev/null)" == Package:* ]]; }
 
 # Runs a talkative command and shows what it said only if it fails.
 logged() { # LOG COMMAND...

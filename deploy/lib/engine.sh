@@ -49,10 +49,27 @@ require_engine() {
 require_builder() {
     find_client
     engine_answers || provide_engine
+    ((! INSTALL)) || provide_buildx
     # the classic builder is all that an engine without the buildx plugin offers
     if ! docker buildx version > /dev/null 2>&1 || is_podman; then
         export DOCKER_BUILDKIT=0
     fi
+}
+
+# Clients from version 23 on need this plugin for BuildKit, which builds with far less processor time.
+provide_buildx() {
+    if docker buildx version > /dev/null 2>&1 || is_podman || ! have apt-get || ! can_be_root; then
+        return
+    fi
+    local package
+    apt_update
+    # the name in Docker's own archive, and that of Debian and Ubuntu
+    for package in docker-buildx-plugin docker-buildx; do
+        if packaged "$package"; then
+            apt_install "$package"
+            return
+        fi
+    done
 }
 
 # Installs or starts the engine if that was asked for, and otherwise says why none answers.

@@ -3,31 +3,35 @@
 # the newest C library that a program for Debian's image may have been linked with
 readonly BASE_GLIBC=2.41
 readonly RUST_IMAGE=rust:1.95-slim-trixie
+RUST_VERSION=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+# One compiler takes up to 2 GiB, and the engine builds an image meanwhile. A machine with 3 GiB reports a little less.
+readonly COMPILER_MIB=2800
 
 find_cargo() {
     have cargo || PATH="$PATH:${CARGO_HOME:-${HOME-}/.cargo}/bin"
     have cargo
 }
 
+rustc_version() { rustc --version 2> /dev/null | cut -d ' ' -f 2; }
+
+links_statically() { echo 'int main(void) { return 0; }' | cc -static -x c -o "$WORK/static" - 2> /dev/null; }
+
 # Empty if the host can build a program that runs in the base image, else the reason why not.
 why_not_on_host() {
-    local wanted rust glibc
+    local rust glibc
     if ! is_linux; then
         echo "this is not Linux"
     elif ! find_cargo; then
         echo "cargo is missing"
     elif ! have cc; then
         echo "a C compiler (cc) is missing"
-    elif ! have make; then
-        echo "make is missing"
-    elif ! echo 'int main(void) { return 0; }' | cc -static -x c -o "$WORK/static" - 2> /dev/null; then
+    elif ! links_statically; then
         echo "cc cannot link statically; Fedora and RHEL need the package glibc-static for that"
     else
-        wanted=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-        rust=$(rustc --version 2> /dev/null | cut -d ' ' -f 2) || true
+        rust=$(rustc_version) || true
         glibc=$(getconf GNU_LIBC_VERSION 2> /dev/null | cut -d ' ' -f 2) || true
-        if ! at_most "$wanted" "${rust:-0}"; then
-            echo "Rust $wanted is needed, and rustc is ${rust:-missing}"
+        if ! at_most "$RUST_VERSION" "${rust:-0}"; then
+            echo "Rust $RUST_VERSION is needed, and rustc is ${rust:-missing}"
         elif [[ -z $glibc ]]; then
             echo "the C library is not glibc"
         elif ! at_most "$glibc" "$BASE_GLIBC"; then
@@ -49,16 +53,39 @@ place_program() { # FILE PATH
     mkdir -p "${2%/*}" && cp "$1" "$2.new" && chmod 755 "$2.new" && mv "$2.new" "$2"
 }
 
+# Refuses a machine on which the kernel would kill the compiler after many minutes.
+check_memory() { # MIB MACHINE REMEDY
+    (($1 >= COMPILER_MIB)) || die "compiling needs 3 GiB of memory, and $2 has $1 MiB; $3, or use a published version"
+}
+
+check_host_memory() {
+    check_memory "$(awk '/^(Mem|Swap)Total:/ { all += $2 } END { print int(all / 1024) }' /proc/meminfo)" "this machine" "add memory or swap"
+}
+
+check_engine_memory() {
+    local name bytes
+    read -r bytes name <<< "$(docker info --format '{{.MemTotal}} {{.Name}}' 2> /dev/null \
+        || docker info --format '{{.Host.MemTotal}} {{.Host.Hostname}}')"
+    # only here is the swap known
+    if is_linux && [[ $name == "$HOSTNAME" ]]; then
+        check_host_memory
+    else
+        check_memory $((bytes >> 20)) "the engine's machine" "give it more (colima start --memory 4; Docker Desktop: Settings, Resources)"
+    fi
+}
+
 # Gets what the compilation downloads, so that a source that is missing shows at once.
 prepare_compiler() {
     local reason
     reason=$(why_not_on_host)
     if [[ -z $reason ]]; then
+        check_host_memory
         say "building the program with cargo"
         find_cargo
         logged "$WORK/fetch.log" cargo fetch --locked --target host-tuple || die "cargo cannot get its packages; what it said is above"
         return
     fi
+    check_engine_memory
     say "building the program in a container ($reason)"
     ! image_exists "$RUST_IMAGE" || return 0
     begin rust pull_image "$RUST_IMAGE"

@@ -69,7 +69,7 @@ export class Cluster {
     return leader;
   }
 
-  startNode(id: number): void {
+  startNode(id: number, options: string[] = []): void {
     const peers = NODES.map((node) => `${node}=127.0.0.1:${this.first + node - 1 + PEERS}`);
     this.serve(id, [
       `--id=${id}`,
@@ -80,6 +80,7 @@ export class Cluster {
       `--cluster=console-${process.pid}-${this.first}`,
       `--cluster-secret-file=${join(this.folder, "secret")}`,
       "--cluster-secret-create",
+      ...options,
     ]);
   }
 

@@ -61,6 +61,14 @@ test("a new node replaces a removed one, whose job is repeated", async ({ ui }) 
   await expect(attempts).toContainText([/the job went back to the queue/, /Attempt 2/]);
 });
 
+test("a sick node is shown with its cause", async ({ ui }) => {
+  await cluster.kill(3);
+  cluster.startNode(3, ["--min-free-mb=1000000000"]);
+  await ui.open(cluster.url(1), "#/cluster");
+  const rows = ui.page.getByRole("region", { name: "Nodes" }).locator("tbody tr");
+  await expect(rows).toContainText(["Ready", "Ready", /Sick.*has only \d+ MiB left/]);
+});
+
 // Without `ui`: before the page leaves, its requests to the other nodes are errors.
 test("the page continues at another node when its own is removed", async ({ page }) => {
   await page.goto(`${cluster.url(1)}/#/cluster`);

@@ -25,20 +25,21 @@ case "$*" in
     'context inspect'*Name*) echo "${CONTEXT:-default}" ;;
     'info --format {{.OSType}}'*) echo "${INFO:-linux|/var/lib/docker|true|true|[]}" ;;
     'info --format {{.Sec'*) ;;
+    'info --format {{.MemTotal}}'*) echo "$MEMORY colima" ;;
     pull*) echo 'the first image is pulled' >&2 && kill "$SCRIPT_PROCESS" ;;
     *) exit 1 ;;
 esac
 END
 chmod +x "$WORK/bin/docker"
 # A copy has neither the user's .env nor a release.
-cp -R --parents Cargo.toml deploy.sh deploy/lib docker-compose.yaml sandbox/image "$WORK"
+cp -R --parents Cargo.toml deploy.sh deploy/{lib,test} docker-compose.yaml sandbox/image "$WORK"
 cd "$WORK"
-export PATH=$WORK/bin:$PATH ENGINE=Docker QUORUN_PROGRAM=/bin/true
+export PATH=$WORK/bin:$PATH ENGINE=Docker QUORUN_PROGRAM=/bin/true COMMAND=up
 
 expect() { # WORDS [NAME=VALUE]...
     local output
     # shellcheck disable=SC2016
-    output=$(timeout 100 env "${@:2}" bash -c 'SCRIPT_PROCESS=$$ exec ./deploy.sh' 2>&1) && die "the start with ${*:2} succeeded"
+    output=$(timeout 100 env "${@:2}" bash -c 'SCRIPT_PROCESS=$$ exec ./deploy.sh $COMMAND' 2>&1) && die "the start with ${*:2} succeeded"
     [[ $output == *"$1"* ]] || die "the start with ${*:2} should say \"$1\", and said: $output"
 }
 
@@ -56,6 +57,26 @@ expect 'conda-forge does not answer' CONDA_FORGE="$mirror/none"
 
 # shellcheck disable=SC2016
 printf '#!/bin/sh\n[ "$1" != -static ]\n' | install /dev/stdin bin/cc
-reason=$(WORK=$WORK bash -c 'work=$WORK; . ./deploy.sh; WORK=$work; why_not_on_host' deploy.sh)
-[[ $reason == *glibc-static* ]] || die "a compiler that cannot link statically gave: $reason"
+expect 'colima start --memory 4' QUORUN_PROGRAM= MEMORY=$((2 << 30))
+expect 'Fedora and RHEL need the package glibc-static' QUORUN_PROGRAM= MEMORY=$((3 << 30))
+
+# The tests name all that is missing at once, and no snap counts as a browser.
+for name in chromium chromium-browser google-chrome; do
+    printf '#!/bin/sh\nexec /snap/bin/chromium\n' | install /dev/stdin "bin/$name"
+done
+install /bin/false bin/clippy-driver
+for words in 'links statically' 'rustup component add clippy' 'not as a snap'; do
+    expect "$words" COMMAND=test CHROMIUM=
+done
+expect 'CHROMIUM names /none' COMMAND=test CHROMIUM=/none
+
+# Prints the exit code of a step in which this Rust has given warnings.
+code_with_warnings() { # VERSION STRICT
+    printf '#!/bin/sh\necho rustc %s\n' "$1" | install /dev/stdin bin/rustc
+    TEST_STRICT=$2 bash -c '. ./deploy.sh; . deploy/test/run.sh; reject_findings warnings' deploy.sh > /dev/null 2>&1
+    echo "$?"
+}
+pinned=$(sed -n 's/^rust-version = "\(.*\)"/\1.0/p' Cargo.toml)
+codes="$(code_with_warnings "$pinned" 0) $(code_with_warnings 1.999.0 0) $(code_with_warnings 1.999.0 1)"
+[[ $codes == '1 0 1' ]] || die "warnings of the pinned Rust, a newer one, and a newer one with --strict gave the codes $codes"
 say "a start that cannot succeed is refused at once, with the remedy"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the failed tests of nextest's JUnit report with their messages, without the logs around them, and the counts.
 
-Usage: tests/scripts/test_report.py target/nextest/default/junit.xml NUMBER_OF_SKIPPED_TESTS
+Usage: tests/scripts/test_report.py target/nextest/default/junit.xml TITLE NUMBER_OF_SKIPPED_TESTS
 """
 
 import re
@@ -42,7 +42,7 @@ def main() -> None:
                 print(f"    {line[:COLUMNS]}")
         elif case.find("flakyFailure") is not None:
             print(f"\npassed at the second attempt: {name}")
-    print(f"\ntests: {len(cases) - failed} passed, {failed} failed, {sys.argv[2]} skipped")
+    print(f"\n{sys.argv[2]}: {len(cases) - failed} passed, {failed} failed, {sys.argv[3]} skipped")
 
 
 if __name__ == "__main__":

@@ -10,12 +10,18 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use quorun_executor::{Executor, Health, Kind};
-use quorun_harness::required;
 
 use crate::common;
 use crate::common::docker::{containers, docker, own_engine, rerun_with_engine, static_image};
 
 const IMAGE: &str = "quorun-test-static:own";
+
+fn can_start_engine() -> Result<(), String> {
+    match missing() {
+        Some(missing) => Err(format!("an engine of its own takes {missing}")),
+        None => Ok(()),
+    }
+}
 
 /// Returns the first missing requirement for an engine of the test's own.
 fn missing() -> Option<String> {
@@ -33,7 +39,7 @@ fn missing() -> Option<String> {
         return Some(missing.to_owned());
     }
     let own_network = Command::new("unshare").args(["--net", "true"]).status();
-    (!own_network.unwrap().success()).then(|| "the right to have a network of its own".to_owned())
+    (!own_network.is_ok_and(|status| status.success())).then(|| "the right to have a network of its own".to_owned())
 }
 
 /// Files of the test's engine. When this value is dropped, the remaining processes, mounts and
@@ -189,14 +195,12 @@ fn stop(daemon: &mut Child, signal: &str) {
     daemon.wait().unwrap();
 }
 
-#[test]
+#[test(needs = can_start_engine())]
 fn executor_recovers_from_engine_restart() {
     if let Some(socket) = own_engine() {
         restart_engine(socket.parent().unwrap());
         return;
     }
-    let missing = missing().map(|missing| format!("an engine of its own takes {missing}"));
-    required(missing.map_or(Ok(()), Err));
     let own = Own {
         folder: tempfile::Builder::new()
             .prefix("engine-")

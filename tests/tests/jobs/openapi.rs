@@ -155,7 +155,7 @@ async fn a_generated_client_runs_jobs() {
     let mut client = python.command(&[]);
     client
         .env("PYTHONPATH", folder.path())
-        .arg(Python::scripts().join("client.py"))
+        .arg(Python::scripts().join("openapi_client.py"))
         .args([url, &token]);
     let output = done(client, "the client").await;
     assert_eq!(String::from_utf8_lossy(&output.stdout), "ok\n");

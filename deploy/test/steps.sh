@@ -19,11 +19,14 @@ beside() { # NAME COMMAND...
     (
         # bash does not stop at a failed command within anything whose return code is looked at
         set +e
-        (
-            set -e
-            "$@"
-        )
-        echo "$? $SECONDS" > "$WORK/ended $name"
+        TIMEFORMAT='%0U %0S'
+        {
+            time (
+                set -e
+                "$@" 2>&1
+            )
+        } 2> "$WORK/time $name"
+        echo "$? $SECONDS $(tail -n 1 "$WORK/time $name")" > "$WORK/ended $name"
     ) < /dev/null >> "$WORK/output $name" 2>&1 &
     STEP[$name]=$!
     BEGAN[$name]=$SECONDS
@@ -32,13 +35,13 @@ beside() { # NAME COMMAND...
 
 # Shows the output of a step until it ends, counts it, and says in STEP_OK how it went.
 finish() { # NAME
-    local name=$1 code=1 ended=$SECONDS result=passed
+    local name=$1 code=1 ended=$SECONDS user=0 system=0 result=passed
     printf '\n==> %s\n' "$name"
     # in the background, because bash handles signals only while it waits
     tail -n +1 -f -s 0.1 --pid "${STEP[$name]}" "$WORK/output $name" &
     wait "${STEP[$name]}" "$!" || true
     unset "STEP[$name]"
-    [[ ! -e "$WORK/ended $name" ]] || read -r code ended < "$WORK/ended $name"
+    [[ ! -e "$WORK/ended $name" ]] || read -r code ended user system < "$WORK/ended $name"
     if ((code == 0)); then
         STEP_OK=1
         PASSED=$((PASSED + 1))
@@ -48,7 +51,8 @@ finish() { # NAME
         FAILED_STEPS+=("$name")
         result=FAILED
     fi
-    SUMMARY+=("$(printf '%-6s %5d s   %s' "$result" $((ended - BEGAN[$name])) "$name")")
+    say "$result: $name"
+    SUMMARY+=("$(summary_row "$result" "$ended s" "$((ended - BEGAN[$name])) s" "$((user + system)) s" "$name")")
 }
 
 # Runs a step while nothing else is shown.
@@ -57,9 +61,18 @@ step() { # NAME COMMAND...
     finish "$1"
 }
 
+# Runs the command of a step so that other steps get the processors first.
+in_spare_time() { # COMMAND...
+    local process=$BASHPID
+    renice -n 19 -p "$process" > /dev/null
+    "$@"
+}
+
+summary_row() { printf '%-6s %8s %8s %8s   %s\n' "$@"; }
+
 skipped() { # NAME
     FAILED=$((FAILED + 1))
-    SUMMARY+=("$(printf '%-6s %5s     %s' FAILED - "$1 (not run: it needs a step that failed)")")
+    SUMMARY+=("$(summary_row FAILED - - - "$1 (not run: it needs a step that failed)")")
 }
 
 # Repeats the end of each failed step, because CI may keep only the end of the output, and lists all steps.
@@ -70,6 +83,7 @@ summarize() {
         tail -n 60 "$WORK/output $name"
     done
     printf '\n'
+    summary_row '' 'ended at' took CPU 'step (its CPU time is without containers)'
     printf '%s\n' "${SUMMARY[@]}"
 }
 

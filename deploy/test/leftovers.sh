@@ -15,19 +15,11 @@ cluster_containers() { docker ps -a --filter label=quorun.cluster --format '{{.I
 # Notes what the engine has before the tests.
 note_engine() {
     : > "$WORK/test-clusters"
-    cluster_containers > "$WORK/containers-before"
     warden_volumes > "$WORK/volumes-before"
 }
 
 test_containers() {
     cluster_containers | awk 'FILENAME == ARGV[1] { of_test[$1]; next } $2 in of_test' "$WORK/test-clusters" -
-}
-
-# Prints the containers of new clusters that have no running one. They come from tests that do not record their cluster, such
-# as scripts, or from somebody else.
-abandoned_containers() {
-    cluster_containers | awk 'FILENAME == ARGV[1] { other[$2]; next } $3 == "running" { other[$2] } { of[$0] = $2 }
-        END { for (line in of) if (!(of[line] in other)) print line }' "$WORK/containers-before" -
 }
 
 test_processes() {
@@ -37,7 +29,7 @@ test_processes() {
 leftovers() {
     local process
     if [[ -e $WORK/volumes-before ]]; then
-        { test_containers && abandoned_containers; } | sort -u | sed 's/^/container /'
+        test_containers | sed 's/^/container /'
     fi
     for process in $(test_processes); do
         echo "process $process $(tr '\0' ' ' 2> /dev/null < "/proc/$process/cmdline" | cut -c 1-200)"

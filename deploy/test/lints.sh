@@ -1,0 +1,41 @@
+# Formatters, linters and type checkers.
+
+# Fails for what Rust's tools have found, unless they are newer than those of CI: each version invents lints.
+reject_findings() { # WHAT
+    if ((TEST_STRICT)) || [[ $(rustc_version) == "$RUST_VERSION".* ]]; then
+        die "there are $1, which are above"
+    fi
+    say "the $1 above are from Rust $(rustc_version); they fail a run only with Rust $RUST_VERSION or --strict"
+}
+
+check_formatting() { cargo fmt --all --check || reject_findings "differences in formatting"; }
+
+# Formatters, linters and type checkers for everything that is not Rust, and the links of the documentation. The tools are put
+# below target/.
+check_scripts() {
+    local tools shell python
+    tools=target/lint-$(cat tests/lint/* | sha256sum | cut -c 1-16)
+    if [[ ! -e $tools/complete ]]; then
+        mkdir -p "$tools"
+        cp tests/lint/* "$tools"
+        python3 -m venv "$tools"
+        "$tools/bin/pip" install -q -r "$tools/requirements.txt"
+        (cd "$tools" && npm ci --silent)
+        : > "$tools/complete"
+    fi
+    mapfile -t shell < <(find .ci clients deploy.sh deploy node/compat sandbox tests \( -name target -o -name node_modules \) -prune -o -type f -exec sed -nsE '1{/^#!.*sh$/F}' {} +)
+    mapfile -t python < <(find deploy node/compat node/http sandbox tests \( -name target -o -name node_modules \) -prune -o -name '*.py' -print)
+    "$tools/bin/shfmt" -d -i 4 -bn -ci -sr "${shell[@]}" deploy/{lib,test}/*.sh
+    "$tools/bin/shellcheck" -x --check-sourced "${shell[@]}"
+    "$tools/bin/ruff" format --check "${python[@]}" clients/python/{quorun,tests}
+    "$tools/bin/ruff" check "${python[@]}" clients/python/{quorun,tests}
+    "$tools/bin/mypy" --strict --ignore-missing-imports --python-version 3.10 clients/python/{quorun,tests}
+    "$tools/bin/python" tests/scripts/check_types.py "${python[@]}"
+    "$tools/node_modules/.bin/eslint" -c "$tools/eslint.config.mjs" clients/typescript/{src,tests} sandbox tests node/console/web
+    "$tools/node_modules/.bin/prettier" --check --log-level warn clients/typescript tests/console node/console/web
+    # test_console and clients/test.sh check the types of the console and of the client
+    find sandbox tests -path tests/console -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module nodenext \
+        --types node --typeRoots "$tools/node_modules/@types" {} +
+    tests/scripts/links.py
+    tests/scripts/import_cycles.py
+}

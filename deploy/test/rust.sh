@@ -1,0 +1,131 @@
+# Builds and runs the tests that are written in Rust.
+
+TEST_TMPDIR=
+# profile of .config/nextest.toml
+TEST_PROFILE=default
+# options with which cargo builds the test programs, and with which nextest selects tests from them
+TEST_TARGETS=(--workspace --tests)
+TEST_SELECTION=()
+# the version from which a cluster can be upgraded while it runs
+readonly LAST_RELEASE=c3814e9e2974767f916ffd4d150f11276d083fc6
+
+# Runs cargo with the settings of the build that is tested: clippy is the compiler with more warnings. Debug information and
+# incremental compilation would only lengthen a build from nothing.
+linting_cargo() { # ARGUMENT...
+    RUSTC_WORKSPACE_WRAPPER=clippy-driver CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo "$@"
+}
+
+# Writes nextest's list of the test programs, with which it builds nothing again.
+list_test_programs() { # CARGO
+    "$1" nextest list "${TEST_TARGETS[@]}" --locked --list-type binaries-only --message-format json > "$WORK/test-programs"
+}
+
+# Builds the test programs and further targets, and lints them on the way. `cargo check` would link less, but would go through
+# all dependencies again.
+build_tests() { # [OPTION]...
+    local code=0
+    rm -f "$WORK/test-programs"
+    linting_cargo test --no-run "${TEST_TARGETS[@]}" "$@" --locked --message-format json > "$WORK/messages" || code=$?
+    jq -r 'select(.reason == "compiler-message").message.rendered' "$WORK/messages" > "$WORK/warnings"
+    cat "$WORK/warnings"
+    ((code == 0)) || die "the tests could not be built"
+    list_test_programs linting_cargo
+    [[ ! -s $WORK/warnings ]] || reject_findings warnings
+}
+
+# Builds the nodes' program without optimization. With a test program beside it, the dependencies are those of the tests.
+build_test_nodes() {
+    cargo build --workspace --bin quorun --test cluster --locked --message-format json-render-diagnostics \
+        | jq -r 'select(.target.name == "quorun").executable // empty' > "$WORK/program"
+}
+
+# Builds the program of the last release without optimization, once. QUORUN_OLD_BIN names a finished one instead.
+build_last_release() {
+    local folder=${QUORUN_OLD_BIN%/*}
+    [[ ! -x $QUORUN_OLD_BIN ]] || return 0
+    [[ $folder == "$PWD/target/release-$LAST_RELEASE" ]] || die "QUORUN_OLD_BIN names $QUORUN_OLD_BIN, which is not a program"
+    git cat-file -e "$LAST_RELEASE^{commit}" 2> /dev/null \
+        || die "the history of this tree lacks the last release, $LAST_RELEASE; run git fetch --unshallow, or name its program in QUORUN_OLD_BIN"
+    mkdir -p "$folder/tree"
+    git archive "$LAST_RELEASE" | tar -x -C "$folder/tree"
+    (cd "$folder/tree" && CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 cargo build --locked -p quorun --target-dir target)
+    mv "$folder/tree/target/debug/quorun" "$QUORUN_OLD_BIN"
+    rm -rf "$folder/tree"
+}
+
+prepare_last_release() {
+    QUORUN_OLD_BIN=$(realpath -ms "${QUORUN_OLD_BIN:-$PWD/target/release-$LAST_RELEASE/quorun}")
+    export QUORUN_OLD_BIN
+    step "last release" build_last_release
+}
+
+nextest() { # COMMAND [OPTION]...
+    cargo nextest "$@" --profile "$TEST_PROFILE" --binaries-metadata "$WORK/test-programs" "${TEST_SELECTION[@]}"
+}
+
+# Prints the program and the name of each selected test, with a tab between them.
+selected_tests() { # [OPTION]...
+    nextest list --message-format json "$@" | jq -r '."rust-suites"[] | ."binary-id" as $program | .testcases // {} | to_entries[]
+        | select(.value."filter-match".status == "matches") | "\($program)\t\(.key)"'
+}
+
+# Prints the selected tests that are skipped, with their reasons.
+skipped_tests() {
+    : > "$WORK/reasons"
+    QUORUN_IGNORED_TESTS=$WORK/reasons selected_tests --run-ignored only > "$WORK/ignored"
+    awk -F '\t' 'FILENAME == ARGV[1] { reason[$1] = $2; next }
+        { print $2 " in " $1 ": " ($2 in reason ? reason[$2] : "runs only on request") }' "$WORK/reasons" "$WORK/ignored"
+}
+
+# Runs the selected tests, and adds their outcome to the report.
+run_nextest() { # TITLE
+    local interpreter skipped junit=target/nextest/$TEST_PROFILE/junit.xml code=0
+    # where python3 is a script that looks for an interpreter, each of many thousand jobs would pay for looking
+    interpreter=$(python3 -c 'import os, sys; print(os.path.dirname(os.path.realpath(sys.executable)))')
+    export PATH=$interpreter:$PATH TMPDIR=$TEST_TMPDIR QUORUN_TEST_CLUSTERS=$WORK/test-clusters
+    if [[ -s $WORK/program ]]; then
+        QUORUN_BIN=$(cat "$WORK/program")
+        export QUORUN_BIN
+    fi
+    # the result of the short run depends on the tree alone; the long one searches with new cases
+    if [[ $TEST_PROFILE == long ]]; then
+        export SEEDS=${SEEDS:-30}
+    else
+        export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
+    fi
+    rm -f "$junit"
+    skipped=$(skipped_tests | tee -a "$WORK/skipped-tests" | wc -l)
+    nextest run || code=$?
+    [[ ! -e $junit ]] || tests/scripts/test_report.py "$junit" "$1" "$skipped" >> "$WORK/test-report"
+    return "$code"
+}
+
+# Sets TEST_TARGETS and TEST_SELECTION. A word is a crate, a test program (CRATE::PROGRAM), or else a part of a test's name.
+select_tests() { # WORD...
+    local word members crates=() programs=() names=()
+    members=$(cargo metadata --format-version 1 --no-deps --locked | jq -r '.packages[].name')
+    for word; do
+        if ! grep -qxF -- "${word%%::*}" <<< "$members"; then
+            names+=("$word")
+        elif [[ $word == *::* ]]; then
+            programs+=("--test=${word#*::}")
+            TEST_SELECTION+=(-E "binary_id(=$word)")
+        else
+            crates+=("--package=$word")
+            TEST_SELECTION+=(-E "package(=$word)")
+        fi
+    done
+    TEST_SELECTION+=(-- "${names[@]}")
+    if ((${#crates[@]} == 0 && ${#programs[@]} > 0)); then
+        TEST_TARGETS=(--workspace "${programs[@]}")
+    # the tests with nodes need nearly all crates anyway
+    elif ((${#crates[@]} > 0 && ${#programs[@]} == 0)) && [[ " $* " != *" quorun-tests "* ]]; then
+        TEST_TARGETS=("${crates[@]}" --tests)
+    fi
+}
+
+build_selected_tests() {
+    list_test_programs cargo
+    selected_tests --run-ignored all > "$WORK/selected"
+    [[ -s $WORK/selected ]] || die "no test matches ${TEST_FILTERS[*]}; those of the long run need --long"
+}
