@@ -426,3 +426,22 @@ async fn code_goes_on_with_another_user_and_a_new_folder() {
         "{run}"
     );
 }
+
+/// The upload meets `fs.protected_regular` only on a host that sets it.
+#[test]
+async fn root_replaces_files_of_the_user_in_tmp() {
+    let cluster = containers().await;
+    let client = cluster.any();
+    let start = ["id -un; touch /dev/shm/started"];
+    let session = create(client, &json!({ "user": "root", "start": start })).await;
+    let started = "until [ -e /dev/shm/started ]; do sleep 0.05; done; cd /tmp";
+    let give_away = format!("{started}; echo longer > patch; chown user patch start-0.log");
+    printed(client, &session, &give_away).await;
+
+    let upload = client.request(Method::PUT, &format!("{session}/root/tmp/patch"));
+    let answer = client.send(upload.body("new\n")).await;
+    assert!(answer.status.is_success(), "{}", answer.text());
+    let show = format!("{started}; cat patch; stat -c %U patch start-0.log");
+    let copy = fork(client, &session).await;
+    assert_eq!(printed(client, &copy, &show).await, "new\nuser\nroot\n");
+}

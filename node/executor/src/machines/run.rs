@@ -312,8 +312,11 @@ impl Run<'_> {
     /// Starts the session's own commands. Each writes its output to a file.
     async fn start_session(&self, refusals: &mut Vec<String>) -> io::Result<()> {
         for (n, command) in self.work.settings.start.iter().enumerate() {
+            // The log may be another user's, from an environment. With `fs.protected_regular`, root
+            // can remove it, but not overwrite it.
+            let log = format!("\"${{TMPDIR:-/tmp}}/start-{n}.log\"");
             let command =
-                format!("exec < /dev/null > \"${{TMPDIR:-/tmp}}/start-{n}.log\" 2>&1; {command}");
+                format!("[ -O {log} ] || rm -f {log}; exec < /dev/null > {log} 2>&1; {command}");
             let started = self.start(self.launch(Program::Shell(command))).await?;
             let Ok(process) =
                 started.map_err(|reason| refusals.push(format!("start[{n}]: {reason}")))

@@ -85,10 +85,7 @@ fn act(root: &Path, path: &Path, action: &FileAction, input: &mut impl Read) -> 
         }
         FileAction::Write { mode, attributes } => {
             make_parents(path)?;
-            let mut file = regular(
-                OpenOptions::new().write(true).create(true).truncate(true),
-                path,
-            )?;
+            let mut file = overwrite(path)?;
             io::copy(input, &mut file)?;
             if let Some(new) = attributes {
                 let new: Vec<_> = new
@@ -149,6 +146,18 @@ fn regular(options: &mut OpenOptions, path: &Path) -> io::Result<File> {
         found if found.is_file() => Ok(file),
         found if found.is_dir() => Err(Errno::ISDIR.into()),
         _ => Err(io::Error::other("it is not a regular file")),
+    }
+}
+
+/// Empties or creates a regular file. With `fs.protected_regular`, not even root may open another user's
+/// file in `/tmp` with `O_CREAT`.
+fn overwrite(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    match regular(options.write(true).truncate(true), path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            regular(options.create(true), path)
+        }
+        opened => opened,
     }
 }
 
