@@ -7,8 +7,8 @@ pub use bollard::models::ContainerSummary;
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse};
 use bollard::query_parameters::{
     CreateContainerOptions, InspectContainerOptions, ListContainersOptionsBuilder,
-    RemoveContainerOptionsBuilder, RemoveImageOptions, StartContainerOptions,
-    TagImageOptionsBuilder,
+    ListImagesOptionsBuilder, RemoveContainerOptionsBuilder, RemoveImageOptions,
+    StartContainerOptions, TagImageOptionsBuilder,
 };
 use quorun_harness::{record_cluster, required};
 
@@ -155,6 +155,21 @@ impl Engine {
         let _ = self.docker.create_container(options, body).await;
     }
 
+    /// Removes the tags with which a cluster keeps the images of its sessions.
+    async fn remove_holds(&self, cluster: &str) {
+        let prefix = format!("quorun.invalid/kept:{cluster}-");
+        let filters = HashMap::from([("reference", vec![format!("{prefix}*")])]);
+        let options = ListImagesOptionsBuilder::default().filters(&filters);
+        let images = self.docker.list_images(Some(options.build())).await;
+        let tags = images
+            .into_iter()
+            .flatten()
+            .flat_map(|image| image.repo_tags);
+        for tag in tags.filter(|tag| tag.starts_with(&prefix)) {
+            self.untag(&tag).await;
+        }
+    }
+
     /// Removes the containers of a cluster until the engine lists none.
     async fn remove_all(&self, cluster: &str) {
         let options = RemoveContainerOptionsBuilder::default()
@@ -233,6 +248,7 @@ impl Drop for Sweep {
                         engine.outlast_creations(&cluster).await;
                     }
                     engine.remove_all(&cluster).await;
+                    engine.remove_holds(&cluster).await;
                 }
             });
         });

@@ -311,7 +311,11 @@ fn different_images(all: &LanguageList) -> String {
             }
         }
     }
-    images.retain(|_, builds| builds.len() > 1);
+    // Older nodes report the engine's ID, which has another prefix. Only IDs of one kind compare.
+    images.retain(|_, builds| {
+        let kinds = builds.keys().map(|id| id.split_once(':').unzip().0);
+        builds.len() > BTreeSet::from_iter(kinds).len()
+    });
     let lines = images.into_iter().map(|(image, builds)| {
         let builds = builds.into_iter().map(|(id, nodes)| {
             let nodes = Vec::from_iter(nodes.iter().map(u64::to_string));
@@ -436,6 +440,7 @@ mod tests {
         };
         let languages = vec![
             language("same", ["a"; 3]),
+            language("upgraded", ["sha256:a", "content:b", "content:b"]),
             language("other", ["b", "c", "b"]),
         ];
         assert_eq!(

@@ -120,7 +120,7 @@ pub struct Absence {
 /// An image that this node's engine has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
-    /// Identifier of the image's content on this engine.
+    /// Identifier of the image's content, which is the same on all engines.
     pub id: String,
     /// Name of the image with its digest, if the engine has one. Some engines also assign a digest
     /// to images built on the machine. Only a registry can confirm that every other node would get

@@ -3,16 +3,19 @@
 //! Creating containers is kept off a job's path. Starting a container takes half a second, whereas
 //! sending a frame to a running one takes a third of a millisecond.
 
+mod builds;
 mod connection;
 mod container;
 mod context;
 mod credentials;
+mod folder;
 mod gvisor;
 mod host;
 mod images;
 pub(crate) mod layers;
 mod machine;
 mod removal;
+mod sizes;
 mod socket;
 mod volume;
 
@@ -34,13 +37,18 @@ use futures::StreamExt;
 use quorun_metrics::Pace;
 use tokio_util::io::StreamReader;
 
+pub(crate) use self::builds::Build;
+use self::builds::ContentIds;
 pub use self::connection::ContainerEngine;
-use self::connection::{connect, is_wrong_setting, source};
+use self::connection::connect;
+pub use self::folder::StoreFolder;
 use self::host::Host;
+pub(crate) use self::images::NotShown;
+pub(crate) use self::sizes::Parts;
 use self::socket::{SharedFolder, WardenSocket};
 use self::volume::Volume;
 use crate::backend_types::{CreateError, MachineSize, SandboxHandle, SandboxKey};
-use crate::options::{Labels, Options};
+use crate::options::{Kind, Labels, Options};
 use crate::warden_client::Link;
 
 /// Timeout of a ping to the engine.
@@ -89,6 +97,7 @@ pub(crate) struct Docker {
     data_dir: PathBuf,
     /// Names or ids of unused containers whose removal the engine has not confirmed.
     leftovers: Mutex<BTreeSet<String>>,
+    content_ids: ContentIds,
     /// Random part of every container's name, different for each start of a node.
     tag: u64,
     next: AtomicU64,
@@ -104,12 +113,7 @@ impl Docker {
         runtime: Option<String>,
         data_dir: PathBuf,
     ) -> Result<Self, String> {
-        // Wrong settings stay wrong, but a missing socket may appear later.
-        if let Err(error) = connect()
-            && is_wrong_setting(&error)
-        {
-            return Err(format!("{}: {}", source(), describe(&error)));
-        }
+        Kind::check_engine_settings()?;
         Ok(Self {
             labels: labels.clone(),
             cpus,
@@ -123,6 +127,7 @@ impl Docker {
             is_folder_usable: OnceLock::new(),
             data_dir,
             leftovers: Mutex::default(),
+            content_ids: ContentIds::default(),
             tag: RandomState::new().build_hasher().finish(),
             next: AtomicU64::new(1),
             creations: Pace::default(),
@@ -338,6 +343,10 @@ impl Docker {
             .await
             .ok()
             .and_then(|container| container.image);
+        let image_id = match image_id {
+            Some(id) => Some(self.content_id_of(id).await),
+            None => None,
+        };
         match self.open(client, &id, socket).await {
             Ok(link) => Ok(SandboxHandle {
                 id,

@@ -52,7 +52,7 @@ mod warden_client;
 
 pub use backend_types::{Absence, Image, Location, Presence};
 pub use compiling::{Compilations, OtherNodes};
-pub use docker::ContainerEngine;
+pub use docker::{ContainerEngine, StoreFolder};
 pub use executor::{Error, Executor, JobStreams, start};
 pub use files::{DOWNLOAD_LIMIT, JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
 pub use health::{Health, Unavailable};

@@ -39,6 +39,7 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
         let task = common::task(common::bash(), "");
         let order = Order {
             image: task.language.image.clone(),
+            uses_content_id: true,
             may_pull: false,
             limits: task.spec.limits,
             millicpus: 1000,

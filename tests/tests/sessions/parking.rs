@@ -10,6 +10,7 @@ use sha2::{Digest, Sha256};
 
 use super::create;
 use super::disk::{command, printed};
+use super::images::{docker, id_of};
 use super::restores::fork;
 
 const SERVER: &str = "sleep 1000 > /dev/null 2>&1 &";
@@ -94,8 +95,20 @@ async fn node_without_memory_saves_and_ends_a_session() {
     assert_eq!(printed(client, &session, "ls").await, "kept\n");
 }
 
-/// Serves images with a shell, whose tags are the numbers below `count`. Returns their repository.
-async fn registry(count: usize) -> String {
+/// Returns a tar archive with one file of this content.
+fn layer_with(content: &str) -> Vec<u8> {
+    let folder = tempfile::tempdir().expect("a folder");
+    std::fs::write(folder.path().join("file"), content).expect("a file");
+    let packed = Command::new("tar")
+        .args(["-c", "file"])
+        .current_dir(&folder)
+        .output();
+    packed.expect("tar").stdout
+}
+
+/// Serves images that share a layer with a shell. Their tags are the numbers below `count`. Returns their
+/// repository.
+pub async fn registry(count: usize) -> String {
     let layer = Command::new("sh")
         .args(["-c", "tar -ch /bin/sh $(ldd /bin/sh | grep -o '/[^ ]*')"])
         .output()
@@ -133,8 +146,14 @@ async fn registry(count: usize) -> String {
     };
     let layer = add("layer.v1.tar", layer, None);
     for tag in 0..count {
-        let config = json!({ "os": "linux", "config": { "Env": [format!("IMAGE={name}:{tag}")] }, "rootfs": { "type": "layers", "diff_ids": [layer["digest"]] } });
-        let manifest = json!({ "schemaVersion": 2, "config": add("config.v1+json", config.to_string().into(), None), "layers": [layer] });
+        let top = add("layer.v1.tar", layer_with(&tag.to_string()), None);
+        let config = json!({
+            "os": "linux",
+            "config": { "Env": [format!("IMAGE={name}:{tag}")] },
+            "rootfs": { "type": "layers", "diff_ids": [layer["digest"], top["digest"]] },
+            "history": vec![json!({ "created": "2020-01-01T00:00:00Z" }); 2],
+        });
+        let manifest = json!({ "schemaVersion": 2, "config": add("config.v1+json", config.to_string().into(), None), "layers": [layer, top] });
         add("manifest.v1+json", manifest.to_string().into(), Some(tag));
     }
     let answer = move |uri: axum::http::Uri| {
@@ -168,9 +187,11 @@ async fn pulled_images_are_a_bounded_cache() {
         cluster.any(),
         Vec::from_iter((0..IMAGES).map(|tag| format!("{name}:{tag}"))),
     );
+    let mut ids = Vec::new();
     for image in &images {
         let session = create(client, &json!({ "image": image })).await;
         assert_eq!(printed(client, &session, "echo $IMAGE").await.trim(), image);
+        ids.push(id_of(image).await);
         client.delete(&session).await;
     }
     let docker = |words: [&str; 2], images: &[String]| {
@@ -183,7 +204,7 @@ async fn pulled_images_are_a_bounded_cache() {
             .success()
     };
     eventually("the oldest image is removed", async || {
-        (!docker(["image", "inspect"], &images[..1]))
+        (!docker(["image", "inspect"], &ids[..1]))
             .then_some(())
             .ok_or("it is there")
     })
@@ -195,14 +216,6 @@ async fn pulled_images_are_a_bounded_cache() {
 async fn session_keeps_the_build_of_its_image_or_names_the_other() {
     let name = registry(2).await;
     let [old, new, own] = ["0", "1", "own"].map(|tag| format!("{name}:{tag}"));
-    let docker = async |words: &[&str]| {
-        let done = tokio::process::Command::new("docker")
-            .args(words)
-            .output()
-            .await;
-        let done = done.expect("docker");
-        assert!(done.status.success(), "{done:?}");
-    };
     for image in [&old, &new] {
         docker(&["pull", image]).await;
     }
@@ -217,7 +230,7 @@ async fn session_keeps_the_build_of_its_image_or_names_the_other() {
     assert_eq!(kept["restored"]["state"], "full", "{kept}");
 
     cluster.node(1).stop().await;
-    docker(&["rmi", "--force", &old]).await;
+    docker(&["rmi", "--force", &id_of(&old).await]).await;
     cluster.node(1).restart().await;
     let moved = command(&client, &session, "echo $IMAGE").await;
     assert_eq!(moved["stdout"], format!("{new}\n"), "{moved}");

@@ -487,6 +487,23 @@ impl Scrape {
             "Sandboxes that were thrown away",
             "reason",
             discarded,
+        )?;
+
+        let caches = self.executor.machines().cache_sizes();
+        page.gauge(
+            "quorun_session_layers",
+            "Layers from which sessions start on this node",
+            caches.layers,
+        )?;
+        page.gauge(
+            "quorun_session_layer_cache_bytes",
+            "Size of these layers without their images",
+            caches.layer_bytes,
+        )?;
+        page.gauge(
+            "quorun_session_image_cache_bytes",
+            "Size of the images that this node has pulled for sessions",
+            caches.image_bytes,
         )
     }
 }

@@ -23,6 +23,7 @@
 //! `released` has all code for the forms of released versions.
 
 mod archive;
+mod builds;
 mod changes;
 mod checkpoint;
 pub mod environments;

@@ -1,5 +1,6 @@
 //! Connection to the engine, configured like that of the Docker client.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
@@ -9,7 +10,7 @@ use rustix::io::Errno;
 
 use super::context::{self, Context};
 use super::host::{self, Host};
-use super::{Docker, INFO_TIMEOUT, default_if_refused, describe};
+use super::{Docker, INFO_TIMEOUT, StoreFolder, default_if_refused, describe};
 use crate::backend_types::Location;
 use crate::options::{Kind, Labels};
 
@@ -36,7 +37,7 @@ pub(super) fn config_folder() -> Option<PathBuf> {
 }
 
 /// Names the settings that select the engine.
-pub(super) fn source() -> String {
+fn source() -> String {
     match &*CONTEXT {
         Ok(None) => "DOCKER_HOST, DOCKER_TLS_VERIFY, DOCKER_CERT_PATH".to_owned(),
         Ok(Some(Context { name, host, .. })) => format!("the Docker context \"{name}\" ({host})"),
@@ -78,12 +79,6 @@ pub(super) fn connect() -> Result<bollard::Docker, DockerError> {
     }
 }
 
-/// Returns whether an error of [`connect`] is caused by wrong settings, so that retrying is
-/// useless.
-pub(super) fn is_wrong_setting(error: &DockerError) -> bool {
-    !matches!(error, DockerError::SocketNotFoundError(_))
-}
-
 /// Description of the container engine.
 #[derive(Clone, Debug)]
 pub struct ContainerEngine {
@@ -94,25 +89,41 @@ pub struct ContainerEngine {
     /// Memory of the engine's machine, in MiB.
     pub memory_mib: Option<u64>,
     /// Folder of the images and containers, if the engine is on this machine.
-    pub folder: Option<PathBuf>,
+    pub folder: Option<StoreFolder>,
 }
 
 impl Kind {
     /// Returns whether the engine of [`Kind::Docker`] is the one at this machine's usual socket.
     #[must_use]
     pub fn has_usual_engine() -> bool {
-        variable("DOCKER_HOST").is_none() && matches!(*CONTEXT, Ok(None))
+        socket().is_some_and(|socket| socket == Path::new(SOCKET))
+    }
+
+    /// Checks the settings that select the engine of [`Kind::Docker`]. It need not be running.
+    ///
+    /// # Errors
+    /// Returns the settings and what is wrong with them.
+    pub fn check_engine_settings() -> Result<(), String> {
+        match connect() {
+            // Wrong settings stay wrong, but a missing socket may appear later.
+            Ok(_) | Err(DockerError::SocketNotFoundError(_)) => Ok(()),
+            Err(error) => Err(format!("{}: {}", source(), describe(&error))),
+        }
+    }
+
+    /// Removes the tags that keep images for the sessions of a cluster whose data is gone.
+    ///
+    /// # Errors
+    /// Returns the reason if the engine does not list its images.
+    pub async fn release_images(cluster: String) -> Result<(), String> {
+        let docker = without_node(cluster)?;
+        let released = docker.hold_only(&BTreeSet::new()).await;
+        released.map_err(|error| error.to_string())
     }
 
     /// Looks for an image on the engine that [`Kind::Docker`] uses.
     pub async fn locate(image: &str) -> Location {
-        // No container is created.
-        let labels = Labels {
-            cluster: String::new(),
-            node: 0,
-            incarnation: 0,
-        };
-        match Docker::new(&labels, 0.0, None, Default::default()) {
+        match without_node(String::new()) {
             Ok(docker) => docker.locate(image).await,
             Err(reason) => Location::Unknown(reason),
         }
@@ -134,7 +145,7 @@ impl Kind {
                 title: host::title(&version, &info),
                 support: Host::of(&version, &info).map(|host| host.warnings),
                 memory_mib: info.mem_total.map(|bytes| bytes.unsigned_abs() >> 20),
-                folder: socket().and(info.docker_root_dir).map(PathBuf::from),
+                folder: socket().and(StoreFolder::of(&info)),
             })
         };
         asked.await.map_err(|error: DockerError| {
@@ -147,6 +158,16 @@ impl Kind {
             )
         })
     }
+}
+
+/// Returns a client that creates no containers.
+fn without_node(cluster: String) -> Result<Docker, String> {
+    let labels = Labels {
+        cluster,
+        node: 0,
+        incarnation: 0,
+    };
+    Docker::new(&labels, 0.0, None, PathBuf::new())
 }
 
 /// Returns the path of the engine's socket, or `None` if the engine is on the network.

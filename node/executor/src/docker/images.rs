@@ -4,44 +4,27 @@ use std::collections::HashMap;
 
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error as DockerError;
+use bollard::models::ImageInspect;
 use bollard::query_parameters::{
-    CreateImageOptionsBuilder, ListContainersOptionsBuilder, ListImagesOptionsBuilder,
-    RemoveImageOptions,
+    CreateImageOptionsBuilder, ListContainersOptionsBuilder, RemoveImageOptions,
 };
 use futures::StreamExt;
 
 use super::connection::config_folder;
-use super::{Docker, PING_TIMEOUT, credentials, default_if_refused, describe};
+use super::{Build, Docker, PING_TIMEOUT, credentials, default_if_refused, describe};
 use crate::backend_types::{Image, Location, Presence};
 use crate::own_images;
 
 /// Label of a running container that a script keeps while it builds or pulls the image named in it.
 const LABEL_COMING: &str = "quorun.coming";
 
+/// Reason why the engine does not show an image.
+pub(crate) enum NotShown {
+    Missing(String),
+    Unknown(String),
+}
+
 impl Docker {
-    /// Returns the space that an image takes with all its layers, in bytes, or 0 if it is unknown.
-    pub(crate) async fn image_size(&self, name: &str) -> u64 {
-        let found = async {
-            let client = self.client().await.ok()?;
-            let image = client.inspect_image(name).await.ok()?;
-            // In the containerd store, only the list counts the unpacked layers beside the packed ones.
-            let filters = HashMap::from([("reference", vec![familiar(repository(name))])]);
-            let options = ListImagesOptionsBuilder::default().filters(&filters);
-            let listed = client.list_images(Some(options.build())).await;
-            let mut listed = listed.into_iter().flatten();
-            let own = listed.find(|other| Some(&other.id) == image.id.as_ref());
-            image.size.max(own.map(|own| own.size))
-        };
-        found.await.map_or(0, i64::unsigned_abs)
-    }
-
-    /// Returns the names of the image with an ID, or `None` if the engine does not show it.
-    pub(crate) async fn names_of_image(&self, id: &str) -> Option<Vec<String>> {
-        let asked = async { self.client().await?.inspect_image(id).await };
-        let found = tokio::time::timeout(PING_TIMEOUT, asked).await.ok()?.ok()?;
-        Some(found.repo_tags.unwrap_or_default())
-    }
-
     /// Removes an image, and returns whether it is gone. The engine keeps one that a container uses.
     pub(crate) async fn remove_image(&self, name: &str) -> bool {
         let removed = async {
@@ -62,29 +45,38 @@ impl Docker {
 
     /// Returns whether the engine has an image.
     pub(crate) async fn image(&self, name: &str) -> Presence {
+        match self.look_up(name).await {
+            Ok(found) => Presence::Present(Image {
+                id: Build::of(&found).content_id,
+                digest: digest_of(name, &found.repo_digests.unwrap_or_default()),
+            }),
+            Err(NotShown::Missing(reason)) => Presence::Missing(reason),
+            Err(NotShown::Unknown(reason)) => Presence::Unknown(reason),
+        }
+    }
+
+    /// Returns the engine's description of an image.
+    pub(crate) async fn look_up(&self, name: &str) -> Result<ImageInspect, NotShown> {
         let asked = async {
             let client = self.client().await?;
             client.inspect_image(name).await
         };
-        match tokio::time::timeout(PING_TIMEOUT, asked).await {
-            Ok(Ok(found)) => Presence::Present(Image {
-                id: found.id.unwrap_or_else(|| name.to_owned()),
-                digest: digest_of(name, &found.repo_digests.unwrap_or_default()),
-            }),
+        Err(match tokio::time::timeout(PING_TIMEOUT, asked).await {
+            Ok(Ok(found)) => return Ok(found),
             // The image was not found, or its name is invalid.
             Ok(Err(DockerError::DockerResponseServerError {
                 status_code: 400 | 404,
                 message,
-            })) => Presence::Missing(match own_images::is_own(name) {
+            })) => NotShown::Missing(match own_images::is_own(name) {
                 true => own_images::missing(name),
                 false => message,
             }),
             Ok(Err(DockerError::DockerResponseServerError { message, .. })) => {
-                Presence::Unknown(message)
+                NotShown::Unknown(message)
             }
-            Ok(Err(error)) => Presence::Unknown(describe(&error)),
-            Err(_) => Presence::Unknown(format!("no answer within {PING_TIMEOUT:?}")),
-        }
+            Ok(Err(error)) => NotShown::Unknown(describe(&error)),
+            Err(_) => NotShown::Unknown(format!("no answer within {PING_TIMEOUT:?}")),
+        })
     }
 
     /// Looks for an image, and for what can replace it.
@@ -197,7 +189,7 @@ async fn login_for(image: &str) -> Result<Option<DockerCredentials>, String> {
 }
 
 /// Returns the part of an image's name before its tag and digest.
-fn repository(name: &str) -> &str {
+pub(super) fn repository(name: &str) -> &str {
     let name = name.split('@').next().unwrap_or(name);
     let last = name.rfind('/').map_or(0, |slash| slash + 1);
     match name[last..].find(':') {
@@ -217,7 +209,7 @@ fn digest_of(name: &str, digests: &[String]) -> Option<String> {
 }
 
 /// Returns a repository's name in its short form, without the default registry.
-fn familiar(repository: &str) -> &str {
+pub(super) fn familiar(repository: &str) -> &str {
     let rest = repository.strip_prefix("docker.io/").unwrap_or(repository);
     rest.strip_prefix("library/").unwrap_or(rest)
 }

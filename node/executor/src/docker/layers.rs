@@ -50,6 +50,11 @@ fn description(
     image["architecture"] = json!(base.architecture);
     image["os"] = json!(base.os);
     image["config"]["Env"] = json!(base.config.and_then(|config| config.env));
+    // The engine tells the size of a layer only if that has a step here.
+    image["history"] = json!(vec![
+        json!({ "created": "1970-01-01T00:00:00Z" });
+        digests.len()
+    ]);
     image["rootfs"] = json!({ "type": "layers", "diff_ids": digests });
     let manifest = json!([{ "Config": "image.json", "RepoTags": [name], "Layers": files }]);
     let mut bytes = Vec::new();

@@ -45,7 +45,7 @@ pub(super) type Listing = HashMap<Vec<u8>, ImageFolder>;
 #[derive(Debug)]
 pub(super) struct Container {
     pub(super) id: String,
-    /// ID of its image.
+    /// The engine's ID of its image.
     pub(super) image: String,
     pub(super) size: tokio::sync::Mutex<MachineSize>,
     pub(super) first_memory_kb: u64,
@@ -63,6 +63,7 @@ pub(super) struct Container {
 /// The machine of a session.
 pub struct Machine {
     pub(super) container: Container,
+    image_reference: String,
     pub(super) files: JobFiles,
     pub(super) output_room: Arc<Semaphore>,
     disk_bytes: u64,
@@ -129,6 +130,7 @@ pub(super) fn cause(error: io::Error, closing: &CancellationToken) -> io::Error 
 impl Machine {
     pub(super) fn new(
         mut container: Container,
+        image_reference: String,
         base: &Checkpoint,
         files: JobFiles,
         output_room: Arc<Semaphore>,
@@ -147,6 +149,7 @@ impl Machine {
         };
         let machine = Arc::new(Self {
             container,
+            image_reference,
             files,
             output_room,
             disk_bytes,
@@ -301,19 +304,22 @@ impl Machine {
         state.last.stored_files().map(|file| file.hash).collect()
     }
 
-    /// Returns the ID of its image.
+    /// Returns the ID by which its checkpoints name its image.
     #[must_use]
     pub fn image(&self) -> &str {
-        &self.container.image
+        &self.image_reference
     }
 
     /// Returns the configuration of its image as the engine's JSON.
     pub(super) async fn image_configuration(&self) -> io::Result<Vec<u8>> {
         let found = match self.container.pool.backend() {
             Backend::Docker(docker) => {
-                within(CALL_TIMEOUT, Box::pin(docker.inspect_image(self.image())))
-                    .await?
-                    .config
+                within(
+                    CALL_TIMEOUT,
+                    Box::pin(docker.inspect_image(&self.container.image)),
+                )
+                .await?
+                .config
             }
             _ => None,
         };
@@ -495,7 +501,7 @@ impl Machine {
             base: state.last.base,
             run: state.last.run.max(state.last_run.unwrap_or(0)),
             image: unreported
-                .map_or(&self.container.image, |base| &base.image)
+                .map_or(&self.image_reference, |base| &base.image)
                 .clone(),
             stopped: unreported.and_then(|base| base.stopped.clone()),
             inexact: state.inexact,

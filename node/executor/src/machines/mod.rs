@@ -26,4 +26,4 @@ pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
 pub use self::report::{CodeError, Completeness, Restored, RunReport};
 pub use self::run::{Ran, Work};
-pub use self::supply::{MachineSupply, Order};
+pub use self::supply::{CacheSizes, MachineSupply, Order};

@@ -1,7 +1,7 @@
 //! Unused machines. Starting a container takes half a second, so a few of the kinds that sessions
 //! have asked for wait.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -21,6 +21,7 @@ use super::layers::{Layer, Layers};
 use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, cause, within};
 use crate::backend::Backend;
 use crate::backend_types::MachineSize;
+use crate::docker::Build;
 use crate::files::JobFiles;
 use crate::health::{HealthState, Unavailable};
 use crate::options::Options;
@@ -44,6 +45,8 @@ pub struct Order {
     pub image: String,
     /// True if the node may pull that image.
     pub may_pull: bool,
+    /// True if all nodes understand checkpoints that name an image by its content.
+    pub uses_content_id: bool,
     /// Limits of its first run.
     pub limits: Limits,
     /// Its processors, in thousandths.
@@ -64,6 +67,30 @@ pub struct Order {
     pub file_bytes: u64,
 }
 
+impl Order {
+    /// Returns the ID by which the machine's checkpoints name this build.
+    fn reference_to<'a>(&'a self, build: &'a Build) -> &'a str {
+        if build.is(&self.checkpoint.image) {
+            &self.checkpoint.image
+        } else if self.uses_content_id {
+            &build.content_id
+        } else {
+            &build.id
+        }
+    }
+}
+
+/// What a node keeps on its engine for sessions.
+#[derive(Clone, Copy, Debug)]
+pub struct CacheSizes {
+    /// Size of the images that it has pulled, in bytes.
+    pub image_bytes: u64,
+    /// Number of its layers.
+    pub layers: u64,
+    /// Their size without their images, in bytes.
+    pub layer_bytes: u64,
+}
+
 /// Source of a node's machines. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct MachineSupply(Arc<Inner>);
@@ -74,6 +101,9 @@ struct Inner {
     health: HealthState,
     images: ImageCache,
     layers: Layers,
+    /// Builds that machines have begun with since the last [`MachineSupply::keep_only`]. The ledger may
+    /// not name them yet.
+    recent_builds: tokio::sync::Mutex<BTreeSet<String>>,
     spares: Mutex<VecDeque<Spare>>,
     listings: Mutex<VecDeque<(String, SharedListing)>>,
     makers: Semaphore,
@@ -86,8 +116,7 @@ type SharedListing = Arc<OnceCell<Arc<Listing>>>;
 /// Properties in which unused machines differ.
 #[derive(Clone, Debug)]
 struct Kind {
-    /// ID of the image.
-    image: String,
+    image: Build,
     layer: Option<Arc<Layer>>,
     size: MachineSize,
 }
@@ -95,7 +124,9 @@ struct Kind {
 impl Kind {
     /// Returns the image of the container.
     fn source(&self) -> &str {
-        self.layer.as_ref().map_or(&self.image, |layer| &layer.name)
+        self.layer
+            .as_ref()
+            .map_or(&self.image.id, |layer| &layer.name)
     }
 
     fn is(&self, other: &Self) -> bool {
@@ -120,6 +151,7 @@ impl MachineSupply {
                 options.session_image_bytes,
             ),
             layers: Layers::new(options.session_layer_bytes),
+            recent_builds: tokio::sync::Mutex::default(),
             spares: Mutex::default(),
             listings: Mutex::default(),
             makers: Semaphore::new(Options::MAKERS),
@@ -133,34 +165,76 @@ impl MachineSupply {
         self.0.health.failure().await
     }
 
-    /// Returns the ID of an image, which it pulls first if that is necessary and allowed.
+    /// Checks that the engine has an image, which it pulls first if that is necessary and allowed.
     ///
     /// # Errors
     /// Returns the reason if the image is not available.
-    pub async fn provide(&self, image: &str, may_pull: bool) -> Result<String, String> {
-        match self.0.pool.backend() {
-            Backend::Docker(docker) => self.0.images.provide(docker, image, may_pull).await,
-            _ => Ok(String::new()),
+    pub async fn provide(&self, image: &str, may_pull: bool) -> Result<(), String> {
+        if let Backend::Docker(docker) = self.0.pool.backend() {
+            self.0.images.provide(docker, image, may_pull).await?;
         }
+        Ok(())
     }
 
-    /// Returns whether a session stays with the build `id` of its image, because the engine has it.
-    /// Of Quorun's own images, that applies only to earlier versions: a session leaves the base image,
-    /// and a build that has lost its name may have been one.
-    async fn keeps_build(&self, image: &str, id: &str) -> bool {
-        let (Backend::Docker(docker), false) = (self.0.pool.backend(), id.is_empty()) else {
-            return false;
+    /// Returns the build of an order's checkpoint if the engine has that, and else the current one.
+    async fn build_for(&self, order: &Order) -> Result<Build, String> {
+        let Backend::Docker(docker) = self.0.pool.backend() else {
+            return Ok(Build::default());
         };
-        docker.names_of_image(id).await.is_some_and(|names| {
-            let may_be_base =
-                names.is_empty() || names.iter().any(|name| own_images::is_base(name));
-            !(own_images::is_own(image) && may_be_base)
+        let current = self
+            .0
+            .images
+            .provide(docker, &order.image, order.may_pull)
+            .await;
+        let saved = &order.checkpoint.image;
+        let build = if !saved.is_empty()
+            && !current.as_ref().is_ok_and(|build| build.is(saved))
+            && let Some(earlier) = docker.find_build(saved).await
+            && may_stay_with(&earlier, &order.image)
+        {
+            earlier
+        } else {
+            current?
+        };
+
+        let reference = order.reference_to(&build);
+        self.0
+            .recent_builds
+            .lock()
+            .await
+            .insert(reference.to_owned());
+        docker.hold(&build, reference).await;
+        Ok(build)
+    }
+
+    /// Keeps the builds that checkpoints name by these IDs on the engine, and releases all others.
+    ///
+    /// # Errors
+    /// Returns an error if the engine does not list its images.
+    pub fn keep_only(&self, mut needed: BTreeSet<String>) -> BoxFuture<'_, io::Result<()>> {
+        Box::pin(async move {
+            needed.append(&mut *self.0.recent_builds.lock().await);
+            match self.0.pool.backend() {
+                Backend::Docker(docker) => docker.hold_only(&needed).await,
+                _ => Ok(()),
+            }
         })
+    }
+
+    /// Returns the sizes of the caches of images and layers.
+    #[must_use]
+    pub fn cache_sizes(&self) -> CacheSizes {
+        let layers = self.0.layers.sizes();
+        CacheSizes {
+            image_bytes: self.0.images.bytes(),
+            layers: layers.len() as u64,
+            layer_bytes: layers.iter().sum(),
+        }
     }
 
     /// Removes the unused machines of the image with this ID.
     pub(crate) fn retire(&self, image: &str) {
-        self.spares().retain(|spare| spare.kind.image != image);
+        self.spares().retain(|spare| !spare.kind.image.is(image));
     }
 
     /// Returns a machine with the files of a checkpoint.
@@ -169,13 +243,8 @@ impl MachineSupply {
     /// Returns an error if there is no such image, no container can be made, or the restore fails.
     pub fn start(&self, order: Order) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
         let starting = async move {
-            let mut image = self.provide(&order.image, order.may_pull).await;
-            let build = &order.checkpoint.image;
-            if image.as_ref() != Ok(build) && self.keeps_build(&order.image, build).await {
-                image = Ok(build.clone());
-            }
             let kind = Kind {
-                image: image.map_err(io::Error::other)?,
+                image: self.build_for(&order).await.map_err(io::Error::other)?,
                 layer: None,
                 size: MachineSize::of(&order.limits, order.millicpus),
             };
@@ -206,13 +275,13 @@ impl MachineSupply {
             return Ok(None);
         };
         let listing = async {
-            match self.0.listing(&kind.image).get().cloned() {
+            match self.0.listing(&kind.image.id).get().cloned() {
                 Some(listing) => Ok(listing),
                 None => Ok(Arc::clone(&self.make(kind.clone()).await??.listing)),
             }
         };
         let layers = &self.0.layers;
-        layers.provide(docker, order, &kind.image, listing).await
+        layers.provide(docker, order, &kind.image.id, listing).await
     }
 
     async fn start_as(&self, kind: &Kind, order: &Order) -> io::Result<Arc<Machine>> {
@@ -238,6 +307,7 @@ impl MachineSupply {
         };
         let machine = Machine::new(
             container,
+            order.reference_to(&kind.image).to_owned(),
             &order.checkpoint,
             order.files.clone(),
             Arc::clone(&self.0.output_room),
@@ -330,14 +400,14 @@ impl MachineSupply {
             let listing = match &layer {
                 Some(layer) => Arc::clone(&layer.listing),
                 None => {
-                    let shared = inner.listing(&image);
+                    let shared = inner.listing(&image.id);
                     let listed = shared.get_or_try_init(|| within(DISK_TIMEOUT, list(&connection)));
                     Arc::clone(listed.await?)
                 }
             };
             Ok(Container {
                 id,
-                image,
+                image: image.id,
                 size: size.into(),
                 first_memory_kb: size.memory_kb,
                 pool,
@@ -365,6 +435,15 @@ impl Inner {
         listings.truncate(LISTINGS);
         listing
     }
+}
+
+/// Returns whether a session may stay with an earlier build of its image. Of Quorun's own images, that
+/// applies only to earlier versions: a session leaves the base image, and a build that has lost its name
+/// may have been one.
+fn may_stay_with(build: &Build, image: &str) -> bool {
+    let may_be_base =
+        build.names().next().is_none() || build.names().any(|name| own_images::is_base(name));
+    !(own_images::is_own(image) && may_be_base)
 }
 
 /// Lists an image. A machine that is in use cannot tell any more which files its programs have removed.

@@ -25,7 +25,7 @@ impl ImageManager {
         let supply = self.inner.executor.machines().clone();
         let image = image.to_owned();
         let pull = tokio::spawn(async move { supply.provide(&image, true).await });
-        pull.await.map_err(|error| error.to_string())?.map(drop)
+        pull.await.map_err(|error| error.to_string())?
     }
 
     /// Returns whether an image is missing and may be pulled now.

@@ -198,6 +198,11 @@ impl Environments {
         })
     }
 
+    /// Returns the ID of the image that the result of a build needs.
+    pub(super) async fn image_of(&self, result: StoredContent) -> Result<String, Error> {
+        Ok(self.load::<StartingPoint>(result).await?.checkpoint.image)
+    }
+
     async fn store(
         &self,
         owner: &str,

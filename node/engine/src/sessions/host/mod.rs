@@ -25,7 +25,8 @@ use quorun_ledger::checkpoint::{Checkpoint, Saved};
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::Session;
 use quorun_ledger::{
-    Job, JobId, JobResult, NodeId, Outcome, Output, OutputFile, RULES_RECORDS, Verdict,
+    Job, JobId, JobResult, NodeId, Outcome, Output, OutputFile, RULES_HEALTH, RULES_RECORDS,
+    Verdict, View,
 };
 use tokio::sync::{Notify, RwLock, Semaphore, watch};
 use tokio::time::Instant;
@@ -468,9 +469,11 @@ impl Host {
         let segments = node
             .files
             .segments(session.owner.clone().unwrap_or_default());
+        let counters = ledger::read_few(&node.consensus, View::counters).await;
         let order = Order {
             image: image.clone(),
             may_pull: node.may_pull,
+            uses_content_id: counters.map_err(not_run)?.rules >= RULES_HEALTH,
             limits: task.spec.limits,
             millicpus: settings.limits.given_millicpus(),
             disk_bytes: settings.limits.disk_mb.unwrap_or(node.disk_mb) << 20,

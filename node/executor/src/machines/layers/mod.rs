@@ -92,6 +92,13 @@ impl Layers {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the bytes of each layer that is on the engine.
+    pub(super) fn sizes(&self) -> Vec<u64> {
+        let all = self.all();
+        let made = all.iter().filter(|layer| !layer.name.is_empty());
+        made.map(|layer| layer.bytes).collect()
+    }
+
     /// Returns the layer that saves most of a restore, and whether a new one would pay.
     fn best(&self, order: &Order, image: &str, wanted: &Costs) -> (Option<Arc<Layer>>, bool) {
         let all = self.all();
@@ -167,10 +174,9 @@ impl Layers {
             }
             let pieces = plan.pieces(&order.files, segments);
             layer.name = docker.add_layer(image, plan.size, pieces).await?;
-            let size = docker.image_size(&layer.name).await;
             layer.bytes = plan
                 .size
-                .max(size.saturating_sub(docker.image_size(image).await));
+                .max(docker.layer_size(&layer.name).await.unwrap_or(0));
             Ok(())
         };
         if let Err(error) = within(DISK_TIMEOUT, Box::pin(making)).await {

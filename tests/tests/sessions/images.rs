@@ -1,0 +1,161 @@
+//! Builds and sizes of images, in which the engine's two image stores differ.
+
+use quorun_tests::{Client, Cluster, Executor, Plan, eventually};
+use reqwest::Method;
+use serde_json::json;
+
+use super::create;
+use super::disk::{command, containers, printed};
+use super::parking::registry;
+use super::restores::fork;
+
+const BASE: &str = concat!("quorun/base:", env!("CARGO_PKG_VERSION"));
+const MIB: f64 = 1024.0 * 1024.0;
+
+pub async fn docker(words: &[&str]) -> String {
+    let done = tokio::process::Command::new("docker").args(words).output();
+    let done = done.await.expect("docker");
+    assert!(done.status.success(), "{done:?}");
+    String::from_utf8_lossy(&done.stdout).trim().to_owned()
+}
+
+pub async fn id_of(image: &str) -> String {
+    docker(&["image", "inspect", "--format={{.Id}}", image]).await
+}
+
+/// Builds an image of the base image and these instructions, and returns the engine's ID.
+async fn build(image: &str, instructions: &str) -> String {
+    let folder = tempfile::tempdir().expect("a folder");
+    let text = format!("FROM {BASE}\nENV IMAGE={image}\n{instructions}\n");
+    std::fs::write(folder.path().join("Dockerfile"), text).expect("a Dockerfile");
+    docker(&["build", "--tag", image, &folder.path().to_string_lossy()]).await;
+    id_of(image).await
+}
+
+async fn start(images: &str) -> Cluster {
+    let plan = Plan::new(Executor::Docker).nodes(1).slots(1);
+    let cluster = Cluster::start(plan.arg(format!("--session-images={images}"))).await;
+    cluster.last_rules().await;
+    cluster
+}
+
+async fn has_holds(cluster: &Cluster, count: usize) {
+    let pattern = format!("quorun.invalid/kept:{}-*", cluster.id().await);
+    eventually("only the needed builds have a tag", async || {
+        let holds = docker(&["images", "--format={{.Tag}}", &pattern]).await;
+        (holds.lines().count() == count).then_some(()).ok_or(holds)
+    })
+    .await;
+}
+
+async fn assert_restores(client: &Client, session: &str, edition: &str) {
+    let run = command(client, session, "printf $EDITION").await;
+    assert_eq!(run["stdout"], edition, "{run}");
+    assert_eq!(run["restored"]["state"], "full", "{run}");
+}
+
+#[test]
+async fn rebuilt_image_stays_while_it_is_needed() {
+    let image = &format!("quorun-test-rebuilt:{}", std::process::id());
+    let mut cluster = start(image).await;
+    let client = &cluster.any().clone();
+    let parked = json!({ "image": image, "idle_s": 0 });
+
+    build(image, "ENV EDITION=session").await;
+    let session = create(client, &parked).await;
+    build(image, "ENV EDITION=environment").await;
+    let request = client.request(Method::PUT, "/v1/environments/kept");
+    client
+        .send(request.json(&json!({ "image": image })))
+        .await
+        .expect(200);
+    build(image, "ENV EDITION=unused").await;
+    client.delete(&create(client, &parked).await).await;
+    has_holds(&cluster, 3).await;
+
+    // A node looks for unused builds when it starts, and then only every ten minutes.
+    cluster.node(1).stop().await;
+    cluster.node(1).restart().await;
+    has_holds(&cluster, 2).await;
+    assert_restores(client, &session, "session").await;
+    let of_environment = create(client, &json!({ "environment": "kept" })).await;
+    assert_eq!(
+        printed(client, &of_environment, "printf $EDITION").await,
+        "environment"
+    );
+
+    for path in [&session, &of_environment, "/v1/environments/kept"] {
+        client.delete(path).await;
+    }
+    cluster.node(1).stop().await;
+    cluster.node(1).restart().await;
+    has_holds(&cluster, 0).await;
+    docker(&["rmi", image]).await;
+}
+
+#[test]
+async fn equal_content_with_another_id_is_the_same_build() {
+    let image = &format!("quorun-test-equal:{}", std::process::id());
+    let first = build(image, "ENV EDITION=same\nLABEL build=1").await;
+    let mut cluster = start(image).await;
+    let client = &cluster.any().clone();
+    let session = create(client, &json!({ "image": image })).await;
+
+    cluster.node(1).stop().await;
+    docker(&["rmi", "--force", &first]).await;
+    assert_ne!(build(image, "ENV EDITION=same\nLABEL build=2").await, first);
+    cluster.node(1).restart().await;
+    has_holds(&cluster, 1).await;
+    assert_restores(client, &session, "same").await;
+
+    cluster.stop().await;
+    docker(&["rmi", image]).await;
+}
+
+#[test]
+async fn layer_counts_without_its_image() {
+    let mut cluster = containers().await;
+    let client = cluster.any();
+    let session = create(client, &json!({})).await;
+    printed(client, &session, "head -c 34M /dev/urandom > data").await;
+    printed(client, &fork(client, &session).await, "test -s data").await;
+
+    // The containerd store keeps the layer's archive beside its files.
+    let store = docker(&["info", "--format={{.DriverStatus}}"]).await;
+    let expected = if store.contains("io.containerd") {
+        68.0
+    } else {
+        34.0
+    };
+    let figures = client.figures().await;
+    let mib = figures.sum("quorun_session_layer_cache_bytes", &[]) / MIB;
+    assert!((expected..expected + 1.0).contains(&mib), "{mib} MiB");
+    assert_eq!(figures.sum("quorun_session_layers", &[]) as u64, 1);
+    cluster.stop().await;
+}
+
+#[test]
+async fn shared_layers_count_once() {
+    let name = registry(2).await;
+    let mut cluster = start(&format!("{name}:*")).await;
+    let client = &cluster.any().clone();
+    let pull = async |image: &str, before: f64| {
+        create(client, &json!({ "image": image })).await;
+        eventually("the image is counted", async || {
+            let bytes = client
+                .figures()
+                .await
+                .sum("quorun_session_image_cache_bytes", &[]);
+            (bytes > before).then_some(bytes).ok_or(bytes)
+        })
+        .await
+    };
+
+    let [first, second] = [0, 1].map(|tag| format!("{name}:{tag}"));
+    let one = pull(&first, 0.0).await;
+    let both = pull(&second, one).await;
+    assert!(one > MIB && both < 1.1 * one, "{one} and {both} bytes");
+
+    cluster.stop().await;
+    docker(&["rmi", &first, &second]).await;
+}
