@@ -34,7 +34,7 @@ x-environment: &environment
   QUORUN_PEER: 0.0.0.0:7000
   # a node refuses to be published to other machines without QUORUN_TOKENS
   QUORUN_PUBLISH: ${QUORUN_PUBLISH:-127.0.0.1}
-  # the nodes share the cores of one machine
+  # the nodes share the cores and the memory of one machine
   QUORUN_MACHINE_NODES: "3"
   # for a node that comes back with an empty data folder; the token is an admin's
   QUORUN_JOIN:
@@ -47,6 +47,8 @@ x-environment: &environment
   QUORUN_EXECUTOR: docker
   # credentials for private images: docker/config.json in the folder QUORUN_FILES
   DOCKER_CONFIG: /etc/quorun/docker
+  # a copied config.json can name a context that only its own machine has
+  DOCKER_HOST: unix:///var/run/docker.sock
   # without a value: passed on when set, absent when not. What is missing here is another one on each node, or TLS for
   # clients: that belongs in front of these ports, where the health check and deploy.sh do not pass
   QUORUN_SLOTS:

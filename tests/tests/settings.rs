@@ -59,3 +59,47 @@ fn wrong_and_unknown_variables_are_named() {
         assert_eq!(valid, words.contains("valid"), "{name}: {said}");
     }
 }
+
+#[test]
+fn check_rejects_what_would_stop_the_node() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = |name: &str| format!("{}/{name}", folder.path().display());
+    std::fs::write(path("config.json"), r#"{"currentContext": "other"}"#).expect("a file");
+    std::fs::create_dir(path("store")).expect("a folder");
+    let data = path("data");
+    let audit_log = path("data/audit");
+    let store = format!("file://{}", path("store"));
+    let valid = [
+        LISTED[0],
+        LISTED[1],
+        ("QUORUN_EXECUTOR", "docker"),
+        ("QUORUN_DATA", &data),
+        ("QUORUN_AUDIT_LOG", &audit_log),
+        ("QUORUN_FILE_STORE", &store),
+        ("DOCKER_CONFIG", &data),
+    ];
+    let (is_valid, output) = check(&valid);
+    assert!(is_valid, "{output}");
+    let count = |name| std::fs::read_dir(path(name)).expect("a folder").count();
+    assert_eq!((count(""), count("store")), (2, 0), "nothing is created");
+
+    // All the other mistakes are found before this one.
+    std::fs::write(path("store/quorun-cluster"), "0".repeat(32)).expect("a file");
+    std::os::unix::fs::symlink("none/data", path("link")).expect("a link");
+    for (name, value, words) in [
+        ("QUORUN_FILE_STORE", &*store, "has the files of cluster"),
+        ("DOCKER_CONFIG", &path(""), "\"other\" does not exist"),
+        ("DOCKER_HOST", "nonsense", "DOCKER_HOST"),
+        ("QUORUN_DATA", &path("link"), "--data"),
+        ("QUORUN_AUDIT_LOG", &path("none/audit"), "--audit-log"),
+        ("QUORUN_AUDIT_LOG", &data, "--audit-log"),
+        ("QUORUN_HTTP", "127.0.0.1:7000", "different ports"),
+        ("QUORUN_PEER", "[fe80::1]:7000", "cannot listen"),
+        ("QUORUN_PEERS", "1=a:7000,2=::1:7000", "peer address"),
+        ("QUORUN_JOIN", "http://a b", "--join"),
+        ("QUORUN_ELECTION_MS", &u64::MAX.to_string(), "election"),
+    ] {
+        let (is_valid, output) = check(&[&valid[..], &[(name, value)]].concat());
+        assert!(!is_valid && output.contains(words), "{name}: {output}");
+    }
+}

@@ -144,7 +144,7 @@ impl Config {
         let election = settings.election_ms;
         let heartbeat = settings.heartbeat_ms.unwrap_or(75.min(election / 2));
         ensure!(
-            heartbeat >= 10 && election >= 2 * heartbeat,
+            heartbeat >= 10 && election / 2 >= heartbeat,
             "--election-ms {election} must be at least twice --heartbeat-ms {heartbeat}, which must be at least 10"
         );
         let ceilings = ceilings(&settings);

@@ -12,6 +12,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use quorun_cli::local::{self, ClusterConfig, ExecutorKind, Node, TempFolder};
 use quorun_cli::out;
 use quorun_client::error::{UsageError, usage};
+use quorun_executor::Kind;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::Config;
@@ -113,7 +114,8 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
         .into());
     }
     let tokens = settings.tokens.is_some();
-    let _build = match Config::new(settings)?.languages.first() {
+    let node_config = Config::new(settings)?;
+    let _build = match node_config.languages.first() {
         Some(first) if config.executor == ExecutorKind::Docker => {
             images::provide(&first.image).await?
         }
@@ -125,6 +127,14 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
     }
     let result = supervise(&config, &mut nodes, tokens).await;
     local::end(nodes).await;
+    if temporary.is_some()
+        && config.executor == ExecutorKind::Docker
+        && let Err(reason) = Box::pin(Kind::release_images(node_config.cluster.to_string())).await
+    {
+        say(&format!(
+            "the images of sessions keep their tags: {reason}\n"
+        ))?;
+    }
     drop(temporary);
     result.map(|()| ExitCode::SUCCESS)
 }

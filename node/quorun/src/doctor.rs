@@ -16,6 +16,7 @@ use self::report::Report;
 use crate::config::Config;
 use crate::cores::Cores;
 use crate::identity;
+use crate::node::preflight;
 use crate::settings::LayeredSettings;
 use crate::usage::{of_clap, parse};
 
@@ -76,6 +77,12 @@ pub async fn doctor(args: DoctorArgs) -> anyhow::Result<ExitCode> {
                 &config.settings,
                 has_peers.then_some(config.peer),
             );
+            // The checks above name some of these problems, and with better remedies.
+            if report.exit_code() == ExitCode::SUCCESS
+                && let Err(error) = preflight::check(&config)
+            {
+                report.problem("settings", &format!("{error:#}"), remedy);
+            }
         }
         Err(error) => report.problem("settings", &format!("{error:#}"), remedy),
     }

@@ -41,13 +41,37 @@ pub struct FileStore {
     is_executor: bool,
 }
 
-/// Checks that the storage can be used and has this cluster's id. A storage that belongs to no cluster
-/// becomes this one's. If the node has used the storage before, it starts also while the storage does
-/// not answer. Returns `None` without `--file-store`.
+/// What [`check`] does with a storage that belongs to no cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Unowned {
+    Claim,
+    Leave,
+}
+
+fn unusable(storage: &ObjectStorage) -> String {
+    let url = storage.url();
+    let variables = storage.variables();
+    format!("--file-store {url} cannot be used (it depends on {variables})")
+}
+
+/// Checks that the storage can be read, for a node that does not know its cluster yet.
 ///
 /// # Errors
 /// Returns an error that says what is wrong with the storage or its settings.
-pub async fn check(config: &Config) -> anyhow::Result<Option<FileStore>> {
+pub async fn reach(config: &Config) -> anyhow::Result<()> {
+    if let Some(objects) = &config.objects {
+        let storage = &objects.storage;
+        storage.owner().await.with_context(|| unusable(storage))?;
+    }
+    Ok(())
+}
+
+/// Checks that the storage can be used and has this cluster's id. If the node has used the storage
+/// before, it starts also while the storage does not answer. Returns `None` without `--file-store`.
+///
+/// # Errors
+/// Returns an error that says what is wrong with the storage or its settings.
+pub async fn check(config: &Config, unowned: Unowned) -> anyhow::Result<Option<FileStore>> {
     let Some(storage) = config.objects.as_ref().map(|objects| &objects.storage) else {
         return Ok(None);
     };
@@ -67,10 +91,7 @@ pub async fn check(config: &Config) -> anyhow::Result<Option<FileStore>> {
         record: (!known).then(|| path.clone()),
         is_executor: config.settings.executor_only,
     };
-    let failed = || {
-        let variables = storage.variables();
-        format!("--file-store {url} cannot be used (it depends on {variables})")
-    };
+    let failed = || unusable(storage);
     let limit = if known { START_TIMEOUT } else { Duration::MAX };
     let owner = timeout(limit, storage.owner()).await;
     let mut owner = match owner.unwrap_or_else(|late| Err(late.into())) {
@@ -81,6 +102,9 @@ pub async fn check(config: &Config) -> anyhow::Result<Option<FileStore>> {
         owner => owner.with_context(failed)?,
     };
     if owner.is_none() && !known {
+        if unowned == Unowned::Leave {
+            return Ok(Some(store));
+        }
         storage.own(&store.cluster).await.with_context(failed)?;
         owner = storage.owner().await.with_context(failed)?;
     }

@@ -331,11 +331,11 @@ pub fn is_listed(folder: &DataFolder, config: &Config) -> anyhow::Result<bool> {
 }
 
 /// Checks that a data folder is new or belongs to the node of `config`. It changes nothing, and the
-/// node may be running.
+/// node may be running. Returns the configuration with its id and cluster, unless it has yet to join.
 ///
 /// # Errors
 /// Returns an error if the folder belongs to another cluster or node.
-pub fn check(config: &Config) -> anyhow::Result<()> {
+pub fn check(config: &Config) -> anyhow::Result<Option<Config>> {
     let mut config = config.clone();
     let folder = DataFolder {
         lock: None,
@@ -344,11 +344,12 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
     if !is_listed(&folder, &config)? {
         match joined(&folder)? {
             Some(identity) => config.settle(identity),
-            None => return Ok(()),
+            None => return Ok(None),
         }
     }
     settle(&folder, &mut config)?;
-    claim(&folder, &config).map(drop)
+    claim(&folder, &config)?;
+    Ok(Some(config))
 }
 
 fn read(path: &Path) -> anyhow::Result<Option<Record>> {

@@ -7,6 +7,7 @@
 mod api;
 mod base;
 mod certificates;
+pub mod preflight;
 mod services;
 
 use std::net::{SocketAddr, TcpListener};
@@ -25,7 +26,7 @@ use tracing::{debug, info, warn};
 use self::base::Base;
 use self::services::Services;
 use crate::config::Config;
-use crate::file_store::{self, FileStore};
+use crate::file_store::{self, FileStore, Unowned};
 use crate::identity::{self, DataFolder};
 use crate::join;
 
@@ -42,11 +43,24 @@ const LAST_SPANS: Duration = Duration::from_secs(1);
 /// Background tasks that end with the node.
 type Tasks = JoinSet<()>;
 
+/// Makes the checks of a start that need no other node. It changes nothing, and the node may be running.
+///
+/// # Errors
+/// Returns the error with which [`run`] would end.
+pub async fn check(config: &Config) -> anyhow::Result<()> {
+    preflight::check(config)?;
+    match identity::check(config)? {
+        Some(settled) => file_store::check(&settled, Unowned::Leave).await.map(drop),
+        None => file_store::reach(config).await,
+    }
+}
+
 /// Runs a node until it is told to end.
 ///
 /// # Errors
 /// Returns an error if the node cannot start, must not run, or its storage has failed.
 pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+    preflight::check(&config)?;
     let routes = quorun_http::Routes::new(quorun_compat::apis());
     let folder = identity::lock(&config.settings.data)?;
     if let Some(file) = &config.settings.audit_log {
@@ -58,7 +72,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     certificates::follow(&config, &mut tasks);
     let incarnation = identify(&folder, &mut config, &stop).await?;
     log_start(&config, incarnation);
-    let object_storage = file_store::check(&config).await?;
+    let object_storage = file_store::check(&config, Unowned::Claim).await?;
 
     let (stop_traces, closing) = (CancellationToken::new(), CancellationToken::new());
     let traces = export_traces(&config, &stop_traces);
@@ -67,6 +81,14 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     let services = Services::start(&config, &base, notices, &closing, &mut tasks).await?;
     let app = api::state(&config, &base, &services, &closing);
     tasks.spawn(app.sessions.clone().convert_chains());
+    if base.executor.has_images() {
+        let supply = base.executor.machines().clone();
+        tasks.spawn(
+            app.sessions
+                .clone()
+                .keep_builds(supply, services.membership.clone()),
+        );
+    }
     let server = api::serve(routes, app, http_listener, &mut tasks)?;
 
     let result = take_part(&config, &base, &services, object_storage.as_ref(), &stop).await;

@@ -16,15 +16,15 @@ use tracing::{info, warn};
 use crate::config::Config;
 use crate::settings::{LayeredSettings, Settings};
 use crate::usage::{of_clap, parse};
-use crate::{identity, node, telemetry};
+use crate::{node, telemetry};
 
 /// Run one node of a cluster.
 #[derive(Args, Debug)]
 pub struct ServeArgs {
     #[command(flatten)]
     settings: LayeredSettings,
-    /// Check the settings, their files and the data folder, and exit: with 0, or with 2 and the
-    /// first error
+    /// Check the settings, their files, the data folder and the object storage, and exit: with 0, or
+    /// with 2 and the first error
     #[arg(long)]
     check: bool,
     /// Exit when standard input is closed, so that no node outlives `quorun dev`
@@ -65,7 +65,7 @@ pub async fn serve(args: ServeArgs) -> anyhow::Result<ExitCode> {
         warn!("{mistake}");
     }
     if args.check {
-        identity::check(&config).map_err(|error| usage(&error))?;
+        node::check(&config).await.map_err(|error| usage(&error))?;
         println!("the settings are valid");
         return Ok(ExitCode::SUCCESS);
     }
@@ -226,6 +226,16 @@ mod tests {
         for name in names {
             assert!(COMPOSE.contains(&format!("\n  {name}:\n")), "{name}");
         }
+    }
+
+    #[test]
+    fn compose_file_overrides_context_of_copied_login() {
+        let (_, rest) = COMPOSE.split_once("\n  DOCKER_HOST: unix://").unwrap();
+        let socket = rest.lines().next().unwrap();
+        assert!(
+            COMPOSE.contains(&format!("}}:{socket}\n")),
+            "{socket} is mounted"
+        );
     }
 
     #[test]

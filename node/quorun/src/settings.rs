@@ -85,7 +85,7 @@ pub struct Settings {
     pub label: Vec<String>,
     /// Number of nodes on this machine
     ///
-    /// Each takes its share of the cores as --slots, at least one.
+    /// They divide the defaults of --slots, --session-memory-mb, --session-image-cache-mb and --session-layer-cache-mb among them.
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=1024), default_value_t = 1)]
     pub machine_nodes: u32,
     /// File with languages, in the format of sandbox/image/languages.toml [default: the built-in
@@ -173,12 +173,12 @@ pub struct Settings {
     /// A name that ends with * allows all that begin like it.
     #[arg(long, value_name = "IMAGE", value_delimiter = ',')]
     pub session_images: Vec<String>,
-    /// Size of the images that this node has pulled for sessions, MiB; beyond it the least recently used are removed
-    #[arg(long, value_name = "MIB", default_value_t = 51_200, value_parser = clap::value_parser!(u64).range(..1 << 40))]
-    pub session_image_cache_mb: u64,
-    /// Size of the layers from which forks and sessions of environments start on this node, MiB; 0 for none
-    #[arg(long, value_name = "MIB", default_value_t = 20_480, value_parser = clap::value_parser!(u64).range(..1 << 40))]
-    pub session_layer_cache_mb: u64,
+    /// Size of the images that this node has pulled for sessions, MiB; beyond it the least recently used are removed [default: 51200]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..1 << 40))]
+    pub session_image_cache_mb: Option<u64>,
+    /// Size of the layers from which forks and sessions of environments start on this node, MiB; 0 for none [default: 20480]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..1 << 40))]
+    pub session_layer_cache_mb: Option<u64>,
     /// Hosts that sandboxes of E2B, sessions of MCP and builds reach unless they name their own (comma-separated)
     ///
     /// --network-allow must allow each of them.

@@ -8,6 +8,9 @@ use crate::settings::Settings;
 /// Disk of a session that asks for none, and the largest one, in MiB.
 const DISK_MB: u64 = 4096;
 const MOST_DISK_MB: u64 = 100 << 10;
+/// Sizes of the caches of images and of layers on one engine, in MiB.
+const IMAGE_CACHE_MB: u64 = 50 << 10;
+const LAYER_CACHE_MB: u64 = 20 << 10;
 /// Processes that a session can ask for: for each processor of the machine, and in all.
 const PROCESSES_PER_CPU: u32 = 1024;
 const MOST_PROCESSES: u32 = 16_384;
@@ -36,8 +39,27 @@ pub fn usual_disk_mb(settings: &Settings) -> u64 {
 
 /// Returns the memory that the sessions on this node may use together, in MiB.
 pub fn total_memory_mb(settings: &Settings) -> u64 {
-    let usual = || machine_memory_mb().unwrap_or(4096) * 3 / 4;
+    let usual = || share(settings, machine_memory_mb().unwrap_or(4096) * 3 / 4);
     settings.session_memory_mb.unwrap_or_else(usual)
+}
+
+/// Returns the size of this node's cache of pulled images, in MiB.
+pub fn image_cache_mb(settings: &Settings) -> u64 {
+    settings
+        .session_image_cache_mb
+        .unwrap_or_else(|| share(settings, IMAGE_CACHE_MB))
+}
+
+/// Returns the size of this node's cache of layers, in MiB.
+pub fn layer_cache_mb(settings: &Settings) -> u64 {
+    settings
+        .session_layer_cache_mb
+        .unwrap_or_else(|| share(settings, LAYER_CACHE_MB))
+}
+
+/// Returns this node's share of what all nodes of its machine have together.
+fn share(settings: &Settings, whole: u64) -> u64 {
+    whole.div_ceil(settings.machine_nodes.into())
 }
 
 /// Returns the number of the machine's processors. Limits of the node's own process do not apply to sessions.
@@ -63,6 +85,24 @@ fn disk_mb(settings: &Settings) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn machine_nodes_divide_only_defaults() {
+        let shared = Settings {
+            machine_nodes: 3,
+            ..Settings::default()
+        };
+        let explicit = Settings {
+            session_memory_mb: Some(90),
+            session_image_cache_mb: Some(90),
+            session_layer_cache_mb: Some(90),
+            ..shared.clone()
+        };
+        for size in [total_memory_mb, image_cache_mb, layer_cache_mb] {
+            assert_eq!(size(&shared), size(&Settings::default()).div_ceil(3));
+            assert_eq!(size(&explicit), 90);
+        }
+    }
 
     #[test]
     fn manual_has_the_sizes_of_sessions() {

@@ -1,12 +1,14 @@
 //! Checks the container engine and the images with an executor like that of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use quorun_cli::local::TempFolder;
 use quorun_engine::languages::images::base;
 use quorun_executor::{
-    Executor, Health, JobFiles, JobStreams, Kind, Labels, Location, Options, Task, own_images,
+    Executor, Health, JobFiles, JobStreams, Kind, Labels, Location, Options, StoreFolder, Task,
+    own_images,
 };
 use quorun_ledger::job::{JobId, JobResult, JobSpec, Verdict};
 use quorun_ledger::{Language, SourceFile};
@@ -58,7 +60,11 @@ pub(super) async fn engine(report: &mut Report) -> bool {
             report.ok("memory", &found);
         }
     }
-    if let Some(folder) = &engine.folder
+    let folder = engine.folder.map(|folder| match folder {
+        StoreFolder::Engine(path) => path,
+        StoreFolder::Containerd => containerd_root(Path::new("/etc/containerd/config.toml")),
+    });
+    if let Some(folder) = &folder
         && let Some(free) = free_mib(folder)
     {
         let found = format!("{free} MiB are free for {}", folder.display());
@@ -69,6 +75,15 @@ pub(super) async fn engine(report: &mut Report) -> bool {
         }
     }
     engine.support.is_ok()
+}
+
+/// Returns the data folder of a containerd with this configuration file.
+fn containerd_root(file: &Path) -> PathBuf {
+    let configured = || {
+        let config: toml::Table = toml::from_str(&std::fs::read_to_string(file).ok()?).ok()?;
+        config.get("root")?.as_str().map(PathBuf::from)
+    };
+    configured().unwrap_or_else(|| "/var/lib/containerd".into())
 }
 
 /// Runs a program in each image of the node's languages.
@@ -233,4 +248,24 @@ async fn run_example(executor: &Executor, language: &Language) -> anyhow::Result
         outcome.message.unwrap_or_default()
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn containerd_root_follows_its_configuration() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (text, root) in [
+            (
+                "#root = '/a'\n[plugins.b]\nroot = '/b'",
+                "/var/lib/containerd",
+            ),
+            ("version = 2\nroot = '/a'", "/a"),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            assert_eq!(containerd_root(file.path()), Path::new(root));
+        }
+    }
 }

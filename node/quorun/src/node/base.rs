@@ -25,7 +25,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::Tasks;
-use crate::config::Config;
+use crate::config::{Config, sessions};
 use crate::join;
 
 /// Time that a stopping node still waits for the start of the consensus, which includes the repair
@@ -73,7 +73,11 @@ impl Base {
         tasks: &mut Tasks,
     ) -> anyhow::Result<(Self, Notices)> {
         let settings = &config.settings;
-        let options = consensus_options(config, incarnation, stop).await?;
+        let options = quorun_consensus::Options {
+            incarnation: Some(incarnation),
+            upstreams: upstreams(config, stop).await?,
+            ..consensus_options(config)
+        };
         let executor = start_executor(config, incarnation, tasks)?;
         let free_mb_file = settings.free_mb_file.as_deref();
         let (guard, disk) =
@@ -149,24 +153,30 @@ impl PeerState {
     }
 }
 
-/// Returns the options of the consensus. An executor node first asks the cluster for its members.
-async fn consensus_options(
+/// Asks the cluster for its members, if this is an executor node.
+async fn upstreams(
     config: &Config,
-    incarnation: u64,
     stop: &CancellationToken,
-) -> anyhow::Result<quorun_consensus::Options> {
-    let election = Duration::from_millis(config.settings.election_ms);
-    let mut upstreams = None;
-    if config.settings.executor_only {
-        let (id, cluster) = (config.id, config.cluster);
-        let own = join::NodeIdentity { id, cluster };
-        upstreams = Some(join::upstreams(own, &config.advertise_peer, &config.join, stop).await?);
+) -> anyhow::Result<Option<BTreeMap<NodeId, Member>>> {
+    if !config.settings.executor_only {
+        return Ok(None);
     }
-    Ok(quorun_consensus::Options {
+    let identity = join::NodeIdentity {
+        id: config.id,
+        cluster: config.cluster,
+    };
+    let members = join::upstreams(identity, &config.advertise_peer, &config.join, stop).await?;
+    Ok(Some(members))
+}
+
+/// Returns the options of the consensus, as far as they follow from the settings.
+pub fn consensus_options(config: &Config) -> quorun_consensus::Options {
+    let election = Duration::from_millis(config.settings.election_ms);
+    quorun_consensus::Options {
         id: config.id,
         cluster: config.cluster,
         members: known_members(config),
-        upstreams,
+        upstreams: None,
         data_dir: config.settings.data.clone(),
         cores: std::thread::available_parallelism().map_or(2, usize::from)
             / config.settings.machine_nodes as usize,
@@ -175,12 +185,12 @@ async fn consensus_options(
         election_max: election * 2,
         snapshot_after: config.settings.snapshot_after.max(10),
         log_kept: quorun_consensus::Options::LOG_KEPT,
-        incarnation: Some(incarnation),
+        incarnation: None,
         form_incomplete: config.settings.form_incomplete,
         queue: Some(config.ceilings.queue),
         access: config.peer_access.clone(),
         dial: config.dial.clone(),
-    })
+    }
 }
 
 /// Returns the members with which the consensus starts. A node that joins knows only itself, and
@@ -225,8 +235,8 @@ fn start_executor(
     options.zygotes = config.settings.zygotes || !config.settings.fresh_interpreters;
     options.cores = config.settings.cores.clone().unwrap_or_default().0;
     options.templates = !config.settings.fresh_interpreters;
-    options.session_image_bytes = config.settings.session_image_cache_mb << 20;
-    options.session_layer_bytes = config.settings.session_layer_cache_mb << 20;
+    options.session_image_bytes = sessions::image_cache_mb(&config.settings) << 20;
+    options.session_layer_bytes = sessions::layer_cache_mb(&config.settings) << 20;
     options.artefact_bytes = config.settings.artefact_cache_mb.saturating_mul(1 << 20);
     options.runtime.clone_from(&config.settings.runtime);
     // Languages with the same image and memory size share sandboxes. The first ones in the file get

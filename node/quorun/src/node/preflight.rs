@@ -1,0 +1,116 @@
+//! Checks of the settings against this machine, with which every start and `serve --check` begin.
+//!
+//! They change nothing, and pass while the node runs.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use quorun_cli::local::ExecutorKind;
+use quorun_client::Client;
+use quorun_executor::Kind;
+use rustix::fs::{Access, access};
+use tokio::net::TcpSocket;
+
+use super::base::consensus_options;
+use crate::config::Config;
+use crate::identity;
+
+/// Folders that a node writes within its data folder.
+const FOLDERS: [&str; 4] = ["log", "ledger", "files", "artefacts"];
+
+/// Returns an error about the first setting with which the node cannot start here.
+pub fn check(config: &Config) -> anyhow::Result<()> {
+    let settings = &config.settings;
+    data_folder(&settings.data)?;
+    if let Some(file) = &settings.audit_log {
+        may_write_file(file, &settings.data)
+            .with_context(|| format!("--audit-log {}", file.display()))?;
+    }
+
+    for (option, address) in [("--peer", config.peer), ("--http", settings.http)] {
+        may_listen(address).with_context(|| format!("{option}: cannot listen on {address}"))?;
+    }
+    ensure!(
+        !overlap(config.peer, settings.http),
+        "--http {} and --peer {} need different ports",
+        settings.http,
+        config.peer
+    );
+
+    if settings.executor == ExecutorKind::Docker {
+        Kind::check_engine_settings().map_err(anyhow::Error::msg)?;
+    }
+    // A member that has its place no longer uses --join.
+    if settings.executor_only || identity::of_folder(&settings.data)?.is_none() {
+        for url in &config.join {
+            Client::new(url).context("--join")?;
+        }
+    }
+    Ok(consensus_options(config).check()?)
+}
+
+fn data_folder(data: &Path) -> anyhow::Result<()> {
+    let refusal =
+        |path: &Path| format!("the data folder (--data): cannot write {}", path.display());
+    may_write_folder(data).with_context(|| refusal(data))?;
+    for folder in FOLDERS.map(|name| data.join(name)) {
+        may_write_folder(&folder).with_context(|| refusal(&folder))?;
+    }
+    let lock = data.join(identity::LOCK);
+    may_write_file(&lock, data).with_context(|| refusal(&lock))
+}
+
+/// Checks a folder, or else the one in which it would be created.
+fn may_write_folder(folder: &Path) -> io::Result<()> {
+    let folder = std::path::absolute(folder)?;
+    let existing = folder
+        .ancestors()
+        .find(|path| path.symlink_metadata().is_ok());
+    let existing = existing.unwrap_or(&folder);
+    if !existing.metadata()?.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
+}
+
+/// Checks a file that the node opens or creates after it has created the folder `data`.
+fn may_write_file(file: &Path, data: &Path) -> io::Result<()> {
+    let file = std::path::absolute(file)?;
+    let data = std::path::absolute(data)?;
+    if file.is_dir() || data.starts_with(&file) {
+        return Err(io::ErrorKind::IsADirectory.into());
+    }
+    if file.try_exists()? {
+        return Ok(access(&file, Access::WRITE_OK)?);
+    }
+
+    let folder = file.parent().unwrap_or(&file);
+    if !data.starts_with(folder) {
+        folder.metadata()?;
+    }
+    may_write_folder(folder)
+}
+
+fn may_listen(address: SocketAddr) -> io::Result<()> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    // Such a socket is in nobody's way as long as it does not listen.
+    socket.set_reuseaddr(true)?;
+    match socket.bind(address) {
+        // The node itself may have it.
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(()),
+        bound => bound,
+    }
+}
+
+/// Returns whether only one of two addresses can have a listener.
+fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
+    let covers = |wide: SocketAddr, other: SocketAddr| {
+        wide.ip().is_unspecified() && (wide.is_ipv6() || other.is_ipv4())
+    };
+    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || covers(a, b) || covers(b, a))
+}
