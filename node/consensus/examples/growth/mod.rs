@@ -1,6 +1,4 @@
-//! Shared parts of the programs that measure growth: nodes, loads and measurements.
-
-#![allow(dead_code)] // neither program uses all of it
+//! Parts of the program that measures growth: nodes, loads and measurements.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
