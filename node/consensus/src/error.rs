@@ -41,6 +41,9 @@ pub enum ProposeError {
     /// The command never reached a leader and will not be applied.
     #[error("no leader was reached in time; the command was not proposed")]
     Unavailable,
+    /// The rules that the command needs have not begun in time. It will not be applied.
+    #[error("a node is older, or has not started yet; the command was not proposed")]
+    OlderNodes,
     /// Consensus has ended on this node.
     #[error("consensus has been shut down")]
     Stopped,

@@ -19,8 +19,6 @@ pub(crate) struct Peer {
     pub(crate) streams: Arc<AtomicU64>,
     pub(crate) asked: Arc<AtomicU64>,
     pub(crate) refuses: Arc<AtomicBool>,
-    /// It has no streams for proposals, like the first release.
-    pub(crate) is_old: bool,
 }
 
 impl Peer {
@@ -126,9 +124,6 @@ impl v1::consensus_server::Consensus for Peer {
         &self,
         request: Request<Streaming<v1::ProposeRequest>>,
     ) -> Result<Response<Self::StreamProposeStream>, Status> {
-        if self.is_old {
-            return unused();
-        }
         self.streams.fetch_add(1, Ordering::AcqRel);
         let peer = self.clone();
         let replies = request.into_inner().map(move |request| peer.echo(request?));

@@ -125,7 +125,8 @@ impl Handle {
         }
     }
 
-    /// Proposes a command to the current leader, and retries across elections.
+    /// Proposes a command to the current leader, and retries across elections. It first waits for
+    /// the rules that the command needs, so no node gets a command that it does not know.
     ///
     /// # Errors
     /// Returns an error if there was no reply by the deadline. [`ProposeError`] says whether the
@@ -135,7 +136,34 @@ impl Handle {
         command: Command,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Reply, ProposeError>> {
-        Box::pin(async move { self.shared.proposer.propose(command, deadline).await })
+        Box::pin(async move {
+            self.wait_for_rules(command.needed_rules(), deadline)
+                .await?;
+            self.shared.proposer.propose(command, deadline).await
+        })
+    }
+
+    /// Waits until these rules have begun in the ledger. The leader begins them as soon as all nodes
+    /// have reported that they know them, and a cluster answers requests before that.
+    ///
+    /// # Errors
+    /// Returns an error if they have not begun by the deadline.
+    pub async fn wait_for_rules(&self, needed: u32, deadline: Instant) -> Result<(), ProposeError> {
+        let figures = &self.shared.metrics.figures;
+        let mut rules = figures.rules.subscribe();
+        let mut shutdown = self.shared.shutdown.subscribe();
+        tokio::select! {
+            biased;
+            _ = rules.wait_for(|rules| *rules >= needed) => return Ok(()),
+            _ = shutdown.wait_for(|is_requested| *is_requested) => return Err(ProposeError::Stopped),
+            () = tokio::time::sleep_until(deadline) => {}
+        }
+
+        if figures.is_new() || self.shared.status.borrow().leader.is_none() {
+            // This node's ledger says nothing about the versions of the others.
+            return Err(ProposeError::Unavailable);
+        }
+        Err(ProposeError::OlderNodes)
     }
 
     /// On the leader, requests a batch soon, even an empty one, so that queued jobs are assigned to

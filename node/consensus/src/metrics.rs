@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use quorun_ledger::{Counters, StoreError};
 use quorun_metrics::{Histogram, Pace};
 use quorun_storage::LedgerStore;
+use tokio::sync::watch;
 
 use crate::clock::{ClockReport, Clocks};
 
@@ -134,6 +135,7 @@ pub struct Figures {
     finished_bytes: AtomicU64,
     session_bytes: AtomicU64,
     fenced: AtomicU64,
+    pub(crate) rules: watch::Sender<u32>,
 }
 
 impl Figures {
@@ -198,5 +200,7 @@ impl Figures {
         ] {
             figure.store(value, Ordering::Relaxed);
         }
+        self.rules
+            .send_if_modified(|rules| std::mem::replace(rules, now.rules) != now.rules);
     }
 }

@@ -28,7 +28,6 @@ use quorun_proto::v1::{RecallReply, RecallRequest, Standing};
 use quorun_storage::{Member, blocking};
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tonic::Code;
 
 use crate::error::Error;
 use crate::history_guard::{HistoryGuard, different};
@@ -187,7 +186,6 @@ impl StartupCheck {
         if !silent.is_empty() && !(most && (exists || self.form_incomplete)) {
             return Formation::WaitsFor(silent);
         }
-        // A peer whose program version does not report its standing forms the cluster itself.
         if all_empty {
             Formation::New
         } else {
@@ -198,14 +196,8 @@ impl StartupCheck {
     async fn ask(&self, id: NodeId, member: &Member) -> Option<(NodeId, RecallReply)> {
         let mut client = self.peers.consensus(id, &member.peer).ok()?;
         let request = RecallRequest { node: self.id };
-        match timeout(TIMEOUT, client.recall(request)).await.ok()? {
-            Ok(reply) => Some((id, reply.into_inner())),
-            // An older program version does not know this call.
-            Err(status) if status.code() == Code::Unimplemented => {
-                Some((id, RecallReply::default()))
-            }
-            Err(_) => None,
-        }
+        let reply = timeout(TIMEOUT, client.recall(request)).await.ok()?.ok()?;
+        Some((id, reply.into_inner()))
     }
 
     fn compare(&self, peer: NodeId, known: &RecallReply) -> Result<(), Error> {

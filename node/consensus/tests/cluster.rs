@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorun_consensus::{Error, Notice, ProposeError, ReadError, Secrets};
-use quorun_ledger::{Event, JobState, RULES_RECORDS, Reply};
+use quorun_ledger::{Command, Event, JobState, RULES_RECORDS, Reply};
 use quorun_proto::v1;
 use quorun_storage::Error as StorageError;
 use tokio::time::{Instant, timeout};
@@ -58,6 +58,30 @@ async fn one_node_is_a_cluster() {
     cluster.nodes[&1].handle.linearize(soon()).await.unwrap();
     // The index differs, because the new term has an entry of its own.
     assert_eq!(cluster.nodes[&1].state().1, state.1);
+    cluster.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn command_waits_for_its_rules() {
+    let cluster = Cluster::formed(1).await;
+    cluster.propose(1, submit(1, 100)).await;
+    let handle = &cluster.nodes[&1].handle;
+    let command = Command::NodeSilent {
+        node: 9,
+        incarnation: 1,
+    };
+    let rules = command.needed_rules();
+
+    let applied = *handle.applied().borrow();
+    let deadline = Instant::now() + Duration::from_millis(200);
+    let refused = handle.propose(command.clone(), deadline).await;
+    assert_eq!(refused, Err(ProposeError::OlderNodes));
+    assert_eq!(*handle.applied().borrow(), applied);
+
+    let mut waiting = handle.propose(command, soon());
+    assert!(futures::poll!(&mut waiting).is_pending());
+    cluster.propose(1, Command::Begin { rules }).await;
+    waiting.await.unwrap();
     cluster.end().await;
 }
 

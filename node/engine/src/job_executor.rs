@@ -97,10 +97,8 @@ impl JobExecutor for ExecutorWithFiles {
             let mut outputs = None;
             if !task.spec.outputs.is_empty() || task.spec.session.is_some() {
                 let owner = task.spec.owner_name().unwrap_or_default().to_owned();
-                let found = self.files.outputs(owner).await;
-                outputs = found.map_err(|error| NotRun::Node(error.to_string()))?;
+                outputs = Some(Arc::new(self.files.outputs(owner)) as Arc<dyn OutputStore>);
             }
-            let outputs = outputs.map(|outputs| Arc::new(outputs) as Arc<dyn OutputStore>);
             task.files = JobFiles::new(stored, outputs);
             if task.spec.session.is_some() {
                 return Box::pin(self.host.execute(task, streams, cancel)).await;

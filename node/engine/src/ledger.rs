@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError, Records};
-use quorun_ledger::{Command, NodeId, Reply, StoreError, View};
-use tokio::time::{Instant, timeout_at};
+use quorun_ledger::{Command, Reply, StoreError, View};
+use tokio::time::Instant;
+
+use crate::jobs;
 
 /// Maximum time for which a request waits for the leader.
 pub const DEADLINE: Duration = Duration::from_secs(10);
@@ -34,9 +35,6 @@ pub enum ReadFailed {
     /// The reading task was cancelled because the node is shutting down.
     #[error("the node is shutting down")]
     Stopped,
-    /// It is not known yet whether all nodes know the rules that a request needs.
-    #[error("the cluster is still forming: not all of its nodes have started yet")]
-    Forming,
 }
 
 /// Reads a few records of the local ledger. Runs on the current thread, because records in memory
@@ -77,41 +75,17 @@ where
     }
 }
 
-/// Returns whether these rules apply, or `false` if an older node holds them back.
-///
-/// A new cluster begins its newest rules as soon as all voters have announced themselves, and it
-/// answers requests before that. So this waits for the announcements, and then for the rules.
-///
-/// # Errors
-/// Returns an error if a voter has not announced itself in time, so that its version is unknown.
-/// Also if the store fails, or the node shuts down.
-pub fn has_rules(consensus: &Handle, rules: u32) -> BoxFuture<'_, Result<bool, ReadFailed>> {
-    /// Time limit of each of the two waits.
-    const TIMEOUT: Duration = Duration::from_secs(5);
-    Box::pin(async move {
-        let began = Instant::now();
-        let mut all_announced = None;
-        let mut applied = consensus.applied();
-        while read_few(consensus, View::counters).await?.rules < rules {
-            let nodes = read(consensus, View::nodes).await?;
-            let voters = consensus.status().borrow().voters.clone();
-            let is_announced = |id: &NodeId| nodes.iter().any(|node| node.id == *id);
-            let is_forming = nodes.is_empty() || !voters.iter().all(is_announced);
-            let (since, late) = if is_forming {
-                (began, Err(ReadFailed::Forming))
-            } else {
-                (*all_announced.get_or_insert_with(Instant::now), Ok(false))
-            };
-            // A busy ledger changes all the time, so that no wait would time out.
-            if since.elapsed() >= TIMEOUT {
-                return late;
-            }
-            if let Ok(Err(_)) = timeout_at(since + TIMEOUT, applied.changed()).await {
-                return Err(ReadFailed::Stopped);
-            }
-        }
-        Ok(true)
-    })
+/// Waits for rules that something outside a command needs. A proposal waits for its own.
+pub(crate) async fn wait_for_rules(consensus: &Handle, rules: u32) -> Result<(), jobs::Error> {
+    match consensus
+        .wait_for_rules(rules, Instant::now() + DEADLINE)
+        .await
+    {
+        Ok(()) => Ok(()),
+        Err(ProposeError::OlderNodes) => Err(jobs::Error::OlderNodes),
+        Err(ProposeError::Stopped) => Err(jobs::Error::Stopped),
+        Err(ProposeError::Unavailable | ProposeError::Unknown) => Err(jobs::Error::NoLeader),
+    }
 }
 
 /// Proposes a command of an operator.

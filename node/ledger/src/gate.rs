@@ -548,19 +548,8 @@ impl Gated for Pinned {
     }
 }
 
-/// A field that not all released versions know.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NewField {
-    /// Name of the field in the API.
-    pub name: &'static str,
-    /// Rules that it needs.
-    pub rules: u32,
-}
-
-impl Language {
-    /// Returns the field that needs the newest rules, if any needs rules.
-    #[must_use]
-    pub fn newest_field(&self) -> Option<NewField> {
+impl Gated for Language {
+    fn rules(&self) -> u32 {
         let Self {
             name: _,
             aliases: _,
@@ -580,21 +569,13 @@ impl Language {
             requires,
             network,
         } = self;
-        let fields = [
-            ("limits", limits.rules()),
-            ("compile_limits", compile_limits.rules()),
-            ("preload", if_used(!preload.is_empty(), RULES_TEMPLATES)),
-            ("network", if_used(!network.is_empty(), RULES_FILES)),
-            ("requires", if_used(!requires.is_empty(), RULES_FILES)),
-        ];
-        let (name, rules) = fields.into_iter().max_by_key(|(_, rules)| *rules)?;
-        (rules > ALWAYS).then_some(NewField { name, rules })
-    }
-}
-
-impl Gated for Language {
-    fn rules(&self) -> u32 {
-        self.newest_field().map_or(ALWAYS, |field| field.rules)
+        newest([
+            limits.rules(),
+            compile_limits.rules(),
+            if_used(!preload.is_empty(), RULES_TEMPLATES),
+            if_used(!network.is_empty(), RULES_FILES),
+            if_used(!requires.is_empty(), RULES_FILES),
+        ])
     }
 }
 

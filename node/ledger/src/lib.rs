@@ -97,7 +97,6 @@ pub use counters::{
 pub use event::Event;
 pub use fair_queue::{FairQueue, OwnerQueue};
 pub use file::{FileHash, FileTotals, StoredFile};
-pub use gate::NewField;
 pub use hash::StateHash;
 pub use job::{
     Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, Earned, GroupResult, GroupTree,

@@ -12,7 +12,6 @@ use crate::file::FileHash;
 pub use crate::job::JobProblem;
 use crate::job::{Checker, GroupTree, JobSpec, TestCase};
 use crate::program::SourceFile;
-use crate::versions::RULES_KEEPING;
 
 /// Stands for all owners in [`ProblemContent::shared_with`].
 pub const EVERYBODY: &str = "*";
@@ -132,15 +131,6 @@ impl Manifest {
             stored.extend(files);
         }
         stored
-    }
-
-    /// Drops what a node with these rules would ignore, so that all nodes judge alike.
-    pub const fn restrict_to(&mut self, rules: u32) {
-        if rules < RULES_KEEPING {
-            let own = &mut self.limits;
-            (own.stack_kb, own.processes, own.open_files, own.file_kb) = (None, None, None, None);
-            self.drivers = false;
-        }
     }
 
     /// Adds to a job what the problem has: the judging part, and the compiler's arguments and the

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use quorun_ledger::NodeId;
 use quorun_proto::v1;
-use tonic::Code;
 
 use super::IN_FLIGHT;
 use crate::network::{
@@ -31,10 +30,6 @@ impl Forwarder {
             None => {
                 match Exchange::open(leader, |requests| client.stream_propose(requests)).await {
                     Ok(stream) => stream,
-                    // The leader runs the first release.
-                    Err(status) if status.code() == Code::Unimplemented => {
-                        return call(client, request).await;
-                    }
                     Err(status) => {
                         tracing::debug!(%status, target_node = leader, "no stream for proposals");
                         return Err(NoReply::NotSent);
@@ -111,18 +106,6 @@ mod tests {
             propose(&forwarder, leader, &client, size).await.unwrap();
             assert_eq!(peer.streams.load(Ordering::Acquire), streams);
         }
-        served.shutdown_background();
-    }
-
-    #[tokio::test]
-    async fn leader_without_streams_is_called() {
-        let peer = Peer {
-            is_old: true,
-            ..Peer::default()
-        };
-        let (served, client) = serve(&peer);
-        propose(&Forwarder::default(), 2, &client, 1).await.unwrap();
-        assert_eq!(peer.asked.load(Ordering::Acquire), 1);
         served.shutdown_background();
     }
 

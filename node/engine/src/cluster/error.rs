@@ -98,6 +98,7 @@ impl Error {
 impl From<ProposeError> for Error {
     fn from(error: ProposeError) -> Self {
         match error {
+            ProposeError::OlderNodes => jobs::Error::OlderNodes.into(),
             ProposeError::Unavailable => jobs::Error::NoLeader.into(),
             ProposeError::Stopped => jobs::Error::Stopped.into(),
             ProposeError::Unknown => Self::Unconfirmed,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use quorun_consensus::Status;
-use quorun_ledger::{Command, NodeId, RULES_FILES, Rejection, Reply};
+use quorun_ledger::{Command, NodeId, Rejection, Reply};
 use quorun_proto::v1::MoveLeaderRequest;
 use tonic::Code;
 use tracing::info;
@@ -71,9 +71,6 @@ impl Cluster {
         Box::pin(async move {
             let inner = &self.inner;
             candidate.check()?;
-            if candidate.executor && !ledger::has_rules(&inner.consensus, RULES_FILES).await? {
-                return Err(jobs::Error::OlderNodes.into());
-            }
             let status = inner.status();
             inner.free_address(candidate, &status).await?;
             // Before the cluster has formed, this node does not know which ids are taken.

@@ -117,8 +117,6 @@ impl Files {
                 }
                 Ok(Err(status)) => match status.code() {
                     Code::NotFound | Code::DataLoss => {}
-                    // An older version sends only whole files.
-                    Code::Unimplemented => failed = Error::DiskFull,
                     _ => failed = not_copied(status.message()),
                 },
                 Err(_) => failed = not_copied("no answer in time"),

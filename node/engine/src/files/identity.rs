@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use quorun_ledger::{Command, RULES_KEEPING};
+use quorun_ledger::Command;
 use tracing::{debug, warn};
 use uuid::Uuid;
 
@@ -44,18 +44,15 @@ impl Files {
         })
     }
 
-    /// Gives the cluster an identity, if this node leads once all nodes know identities.
+    /// Gives the cluster an identity, if this node leads.
     pub(super) async fn draw_identity(&self) {
         let consensus = &self.inner.consensus;
         let mut status = consensus.status();
         while status.wait_for(|now| now.leading).await.is_ok() {
-            let read = ledger::read_few(consensus, |view| {
-                Ok((view.identity()?, view.counters()?.rules))
-            });
-            match read.await {
-                Ok((Some(_), _)) => return,
-                Ok((None, RULES_KEEPING..)) => self.propose_identity().await,
-                _ => {}
+            match ledger::read_few(consensus, |view| view.identity()).await {
+                Ok(Some(_)) => return,
+                Ok(None) => self.propose_identity().await,
+                Err(error) => debug!(%error, "the cluster's identity was not read"),
             }
             tokio::time::sleep(EVERY).await;
         }

@@ -58,7 +58,7 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError, ReadError};
 use quorun_files::{FileStore, Reader, Upload};
 use quorun_ledger::{
-    Command, FileFilter, FileHash, FilePage, NodeId, RULES_FILES, Rejection, Reply, StoredFile,
+    Command, FileFilter, FileHash, FilePage, NodeId, Rejection, Reply, StoredFile,
 };
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -215,9 +215,6 @@ impl Files {
             let inner = &self.inner;
             if inner.disk.low().is_some() {
                 return Err(Error::DiskFull);
-            }
-            if !ledger::has_rules(&inner.consensus, RULES_FILES).await? {
-                return Err(jobs::Error::OlderNodes.into());
             }
             let quota = inner.quota(owner, hash).await?;
             Ok((inner.store.upload().await?, quota))
@@ -428,12 +425,6 @@ impl Files {
 }
 
 impl Inner {
-    /// Returns whether all nodes know files.
-    async fn are_known(&self) -> Result<bool, Error> {
-        let counters = ledger::read_few(&self.consensus, |view| view.counters()).await?;
-        Ok(counters.rules >= RULES_FILES)
-    }
-
     fn retention_ms(&self) -> u64 {
         u64::try_from(self.limits.retention.as_millis()).unwrap_or(u64::MAX)
     }
@@ -476,6 +467,7 @@ impl Inner {
         let deadline = Instant::now() + DEADLINE;
         let proposed = self.consensus.propose(command, deadline).await;
         proposed.map_err(|error| match error {
+            ProposeError::OlderNodes => jobs::Error::OlderNodes.into(),
             ProposeError::Unavailable => jobs::Error::NoLeader.into(),
             ProposeError::Unknown => Error::Unconfirmed,
             ProposeError::Stopped => jobs::Error::Stopped.into(),

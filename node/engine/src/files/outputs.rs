@@ -31,17 +31,11 @@ pub struct Outputs {
 }
 
 impl Files {
-    /// Returns the place for the output files of a job. Returns `None` if some nodes do not know
-    /// files yet.
-    ///
-    /// # Errors
-    /// Returns an error if the ledger cannot be read.
-    pub fn outputs(&self, owner: String) -> BoxFuture<'_, Result<Option<Outputs>, Error>> {
-        Box::pin(async move {
-            let files = self.clone();
-            let known = self.inner.are_known().await?;
-            Ok(known.then_some(Outputs { files, owner }))
-        })
+    /// Returns the place for the output files of a job.
+    #[must_use]
+    pub fn outputs(&self, owner: String) -> Outputs {
+        let files = self.clone();
+        Outputs { files, owner }
     }
 
     /// Begins to write an output file or a segment. It does not need this node's disk if the object

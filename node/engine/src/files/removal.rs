@@ -30,7 +30,7 @@ impl Files {
             let inner = &self.inner;
             // The ledger checks this as well, but not under older rules.
             self.check_unneeded(only.clone(), hash).await?;
-            // Older nodes would stop at the command. They have no files either.
+            // A request for an unknown file adds nothing to the log.
             if inner.find(only.as_deref(), hash).await?.is_none() {
                 return Err(Error::NotFound(hash));
             }

@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorun_ledger::NodeId;
 use quorun_proto::v1::CopyAllRequest;
-use tonic::Code;
 use tracing::debug;
 
 use super::copies::AT_ONCE;
@@ -60,13 +59,10 @@ impl Files {
         let answer = if node == self.inner.node {
             self.copy_all(from).await.map_err(|error| error.to_string())
         } else if let Some(mut client) = self.inner.consensus.files(node) {
-            match client.copy_all(CopyAllRequest { from }).await {
-                // A node that does not know files has no part in them.
-                Err(status) if status.code() != Code::Unimplemented => {
-                    Err(status.message().to_owned())
-                }
-                _ => Ok(()),
-            }
+            let copied = client.copy_all(CopyAllRequest { from }).await;
+            copied
+                .map(drop)
+                .map_err(|status| status.message().to_owned())
         } else {
             Err("it is unknown".to_owned())
         };

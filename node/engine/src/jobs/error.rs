@@ -120,6 +120,7 @@ impl Error {
     /// Returns the error for a proposal about a job that has no reply.
     pub(super) const fn of_proposal(error: ProposeError, job: JobId) -> Self {
         match error {
+            ProposeError::OlderNodes => Self::OlderNodes,
             ProposeError::Unavailable => Self::NoLeader,
             ProposeError::Unknown => Self::Unknown { job },
             ProposeError::Stopped => Self::Stopped,

@@ -16,18 +16,11 @@ impl Jobs {
         Box::pin(async move {
             let inner = &self.inner;
             inner.linearize().await?;
-            let (there, rules) = ledger::read_few(&inner.consensus, move |view| {
-                Ok((view.job(job)?.is_some(), view.counters()?.rules))
-            })
-            .await?;
-            if !there {
+            let record = ledger::read_few(&inner.consensus, move |view| view.job(job)).await?;
+            if record.is_none() {
                 return Err(Error::NotFound(job));
             }
-            let command = Command::Purge { job };
-            if rules < command.needed_rules() {
-                return Err(Error::OlderNodes);
-            }
-            match inner.propose(command, job).await? {
+            match inner.propose(Command::Purge { job }, job).await? {
                 Reply::Purged => Ok(()),
                 Reply::Rejected(Rejection::UnknownJob) => Err(Error::NotFound(job)),
                 Reply::Rejected(Rejection::NotFinished) => Err(Error::Unfinished(job)),

@@ -260,9 +260,6 @@ impl Inner {
                     settings: Box::new(session.settings),
                     max_sessions: session.max_sessions,
                 };
-                if !ledger::has_rules(&self.consensus, command.needed_rules()).await? {
-                    return Err(Error::OlderNodes);
-                }
                 self.propose(command, id).await?
             }
             None => self.propose(Command::Submit { id, spec, key }, id).await?,
@@ -317,24 +314,13 @@ impl Inner {
         Ok(known.await?.is_some())
     }
 
-    /// Checks that the job's language is enabled and can run, and that all nodes know what the job
-    /// asks for. A retry of a submission that was already accepted passes.
+    /// Checks that the job's language is enabled and can run. A retry of a submission that was
+    /// already accepted passes.
     pub(super) async fn check_language(
         &self,
         spec: &JobSpec,
         key: Option<&IdempotencyKey>,
     ) -> Result<(), Error> {
-        let mut needed = spec.needed_rules();
-        let calls = spec.checker.calls();
-        if calls.is_some_and(|calls| calls.function.is_none())
-            && quorun_executor::joins_assertion(&spec.entrypoint)
-        {
-            // An older node would blame the program.
-            needed = needed.max(quorun_ledger::RULES_RECORDS);
-        }
-        if needed > 0 && !ledger::has_rules(&self.consensus, needed).await? {
-            return Err(Error::OlderNodes);
-        }
         let Some(refused) = self.registry.current().refuses(spec) else {
             return Ok(());
         };

@@ -10,7 +10,6 @@ use quorun_executor::Executor;
 use quorun_ledger::{Limits, NodeId};
 use quorun_proto::v1::{Blank, LanguageReport};
 use tokio_util::sync::CancellationToken;
-use tonic::Code;
 
 use super::Error;
 use crate::languages::images::{FAILED, ImageManager, PRESENT};
@@ -51,7 +50,7 @@ pub struct Parts {
 }
 
 /// Reports of all nodes that are not lost.
-pub(super) type Reports = BTreeMap<NodeId, Result<Vec<LanguageReport>, NoReport>>;
+type Reports = BTreeMap<NodeId, Result<Vec<LanguageReport>, NoReport>>;
 
 /// A finished query of all nodes.
 struct Query {
@@ -66,9 +65,6 @@ pub enum NoReport {
     /// The node has another definition of the language, or none.
     #[error("it does not know this definition of the language")]
     OtherDefinition,
-    /// The node runs a version of Quorun without languages in the ledger.
-    #[error("its program is older than this question")]
-    Older,
     /// The node did not answer.
     #[error("it does not answer")]
     Silent,
@@ -245,7 +241,7 @@ impl Catalogue {
     }
 
     /// Queries all nodes that are not lost, unless the cached reports are recent enough.
-    pub(super) async fn reports(&self, age: Age) -> Arc<Reports> {
+    async fn reports(&self, age: Age) -> Arc<Reports> {
         let called = Instant::now();
         let mut cache = self.cache.lock().await;
         // The age counts from the end of the query. With a node that hangs, a query takes longer
@@ -277,7 +273,6 @@ impl Catalogue {
         let mut client = self.parts.consensus.peer(node).ok_or(NoReport::Silent)?;
         match tokio::time::timeout(REPORT_TIMEOUT, client.languages(Blank {})).await {
             Ok(Ok(reply)) => Ok(reply.into_inner().languages),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(NoReport::Older),
             Ok(Err(_)) | Err(_) => Err(NoReport::Silent),
         }
     }

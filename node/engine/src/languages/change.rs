@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use quorun_executor::Presence;
-use quorun_ledger::{Command, Language, Limits, NewField, NodeId, Rejection, Reply};
+use quorun_ledger::{Command, Language, Limits, Rejection, Reply};
 use tracing::info;
 
-use super::catalogue::{Age, Catalogue, LanguageStatus, NoReport, Reports, find, named};
+use super::catalogue::{Age, Catalogue, LanguageStatus, find, named};
 use super::{Definition, DefinitionError, Error, PartialStepLimits, check_maximum, define};
 use crate::languages::image_name;
 use crate::languages::registry::{RegisteredLanguage, Snapshot};
@@ -104,8 +104,6 @@ impl Catalogue {
             check_names(&languages, &language)?;
             let known = named(&languages, &language.name);
             let expected = expected.version(known)?;
-            check_versions(&*self.reports(Age::New).await)?;
-            self.check_rules(&language).await?;
             let image = language.image.clone();
             if new.pin
                 && let Some(digest) = self.digest(&language).await
@@ -143,7 +141,6 @@ impl Catalogue {
             let known = find(&languages, name)?;
             let name = &known.language.name;
             let expected = expected.version(Some(known))?;
-            check_versions(&*self.reports(Age::New).await)?;
             let command = Command::DisableLanguage {
                 name: name.clone(),
                 disabled,
@@ -189,18 +186,6 @@ impl Catalogue {
             }
             self.settled(name, Duration::ZERO).await
         })
-    }
-
-    /// Returns an error if a node may run a version of Quorun that would lose a field of the
-    /// language.
-    async fn check_rules(&self, language: &Language) -> Result<(), Error> {
-        let Some(NewField { name: field, rules }) = language.newest_field() else {
-            return Ok(());
-        };
-        if ledger::has_rules(&self.parts.consensus, rules).await? {
-            return Ok(());
-        }
-        Err(Error::FieldTooNew(field))
     }
 
     /// Returns the image's name with its digest, or `None` if no registry confirms the digest.
@@ -279,20 +264,6 @@ fn check_names(languages: &Snapshot, language: &Language) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns an error if a node runs a version of Quorun without languages in the ledger. Such a node
-/// would stop at the command.
-fn check_versions(reports: &Reports) -> Result<(), Error> {
-    let older: Vec<NodeId> = reports
-        .iter()
-        .filter(|(_, report)| matches!(report, Err(NoReport::Older)))
-        .map(|(id, _)| *id)
-        .collect();
-    if older.is_empty() {
-        return Ok(());
-    }
-    Err(Error::OlderNodes(older))
-}
-
 /// Returns an error if the ledger has rejected the change of a language.
 fn check_reply(name: &str, reply: Reply) -> Result<Reply, Error> {
     match reply {
@@ -308,19 +279,6 @@ fn check_reply(name: &str, reply: Reply) -> Result<Reply, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn rejects_languages_while_nodes_are_older() {
-        let (current, older) = (|| Ok(Vec::new()), || Err(NoReport::Older));
-        let silent = Reports::from([(1, current()), (2, Err(NoReport::Silent))]);
-        check_versions(&silent).unwrap();
-        let mixed = Reports::from([(1, current()), (2, older()), (3, older())]);
-        let error = check_versions(&mixed).unwrap_err();
-        assert!(
-            matches!(&error, Error::OlderNodes(nodes) if *nodes == [2, 3]),
-            "{error:?}"
-        );
-    }
 
     #[test]
     fn only_rejections_are_errors() {

@@ -67,14 +67,9 @@ pub enum Error {
     /// Only the files of the nodes define this language, so it cannot be removed.
     #[error("{0} is not set in the cluster but in the files of the nodes, which have it anyway")]
     OfFile(String),
-    /// These nodes run a version of Quorun without languages in the ledger.
-    #[error(
-        "some nodes run an older program that does not know languages at run time; upgrade all nodes first"
-    )]
-    OlderNodes(Vec<NodeId>),
-    /// A node may run a version of Quorun that would lose this field of the definition.
-    #[error("{0}: some nodes run an older program that does not know it; upgrade all nodes first")]
-    FieldTooNew(&'static str),
+    /// A node may run a version of Quorun that would lose a field of the definition.
+    #[error("some nodes run an older program; upgrade all nodes first")]
+    OlderNodes,
     /// The change may or may not be committed.
     #[error("whether the request was taken is not known; look at the language, or send it again")]
     Unconfirmed,
@@ -118,6 +113,7 @@ impl Error {
 impl From<ProposeError> for Error {
     fn from(error: ProposeError) -> Self {
         match error {
+            ProposeError::OlderNodes => Self::OlderNodes,
             ProposeError::Unavailable => Unavailable::NoLeader.into(),
             ProposeError::Stopped => Unavailable::Stopped.into(),
             ProposeError::Unknown => Self::Unconfirmed,

@@ -217,7 +217,7 @@ impl Problems {
     /// Returns an error if there is no such problem, or the cluster did not confirm.
     pub fn remove<'a>(&'a self, owner: &'a str, name: &'a str) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            // Older nodes would stop at the command. They have no problems either.
+            // A request for an unknown problem adds nothing to the log.
             self.get(owner, name).await?;
             let command = Command::RemoveProblem {
                 owner: owner.to_owned(),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
 use quorun_ledger::rejudging::{NewJob, Phase, Rejudging, RejudgingId, Selection};
-use quorun_ledger::{Command, JobId, RULES_FILES, Rejection, RejudgedPage, Reply};
+use quorun_ledger::{Command, JobId, Rejection, RejudgedPage, Reply};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{info, warn};
@@ -104,9 +104,6 @@ impl Rejudgings {
         selection: Selection,
     ) -> BoxFuture<'_, Result<(RejudgingId, Rejudging), Error>> {
         Box::pin(async move {
-            if !ledger::has_rules(&self.consensus, RULES_FILES).await? {
-                return Err(jobs::Error::OlderNodes.into());
-            }
             let (id, only) = (new_id(&self.consensus), selection.owner.clone());
             let selection = Box::new(selection);
             self.propose(id, Command::Rejudge { id, selection }).await?;
@@ -235,6 +232,7 @@ impl Rejudgings {
                 Err(Error::TooMany(limit))
             }
             Ok(_) => Err(Error::NotFound(id)),
+            Err(ProposeError::OlderNodes) => Err(jobs::Error::OlderNodes.into()),
             Err(ProposeError::Unavailable) => Err(jobs::Error::NoLeader.into()),
             Err(ProposeError::Unknown) => Err(files::Error::Unconfirmed.into()),
             Err(ProposeError::Stopped) => Err(jobs::Error::Stopped.into()),
@@ -309,9 +307,6 @@ impl Rejudgings {
             return Ok(None);
         };
         *open = counted;
-        let rules = ledger::read_few(&self.consensus, quorun_ledger::View::counters)
-            .await?
-            .rules;
         let mut jobs = Vec::with_capacity(found.len());
         for (job, spec, problem) in found {
             // The result with the highest ID counts.
@@ -330,9 +325,7 @@ impl Rejudgings {
                 let stored = problem.content.manifest;
                 new.manifest = Some(stored);
                 let manifest = self.problems.manifest(stored).await?;
-                if rules >= quorun_ledger::RULES_KEEPING {
-                    new.requires = manifest.requires(own.tests_only).to_vec();
-                }
+                new.requires = manifest.requires(own.tests_only).to_vec();
                 if !own.tests_only && !own.own_limits {
                     let limits = submissions
                         .rules()

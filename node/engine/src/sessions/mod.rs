@@ -449,9 +449,6 @@ impl Sessions {
             settings: Box::new(session.settings.clone()),
             max_bytes: self.node.files.limits().owner_bytes,
         };
-        if !ledger::has_rules(&self.node.consensus, command.needed_rules()).await? {
-            return Err(jobs::Error::OlderNodes.into());
-        }
         match self.node.jobs.propose(command, session.last_job).await? {
             Reply::Session { .. } => Ok(true),
             Reply::Rejected(Rejection::FileQuota { bytes, limit }) => {

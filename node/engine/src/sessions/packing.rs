@@ -14,7 +14,7 @@ const fn is_small_write(call: &FileCall) -> bool {
 }
 
 impl Sessions {
-    /// Returns calls with the same effect. The ledger must have `RULES_RECORDS`.
+    /// Returns calls with the same effect.
     pub(super) async fn pack(
         &self,
         principal: &Principal,

@@ -8,9 +8,7 @@ use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::{
     InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
-use quorun_ledger::{
-    IdempotencyKey, JobId, JobSpec, JobState, RULES_RECORDS, Verdict, View, requirement,
-};
+use quorun_ledger::{IdempotencyKey, JobId, JobSpec, JobState, Verdict, requirement};
 use uuid::Uuid;
 
 use super::host::asks::Ask;
@@ -438,9 +436,7 @@ impl Sessions {
             return Err(Invalid::new("id", text).into());
         }
         requirement::add(&mut spec.requires, &requires);
-        if self.read(View::counters).await?.rules < RULES_RECORDS {
-            request::encode(&mut spec, settings);
-        } else if let Some(run) = &mut spec.run {
+        if let Some(run) = &mut spec.run {
             run.calls = self.pack(&user.principal, &run.calls).await?;
         }
         node.submissions

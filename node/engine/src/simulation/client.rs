@@ -17,7 +17,7 @@ use uuid::Uuid;
 
 use super::history::{Seen, Shared, now};
 use super::node::{LANGUAGE, Node};
-use crate::ledger::{self, DEADLINE};
+use crate::ledger::DEADLINE;
 
 /// Behaviour of all clients of a cluster.
 pub(super) struct Load {
@@ -107,12 +107,6 @@ async fn answer(consensus: Handle, request: Request) {
     let deadline = Instant::now() + DEADLINE;
     match request {
         Request::Submit { command, reply } => {
-            if !matches!(
-                ledger::has_rules(&consensus, command.needed_rules()).await,
-                Ok(true)
-            ) {
-                return;
-            }
             if let Ok(Reply::Submitted { job, .. }) = consensus.propose(*command, deadline).await {
                 let _ = reply.send(job);
             }

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_consensus::Handle;
-use quorun_ledger::{
-    Content, FileHash, IdempotencyKey, JobSpec, RULES_FILES, RULES_KEEPING, StoredContent, View,
-};
+use quorun_ledger::{Content, FileHash, IdempotencyKey, JobSpec, StoredContent};
 
 use super::draft::{Data, Draft};
 use super::error::{Error, Invalid, InvalidKind};
@@ -21,8 +19,8 @@ use crate::jobs::{self, Accepted, Jobs, SubmissionPermit};
 use crate::languages::Catalogue;
 use crate::languages::registry::LanguageRegistry;
 use crate::limits::Ceilings;
+use crate::network;
 use crate::problems::Problems;
-use crate::{ledger, network};
 
 /// Maximum size of an expected output, in bytes. It is compared in memory.
 const MAX_EXPECTED: u64 = 64 << 20;
@@ -255,7 +253,7 @@ impl Submissions {
     }
 
     /// Completes a job that has passed [`Rules::check`] with what only the ledger knows: the sizes
-    /// of its stored files, and whether all nodes know its options for the output.
+    /// of its stored files.
     ///
     /// # Errors
     /// Returns an error if the caller does not have one of the files, unless a job with this key
@@ -267,13 +265,6 @@ impl Submissions {
         key: Option<&'a IdempotencyKey>,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            if spec.output_order || spec.buffered {
-                // A result without these is better than none during an upgrade.
-                let counters = ledger::read_few(&self.inner.consensus, View::counters).await;
-                let rules = counters.map_err(jobs::Error::from)?.rules;
-                spec.output_order &= rules >= RULES_FILES;
-                spec.buffered &= rules >= RULES_KEEPING;
-            }
             let found = self.find_files(caller, spec.stored_files_mut()).await;
             if let Err(Error::Invalid(invalid)) = &found
                 && matches!(invalid.kind, InvalidKind::UnknownFile { .. })

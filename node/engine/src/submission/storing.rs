@@ -3,16 +3,14 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use quorun_ledger::{
-    JobSpec, Problem, ProblemContent, RULES_FILES, RULES_KEEPING, RULES_RECORDS, View,
-};
+use quorun_ledger::{JobSpec, Problem, ProblemContent};
 
 use super::draft::ProblemDraft;
 use super::error::{Error, Invalid};
 use super::service::Submissions;
 use super::trial::Trial;
 use crate::caller::Principal;
-use crate::jobs::{self, SubmissionPermit};
+use crate::jobs::SubmissionPermit;
 use crate::ledger;
 
 /// A valid problem that is not stored yet.
@@ -63,21 +61,8 @@ impl Submissions {
             draft.requires.extend_from_slice(caller.requires());
             let mut manifest = self.rules().problem(draft)?;
             // An older node could not read the manifest, or would ignore a part of it.
-            let has_files = !manifest.starter.is_empty() || !manifest.pictures.is_empty();
-            let least = if has_files || !manifest.judging.compile_args.is_empty() {
-                RULES_RECORDS
-            } else if !shared_with.is_empty() {
-                RULES_KEEPING
-            } else {
-                RULES_FILES
-            };
-            let consensus = &self.inner.consensus;
-            let is_known = ledger::has_rules(consensus, manifest.judging.needed_rules().max(least));
-            if !is_known.await.map_err(jobs::Error::from)? {
-                return Err(jobs::Error::OlderNodes.into());
-            }
-            let counters = ledger::read_few(consensus, View::counters).await;
-            manifest.restrict_to(counters.map_err(jobs::Error::from)?.rules);
+            let rules = manifest.judging.needed_rules();
+            ledger::wait_for_rules(&self.inner.consensus, rules).await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             let problems = &self.inner.problems;
             let content = problems

@@ -195,7 +195,6 @@ impl<'a> ImageSearch<'a> {
     /// Vacates the slot and records the reason, unless that is done or not possible.
     async fn announce(&mut self, image: &str) {
         if self.place.is_none()
-            && self.worker.has_rules(quorun_ledger::RULES_KEEPING).await
             && let Ok(place) = self.worker.vacated.places.try_acquire()
         {
             self.place = Some(place);

@@ -24,8 +24,8 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
 use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
 use quorun_ledger::{
-    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES_HEALTH, RULES_KEEPING,
-    Reply, Verdict, View,
+    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES_HEALTH, Reply, Verdict,
+    View,
 };
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -401,9 +401,6 @@ impl Inner {
                     && self.handing_back.load(Ordering::Acquire) =>
             {
                 Report::Release(SHUTTING_DOWN.to_owned())
-            }
-            Report::Defer(reason) if !self.has_rules(RULES_KEEPING).await => {
-                Report::Release(reason)
             }
             Report::Decline(reason) if !self.has_rules(RULES_HEALTH).await => {
                 Report::Release(reason)

@@ -34,8 +34,7 @@ impl Inner {
             reason: None,
         };
         // Not in a queue, where a job that never fits would hold up the others.
-        while let Ok(true) = crate::ledger::has_rules(&self.consensus, vacate.needed_rules()).await
-        {
+        loop {
             if let Ok(_places) = self
                 .prompts
                 .try_acquire_many(memory_kb.div_ceil(PLACE_KB) as u32)
@@ -45,6 +44,5 @@ impl Inner {
             }
             tokio::time::sleep(SILENCE[0]).await;
         }
-        std::future::pending().await
     }
 }

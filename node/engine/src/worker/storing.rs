@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use quorun_ledger::{Command, Completion, JobResult, RULES_KEEPING};
+use quorun_ledger::{Command, Completion, JobResult};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -19,8 +19,6 @@ use crate::streams::output_log::Attempt;
 const VACATE_AFTER: Duration = Duration::from_millis(500);
 /// Time after which a result is reported without the files that could not be stored.
 const STORE_TIMEOUT: Duration = Duration::from_mins(15);
-/// The same while older nodes are in the cluster, with which the attempt keeps its slot.
-const STORE_TIMEOUT_IN_SLOT: Duration = Duration::from_secs(10);
 /// Number of results without a slot from which jobs with output files are deferred. It bounds the
 /// memory that results take during an outage.
 const MAX_WAITING: usize = 64;
@@ -68,11 +66,6 @@ impl Inner {
     ) -> Option<Completion> {
         let node = self.node;
         while has_stored_files(&result) {
-            let can_wait = self.has_rules(RULES_KEEPING).await;
-            let limit = match can_wait {
-                true => STORE_TIMEOUT,
-                false => STORE_TIMEOUT_IN_SLOT,
-            };
             // A node that shuts down cancels its attempts. One that has just ended may still finish.
             let cancelled = async {
                 cancel.cancelled().await;
@@ -81,8 +74,8 @@ impl Inner {
             let had_checkpoint = has_checkpoint(&result);
             let stored = tokio::select! {
                 biased;
-                stored = self.executor.store_outputs(&mut result, limit) => stored,
-                never = self.vacate((job, attempt)), if can_wait => match never {},
+                stored = self.executor.store_outputs(&mut result, STORE_TIMEOUT) => stored,
+                never = self.vacate((job, attempt)) => match never {},
                 () = cancelled => {
                     // In all other cases the job has ended or has another attempt.
                     let reason = SHUTTING_DOWN.to_owned();

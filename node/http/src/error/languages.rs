@@ -37,10 +37,7 @@ impl From<Error> for ApiError {
                 let detail = format!("{detail}; disable it with PATCH {{\"disabled\": true}}");
                 Self::new(ErrorType::LanguageOfFile, detail).with("language", name)
             }
-            Error::OlderNodes(nodes) => {
-                Self::new(ErrorType::OlderNodes, detail).with("nodes", nodes)
-            }
-            Error::FieldTooNew(_) => Self::new(ErrorType::OlderNodes, detail),
+            Error::OlderNodes => jobs::Error::OlderNodes.into(),
             Error::Unconfirmed => Self::new(ErrorType::Unconfirmed, detail).retry(),
             Error::NodeEnding(_) => Self::new(ErrorType::NodeEnding, detail).retry(),
             Error::Unexpected(_) => Self::new(ErrorType::Internal, detail),
@@ -68,13 +65,6 @@ mod tests {
     use quorun_ledger::{Rejection, Reply};
 
     use super::*;
-
-    #[test]
-    fn older_nodes_are_listed() {
-        let body = ApiError::from(Error::OlderNodes(vec![2, 3])).to_json();
-        assert_eq!(body["type"], "urn:quorun:error:older-nodes");
-        assert_eq!(body["nodes"], json!([2, 3]));
-    }
 
     #[test]
     fn explains_ledger_rejections() {

@@ -432,9 +432,6 @@ impl From<jobs::Error> for ApiError {
             )
             .with("job", job.to_string())
             .retry(),
-            jobs::Error::Ledger(quorun_engine::ledger::ReadFailed::Forming) => {
-                Self::new(ErrorType::NoQuorum, detail).retry()
-            }
             jobs::Error::Ledger(_) => Self::new(ErrorType::NodeFailing,
                 format!("{detail}; try another node"),
             )
@@ -560,10 +557,6 @@ mod tests {
             (Error::NoLeader, ErrorType::NoQuorum),
             (Error::Stopped, ErrorType::NoQuorum),
             (Error::Unknown { job }, ErrorType::Unconfirmed),
-            (
-                Error::Ledger(quorun_engine::ledger::ReadFailed::Forming),
-                ErrorType::NoQuorum,
-            ),
             (
                 Error::Ledger(quorun_engine::ledger::ReadFailed::Stopped),
                 ErrorType::NodeFailing,

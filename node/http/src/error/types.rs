@@ -272,7 +272,7 @@ error_types! {
         means "Some nodes run a version that lacks this feature."
         remedy "Upgrade all nodes first."
         member "nodes" "their ids, where they are known"
-        example r#"{"detail": "some nodes run an older program that does not know languages at run time; upgrade all nodes first", "nodes": [2]}"#
+        example r#"{"detail": "some nodes run an older program; upgrade all nodes first", "nodes": [2]}"#
 
     NotInteractive "not-interactive" CONFLICT "Nobody can talk to the job's program"
         means "The job was submitted without `interactive`."

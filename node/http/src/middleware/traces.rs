@@ -6,10 +6,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use http::{HeaderValue, Method};
-use quorun_consensus::Handle;
-use quorun_engine::ledger;
 use quorun_engine::traces::{Context, REQUEST};
-use quorun_ledger::{RULES_FILES, View};
 
 use crate::app::Options;
 
@@ -18,7 +15,6 @@ const TRACEPARENT: &str = "traceparent";
 /// Middleware that continues the trace of a client, or begins one for a POST.
 pub async fn trace(
     State(options): State<Arc<Options>>,
-    State(consensus): State<Handle>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -43,13 +39,7 @@ pub async fn trace(
     if let Ok(own) = HeaderValue::try_from(span.context.to_string()) {
         request.headers_mut().insert(TRACEPARENT, own);
     }
-    // Older nodes would lose the context in a submission.
-    let counters = ledger::read_few(&consensus, View::counters).await;
-    let response = if counters.is_ok_and(|counters| counters.rules >= RULES_FILES) {
-        REQUEST.scope(span.context, next.run(request)).await
-    } else {
-        next.run(request).await
-    };
+    let response = REQUEST.scope(span.context, next.run(request)).await;
     span.set("http.response.status_code", response.status().as_u16());
     span.has_failed = response.status().is_server_error();
     response

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use quorun_api::environment::LogKind;
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{FileHash, JobId, NodeId, RULES_RECORDS, StoredContent};
+use quorun_ledger::{FileHash, JobId, NodeId, StoredContent};
 use tracing::debug;
 use uuid::Uuid;
 
@@ -16,9 +16,9 @@ use super::recipe::{Base, Recipe, STEP_MS};
 use super::records::{BuildId, Target};
 use super::runner::Machine;
 use super::{BUILD_LABEL, Environments, StartingPoint, steps};
+use crate::jobs;
 use crate::sessions::{Error, Step, User, deadline};
 use crate::submission::Invalid;
-use crate::{jobs, ledger};
 
 /// Time for which the session of an abandoned build stays, in milliseconds. A step ends after this time too.
 const RETENTION_MS: u64 = STEP_MS + 600_000;
@@ -108,10 +108,6 @@ impl Environments {
         match &recipe.base {
             Base::Standard => {}
             Base::Dockerfile(dockerfile) => {
-                // The machines of older nodes lack the tool of its steps.
-                if !ledger::has_rules(&sessions.node.consensus, RULES_RECORDS).await? {
-                    return Err(jobs::Error::OlderNodes.into());
-                }
                 images = dockerfile.images();
             }
             Base::Image(image) => point.settings.image = Some(image.clone()),

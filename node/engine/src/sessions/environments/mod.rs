@@ -170,7 +170,6 @@ impl Environments {
         state: Checkpoint,
     ) -> BoxFuture<'a, Result<BuildId, Error>> {
         Box::pin(async move {
-            self.check_rules().await?;
             let owner = principal.owner_name();
             let checkpoint = self.sessions.stored_checkpoint(owner, state).await?;
             let files: BTreeSet<_> = checkpoint

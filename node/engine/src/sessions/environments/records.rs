@@ -5,15 +5,12 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use quorun_api::environment::LogKind;
 use quorun_ledger::environment::{Build, BuildState, Environment};
-use quorun_ledger::{
-    Command, JobId, RULES_KEEPING, RULES_RECORDS, Rejection, Reply, StoredContent,
-};
+use quorun_ledger::{Command, JobId, Rejection, Reply, StoredContent};
 use uuid::Uuid;
 
+use super::Environments;
 use super::recipe::STEP_MS;
-use super::{Environments, LogEntry};
 use crate::caller::Principal;
 use crate::clock::id_after;
 use crate::sessions::{Error, deadline, owners};
@@ -290,7 +287,7 @@ impl Environments {
         })
     }
 
-    /// Records a build whose steps follow with [`start`](Self::start). Until then, its log has only warnings.
+    /// Records a build whose steps follow with [`start`](Self::start).
     ///
     /// # Errors
     /// Returns an error if the owner is over a quota, or the cluster did not confirm.
@@ -302,26 +299,11 @@ impl Environments {
         millicpus: Option<u32>,
     ) -> Result<BuildId, Error> {
         let owner = principal.owner_name();
-        let consensus = &self.sessions.node.consensus;
-        // Clients always name processors, and must be able to build during an upgrade.
-        let is_upgrading =
-            millicpus.is_some() && !ledger::has_rules(consensus, RULES_RECORDS).await?;
         let state = BuildState::Waiting {
             memory_kb,
-            millicpus: millicpus.filter(|_| !is_upgrading),
+            millicpus,
         };
-        let mut build = self.new_build(target, state);
-        if is_upgrading && millicpus != Some(1000) {
-            let warning = LogEntry {
-                time_ms: self.sessions.time_ms(),
-                step: None,
-                kind: LogKind::Warning,
-                text: "the template gets one processor, because some nodes run an older program; build it again after their upgrade".to_owned(),
-            };
-            build
-                .log
-                .push(self.store(owner, &vec![warning], None).await?);
-        }
+        let build = self.new_build(target, state);
         self.add(owner, target, build).await
     }
 
@@ -534,13 +516,6 @@ impl Environments {
             .await
     }
 
-    pub(super) async fn check_rules(&self) -> Result<(), Error> {
-        let has_rules = ledger::has_rules(&self.sessions.node.consensus, RULES_KEEPING).await?;
-        has_rules
-            .then_some(())
-            .ok_or(jobs::Error::OlderNodes.into())
-    }
-
     /// Changes an environment, and returns it. `edit` is called again if another client was faster.
     fn change<'a>(
         &'a self,
@@ -549,7 +524,6 @@ impl Environments {
         edit: &'a (dyn Fn(&mut Environment) -> Result<(), Error> + Sync),
     ) -> BoxFuture<'a, Result<Environment, Error>> {
         Box::pin(async move {
-            self.check_rules().await?;
             let (node, deadline) = (&self.sessions.node, deadline());
             while Instant::now() < deadline {
                 node.jobs.linearize().await?;

@@ -1,4 +1,4 @@
-//! The `steps` of a request. They also work while older nodes are in the cluster.
+//! The `steps` of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -17,8 +17,8 @@ use uuid::Uuid;
 
 use super::request;
 use crate::caller::Principal;
+use crate::ledger;
 use crate::sessions::{Error, LABEL, RUNS_AT_ONCE, Sessions, owners};
-use crate::{jobs, ledger};
 
 /// Interval at which a node checks whether it has chains to convert.
 const CONVERT_EVERY: Duration = Duration::from_secs(5);
@@ -211,9 +211,7 @@ impl Sessions {
 
     async fn adopt(&self, end: End, is_removed: bool) -> Result<(), Error> {
         let jobs = &self.node.jobs;
-        if !ledger::has_rules(&self.node.consensus, RULES_KEEPING).await? {
-            return Err(jobs::Error::OlderNodes.into());
-        }
+        ledger::wait_for_rules(&self.node.consensus, RULES_KEEPING).await?;
         // The chain can have grown until the newer rules began, and its settings with it.
         let id = end.run.session;
         let owner = end.owner.clone();

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use quorun_executor::kernel::{MAIN, REQUEST, RESULT};
+use quorun_executor::kernel::REQUEST;
 use quorun_ledger::action::{
-    Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Program, Provider, RunSpec,
+    Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Provider, RunSpec,
 };
-use quorun_ledger::session::SessionSettings;
-use quorun_ledger::{Commands, Content, JobSpec, SourceFile};
+use quorun_ledger::{Content, JobSpec};
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::files::{self, Files};
 
@@ -17,7 +16,7 @@ use crate::files::{self, Files};
 const STDIN: &str = "__session__/stdin";
 
 /// Content of the file [`REQUEST`], in JSON.
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Default, Deserialize)]
 #[serde(default)]
 struct Request {
     language: String,
@@ -36,7 +35,7 @@ struct Request {
     /// The session's values of those that the run sets. The second release does not tell them apart.
     replaced_env: Option<BTreeMap<String, Option<String>>>,
     background: bool,
-    /// Tells [`Mode::Unknown`] from the background. Released versions ignore it.
+    /// Tells [`Mode::Unknown`] from the background.
     may_be_awaited: bool,
     wakes: bool,
     interactive: bool,
@@ -50,65 +49,6 @@ struct Request {
 
 fn content_name(call: usize) -> String {
     format!("__session__/content/{call}")
-}
-
-/// Gives the job of a run this form. Its code or its command must be inline.
-pub(in crate::sessions) fn encode(spec: &mut JobSpec, settings: &SessionSettings) {
-    let Some(mut run) = spec.run.take() else {
-        return;
-    };
-    let text = |content: &Content| String::from_utf8_lossy(content.inline()).into_owned();
-    let mut file = |name: String, content| spec.files.push(SourceFile { name, content });
-    for (n, call) in run.calls.iter_mut().enumerate() {
-        file(content_name(n), std::mem::take(&mut call.content));
-    }
-    let replaced = run.env.keys();
-    let replaced = replaced.map(|name| (name.clone(), settings.env.get(name).cloned()));
-    let mut request = Request {
-        language: run.language(&settings.language).to_owned(),
-        background: run.mode() != Mode::Foreground,
-        may_be_awaited: run.mode() == Mode::Unknown,
-        interactive: run.input() != Input::Closed,
-        replaced_env: Some(replaced.collect()),
-        env: settings.env.clone().into_iter().chain(run.env).collect(),
-        cwd: run.cwd.unwrap_or_else(|| ".".to_owned()),
-        user: run.user,
-        calls: run.calls,
-        ..Request::default()
-    };
-    match run.action {
-        Action::Files => {}
-        Action::Wake => request.wakes = true,
-        Action::Reset(context) => {
-            request.context = context.key();
-            request.reset = true;
-        }
-        Action::Code(code) => {
-            request.context = code.context.key();
-            request.code = Some(text(&code.source));
-            request.initial_cwd = code.is_initial_cwd;
-            file(STDIN.to_owned(), code.stdin);
-        }
-        Action::Command(command) => {
-            match &command.program {
-                Program::Shell(line) => request.command = Some(text(line)),
-                Program::Argv(words) => {
-                    request.argv = text(words).split('\0').map(str::to_owned).collect();
-                }
-            }
-            request.tag = command.tag;
-            file(STDIN.to_owned(), command.stdin);
-        }
-    }
-    let request = serde_json::to_vec(&request).unwrap_or_default();
-    file(REQUEST.to_owned(), request.into());
-    REQUEST.clone_into(&mut spec.entrypoint);
-    spec.outputs = vec![RESULT.to_owned()];
-    spec.language = run.provider.language;
-    spec.commands = run.provider.is_named.then(|| {
-        let run = ["python3", "-Bu", MAIN].map(str::to_owned).into();
-        Box::new(Commands { compile: None, run })
-    });
 }
 
 fn file_of(spec: &JobSpec, name: &str) -> Content {
@@ -208,12 +148,13 @@ fn action(request: &Request, spec: &JobSpec) -> Action {
 
 #[cfg(test)]
 mod tests {
-    use quorun_ledger::Terminal;
+    use quorun_ledger::{Commands, SourceFile, Terminal};
+    use serde_json::json;
 
     use super::*;
 
     #[test]
-    fn every_action_survives_the_released_form() {
+    fn every_action_is_read_from_the_released_form() {
         let context = Context {
             language: Some("javascript".to_owned()),
             name: "a/b".to_owned(),
@@ -222,34 +163,49 @@ mod tests {
             rows: 2,
             columns: 3,
         };
-        let actions = [
-            Action::Files,
-            Action::Wake,
-            Action::Reset(context.clone()),
-            Action::Code(Code {
-                context,
-                source: "1".into(),
-                stdin: "in".into(),
-                is_initial_cwd: true,
-            }),
-            Action::Command(Command::shell("ls")),
-            Action::Command(Command {
-                input: Input::Terminal(size),
-                mode: Mode::Unknown,
-                tag: Some("tag".to_owned()),
-                ..Command::argv(&["ls".to_owned(), String::new()])
-            }),
-        ];
-        let settings = SessionSettings {
-            language: "python".to_owned(),
-            env: [("OF_SESSION".to_owned(), "1".to_owned())].into(),
-            ..SessionSettings::default()
+        let code = Code {
+            context: context.clone(),
+            source: "1".into(),
+            stdin: "in".into(),
+            is_initial_cwd: true,
         };
-        for action in actions {
-            let run = RunSpec {
+        let shell = Command {
+            stdin: "in".into(),
+            ..Command::shell("ls")
+        };
+        let argv = Command {
+            stdin: "in".into(),
+            input: Input::Terminal(size),
+            mode: Mode::Unknown,
+            tag: Some("tag".to_owned()),
+            ..Command::argv(&["ls".to_owned(), String::new()])
+        };
+        let actions = [
+            (Action::Files, json!({})),
+            (Action::Wake, json!({ "wakes": true })),
+            (Action::Reset(context), json!({ "reset": true })),
+            (
+                Action::Code(code),
+                json!({ "code": "1", "initial_cwd": true }),
+            ),
+            (Action::Command(shell), json!({ "command": "ls" })),
+            (
+                Action::Command(argv),
+                json!({ "argv": ["ls", ""], "tag": "tag", "background": true, "may_be_awaited": true }),
+            ),
+        ];
+        for (action, mut request) in actions {
+            let call = FileCall::new("a", FileAction::Replace);
+            request["language"] = json!("javascript");
+            request["context"] = json!("javascript/a/b");
+            request["cwd"] = json!("/tmp");
+            request["env"] = json!({ "OF_SESSION": "1", "OWN": "2" });
+            request["replaced_env"] = json!({ "OWN": null });
+            request["calls"] = json!([call]);
+            let expected = RunSpec {
                 calls: vec![FileCall {
                     content: "text".into(),
-                    ..FileCall::new("a", FileAction::Replace)
+                    ..call
                 }],
                 cwd: Some("/tmp".to_owned()),
                 env: [("OWN".to_owned(), "2".to_owned())].into(),
@@ -259,17 +215,30 @@ mod tests {
                 },
                 ..RunSpec::from(action)
             };
+            let file = |name: &str, content: &'static str| SourceFile {
+                name: name.to_owned(),
+                content: content.into(),
+            };
             let mut spec = JobSpec {
-                terminal: (run.input() != Input::Closed).then_some(size),
-                run: Some(Box::new(run.clone())),
+                language: "data".to_owned(),
+                files: vec![
+                    file("__session__/content/0", "text"),
+                    file("__session__/stdin", "in"),
+                ],
+                commands: Some(Box::new(Commands {
+                    compile: None,
+                    run: Vec::new(),
+                })),
+                terminal: (expected.input() != Input::Closed).then_some(size),
                 ..JobSpec::default()
             };
-            encode(&mut spec, &settings);
-            assert_eq!((&*spec.language, &spec.run), ("data", &None));
-            let request = serde_json::from_slice(file_of(&spec, REQUEST).inline()).unwrap();
-            convert(request, &mut spec);
-            assert_eq!(spec.language, run.language("python"));
-            assert_eq!(spec.run, Some(Box::new(run)));
+
+            convert(
+                serde_json::from_str(&request.to_string()).unwrap(),
+                &mut spec,
+            );
+            assert_eq!(spec.language, expected.language("javascript"));
+            assert_eq!(spec.run, Some(Box::new(expected)));
         }
     }
 }
