@@ -5,6 +5,7 @@ use quorun_executor::{Executor, Kind, OutputLog};
 use quorun_ledger::action::{Action, Command, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
+use tokio_util::sync::CancellationToken;
 
 use crate::common;
 
@@ -19,18 +20,24 @@ where
     );
 }
 
-suite!(with);
-judging!(with);
-mod contest {
-    contest!(super::with);
-}
-files!(with);
-mod network {
-    use quorun_ledger::job::Verdict;
+/// The tests that all executors share. Only the long run repeats them here.
+mod suite {
+    use super::with;
+    use crate::common;
 
-    use super::common;
+    suite!(with);
+    judging!(with);
+    mod contest {
+        contest!(super::with);
+    }
+    files!(with);
+    mod network {
+        use quorun_ledger::job::Verdict;
 
-    network!(super::with);
+        use super::common;
+
+        network!(super::with);
+    }
 }
 
 #[test]

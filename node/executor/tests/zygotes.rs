@@ -6,7 +6,8 @@
 //! and compare the results.
 
 use quorun_executor::{Executor, Task};
-use quorun_ledger::job::JobResult;
+use quorun_ledger::job::{JobResult, SourceFile, Verdict};
+use quorun_ledger::language::Language;
 
 use crate::common::docker::{with_options, with_two};
 use crate::common::{self, assert_same, seen};
@@ -25,7 +26,13 @@ where
     );
 }
 
-suite!(with);
+/// The tests that all executors share. Only the long run repeats them here.
+mod suite {
+    use super::with;
+    use crate::common;
+
+    suite!(with);
+}
 
 /// Runs a task until it has begun in an interpreter that was started in advance. A run that arrives
 /// just before that interpreter would have been started does without it.
