@@ -119,7 +119,10 @@ async fn keep() {
         if let Ok(accepted) = tokio::time::timeout(PAUSE, listener.accept()).await {
             let (stream, _) = accepted.expect("accept a test");
             owners += 1;
-            let token = tokens.draw(&format!("test-{owners}"), "submit", &[]);
+            let owner = format!("test-{owners}");
+            let root_token = is_docker.then(|| tokens.draw(&owner, "submit", &["--root"]));
+            // A node that knows this token also knows the earlier one.
+            let token = tokens.draw(&owner, "submit", &[]);
             // The nodes read the file of tokens again.
             cluster.signal_all(Signal::HUP);
             let nodes = cluster.nodes();
@@ -131,7 +134,7 @@ async fn keep() {
             leases.spawn_local(lease(
                 stream,
                 clients,
-                json!({ "token": token, "nodes": nodes }),
+                json!({ "token": token, "root_token": root_token, "nodes": nodes }),
             ));
         }
         if !leases.is_empty() {

@@ -23,6 +23,8 @@ use crate::{Client, Engine, Executor, LONG, eventually, node};
 #[derive(Debug)]
 pub struct SharedCluster {
     clients: Vec<Client>,
+    /// Token of the same owner whose sessions may be root. Only a cluster with containers has one.
+    root_token: Option<String>,
     /// Logs of the nodes, from the start of the lease on. They stay readable if the keeper ends.
     logs: Vec<File>,
     _lease: tokio::net::UnixStream,
@@ -48,6 +50,19 @@ impl SharedCluster {
     pub async fn with_containers() -> Self {
         Engine::find().await;
         Self::of(Executor::Docker).await
+    }
+
+    /// Like [`Self::with_containers`], for sessions whose programs may be root.
+    ///
+    /// # Panics
+    /// Panics if the keeper has no token for that.
+    pub async fn with_root() -> Self {
+        let mut cluster = Self::with_containers().await;
+        let token = cluster.root_token.as_ref().expect("a token for root");
+        for client in &mut cluster.clients {
+            *client = client.bearing(token);
+        }
+        cluster
     }
 
     async fn of(executor: Executor) -> Self {
@@ -92,6 +107,7 @@ impl SharedCluster {
         }
         Ok(Self {
             clients,
+            root_token: grant["root_token"].as_str().map(str::to_owned),
             logs,
             _lease: stream.into_inner(),
         })

@@ -45,7 +45,7 @@ async fn stored_bytes(client: &Client) -> u64 {
 /// Each round goes on in the restored copy of the one before. `QUORUN_SEED` gives other changes.
 #[test]
 async fn restored_tree_equals_live_tree() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let (client, seed) = (
         cluster.any(),
         std::env::var("QUORUN_SEED").unwrap_or_default(),
@@ -57,7 +57,7 @@ async fn restored_tree_equals_live_tree() {
     )
     .await;
     let mut before = String::new();
-    for round in 0..5 {
+    for round in 0..quorun_harness::by_profile(2, 5) {
         for step in 0..20 {
             printed(
                 client,
@@ -183,7 +183,7 @@ async fn writes_in_the_background_survive_the_node() {
 
 #[test]
 async fn diff_names_changes_to_the_image() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let (client, session) = (
         cluster.any(),
         create(cluster.any(), &json!({ "user": "root" })).await,

@@ -1,6 +1,6 @@
 //! Calls about paths anywhere in a session.
 
-use quorun_tests::{Answer, Client, Cluster, Engine, Executor, Plan, SharedCluster};
+use quorun_tests::{Answer, Client, Cluster, Executor, Plan, SharedCluster};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -111,8 +111,7 @@ async fn file_can_be_larger_than_the_memory_for_bodies() {
 
 #[test]
 async fn calls_have_the_permissions_of_their_user() {
-    Engine::find().await;
-    let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(1)).await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let session = create(client, &json!({})).await;
     let path = format!("{session}/root/etc/own");

@@ -7,12 +7,12 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::create;
-use super::disk::{command, containers, printed};
+use super::disk::{command, printed};
 use super::restores::fork;
 
 #[test]
 async fn root_stays_inside() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let files = [json!({ "name": "root.py", "content": include_str!("programs/root.py") })];
     let new = json!({ "files": files, "limits": { "disk_mb": 64 } });
@@ -43,7 +43,7 @@ async fn root_stays_inside() {
 
 #[test]
 async fn session_over_a_limit_is_stopped_and_goes_on() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let session = create(client, &json!({ "user": "root", "limits": { "disk_mb": 20, "memory_kb": 131_072, "processes": 40, "open_files": 1024 } })).await;
     let python =
@@ -97,7 +97,7 @@ async fn session_over_a_limit_is_stopped_and_goes_on() {
 
 #[test]
 async fn session_can_get_more_memory() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let session = create(client, &json!({ "limits": { "memory_kb": 65_536 } })).await;
     printed(client, &session, "echo kept > note").await;
@@ -114,7 +114,7 @@ async fn session_can_get_more_memory() {
 
 #[test]
 async fn sudo_passes_on_its_caller_and_signals() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let (client, session) = (cluster.any(), create(cluster.any(), &json!({})).await);
     let script = r#"umask 077; sudo -i sh -c 'echo $SUDO_USER $(umask) $(pwd)'
         sudo sh -c 'trap "exit 9" TERM; touch ready; while sleep 0.1; do :; done' &
@@ -132,7 +132,7 @@ async fn sudo_passes_on_its_caller_and_signals() {
 
 #[test]
 async fn sudo_takes_the_usual_options() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let session = create(client, &json!({})).await;
     let script = r#"set -e; echo 'export TOOL=ready' | sudo tee -a /root/.profile > /dev/null
@@ -153,7 +153,7 @@ async fn sudo_takes_the_usual_options() {
 
 #[test]
 async fn session_without_sudo_hides_files_of_root() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let session = create(client, &json!({})).await;
     // This process is older than the change.
@@ -188,7 +188,7 @@ async fn session_without_sudo_hides_files_of_root() {
 
 #[test]
 async fn link_within_a_chroot_is_noticed() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let session = create(client, &json!({ "user": "root" })).await;
     // Outside the `chroot`, the symbolic link leads to another file.
@@ -382,7 +382,7 @@ async fn image_needs_only_a_shell() {
 
 #[test]
 async fn code_goes_on_with_another_user_and_a_new_folder() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let original = create(client, &json!({ "user": "root" })).await;
     super::run(

@@ -1,6 +1,6 @@
 //! State of a session after an interrupt, and without its interpreter.
 
-use quorun_tests::{Client, Cluster, Engine, Executor, Plan, SharedCluster};
+use quorun_tests::{Client, Cluster, SharedCluster};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -91,8 +91,7 @@ async fn interrupt_keeps_variables() {
 
 #[test]
 async fn interrupt_keeps_variables_in_containers() {
-    let _engine = Engine::find().await;
-    let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1)).await;
+    let cluster = SharedCluster::with_containers().await;
     interrupts_keep_variables(&[cluster.any()]).await;
 }
 
