@@ -313,9 +313,11 @@ async fn limits_hold_in_a_container() {
         .run(&limited("bash", "sleep 1000", "wall_ms", 500))
         .await;
     assert_eq!(done["verdict"], "time_limit", "{done}");
-    let forks = "for n in $(seq 1 400); do sleep 30 & done 2>/dev/null; echo all";
+    // Bash would retry a failed fork for 15 s.
+    let forks = "exec dash -c 'for n in $(seq 1 400); do sleep 30 & done; echo all'";
     let done = client.run(&limited("bash", forks, "processes", 20)).await;
     assert_ne!(done["stdout"], "all\n", "{done}");
+    assert!(done["stderr"].to_string().contains("fork"), "{done}");
     // None of that affects the next job.
     let done = client.run(&patient("bash", "echo well")).await;
     assert_eq!(done["stdout"], "well\n", "{done}");

@@ -330,10 +330,10 @@ async fn excess_connections_are_refused() {
 #[test]
 async fn tenfold_load_keeps_leader_and_accepted_jobs() {
     const CLIENTS: usize = 60;
-    const TRIES: usize = 1_500;
     const QUEUE: usize = 30;
     /// Far more than a node needs, and far less than it would use if it kept refused requests.
     const MEMORY: f64 = 512e6;
+    let tries = quorun_harness::by_profile(500, 1_500);
     let plan = Plan::new(Executor::Process).slots(1);
     // The machine may be busy, and this test is not about elections.
     let plan = plan
@@ -352,7 +352,7 @@ async fn tenfold_load_keeps_leader_and_accepted_jobs() {
             let (mut accepted, mut refused) = (Vec::new(), 0);
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
-                if number >= TRIES {
+                if number >= tries {
                     return (accepted, refused);
                 }
                 // Every tenth job is large.
@@ -384,8 +384,8 @@ async fn tenfold_load_keeps_leader_and_accepted_jobs() {
         accepted.extend(ids);
         refused += not;
     }
-    assert_eq!(accepted.len() + refused, TRIES);
-    assert!(refused > QUEUE, "{refused} of {TRIES} refused: no overload");
+    assert_eq!(accepted.len() + refused, tries);
+    assert!(refused > QUEUE, "{refused} of {tries} refused: no overload");
     for (id, printed) in &accepted {
         let job = clients[0].finished(id).await;
         assert_eq!(job["verdict"], "accepted", "{job}");

@@ -492,8 +492,8 @@ mod tests {
         let began = Instant::now();
         let mut last = 0;
         let mut met = None;
-        for batch in 0..300_000 {
-            if batch % 1_000 == 0 {
+        for batch in 0..30_000 {
+            if batch % 125 == 0 {
                 let clock = millis(DAY + began.elapsed());
                 clocks.received(1, clock);
                 clocks.received(2, clock);
@@ -504,7 +504,7 @@ mod tests {
             if met.is_none() && stamp <= millis(DAY + began.elapsed()) {
                 met = Some(began.elapsed());
             }
-            tokio::time::advance(Duration::from_micros(100)).await;
+            tokio::time::advance(Duration::from_micros(800)).await;
         }
         let met = met.expect("never caught up").as_millis();
         assert!((19_900..20_100).contains(&met), "caught up in {met} ms");

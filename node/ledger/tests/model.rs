@@ -559,7 +559,21 @@ fn found(fault: Fault, property: &'static str) -> Vec<Step> {
 
 #[test]
 fn model_of_one_job() {
-    check("one job", ONE_JOB);
+    // A retry multiplies the states of repeats and cancellations, so the short run keeps them apart.
+    let apart = vec![
+        Cluster {
+            retry: false,
+            ..ONE_JOB
+        },
+        Cluster {
+            repeats: 0,
+            cancels: 0,
+            ..ONE_JOB
+        },
+    ];
+    for cluster in crate::common::by_profile(apart, vec![ONE_JOB]) {
+        check("one job", cluster);
+    }
 }
 
 #[test]

@@ -91,7 +91,8 @@ async fn schemathesis_finds_nothing() {
     let mut cluster = Cluster::start(plan).await;
     let admin = cluster.any().bearing(&tokens[0]);
     let url = format!("{}/openapi.json", admin.url());
-    for (n, token) in tokens.iter().enumerate() {
+    // The short run leaves out the role between the other two.
+    for (n, token) in tokens.iter().enumerate().step_by(by_profile(2, 1)) {
         let mut command = python.command(&["-m", "schemathesis.cli"]);
         command
             // Schemathesis stores its findings in the current folder.
@@ -107,15 +108,16 @@ async fn schemathesis_finds_nothing() {
             let phases = by_profile("examples,fuzzing", "examples,coverage,fuzzing,stateful");
             command.args(["--phases", phases, "--max-examples", by_profile("4", "8")]);
         } else {
-            let examples = by_profile("1", "2");
-            command.args(["--phases", "examples,fuzzing", "--max-examples", examples]);
+            let phases = by_profile("examples", "examples,fuzzing");
+            command.args(["--phases", phases, "--max-examples", "2"]);
         }
         tokio::select! {
             output = done(command, "schemathesis") => {
                 let said = String::from_utf8_lossy(&output.stdout);
                 // All calls except the one that returns the document itself.
                 let all = format!("Tested: {}\n", walk::calls().len() - 1);
-                assert!(said.contains(&all), "not every call was made: {said}");
+                let is_fuzzed = by_profile(n == 0, true);
+                assert!(!is_fuzzed || said.contains(&all), "not every call was made: {said}");
             }
             () = give_work_again(&admin) => {}
         }
@@ -200,6 +202,8 @@ async fn typescript_example_compiles_and_runs() {
         mistake0.ts mistake1.ts mistake2.ts mistake3.ts";
     let options: Vec<_> = options.split(' ').collect();
     let mut compiler = typescript.command("tsc", &options);
+    // The declarations of Node.js take longer to check than the example.
+    compiler.args(by_profile(Some("--skipLibCheck"), None));
     compiler.current_dir(folder.path());
     let output = compiler.output().expect("tsc");
     let said = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -25,14 +25,16 @@ async fn reference_solutions_get_the_verdicts_of_their_packages() {
     let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1).slots(6)).await;
     let url = cluster.any().url();
     let home = tempfile::tempdir().expect("a folder");
-    for package in packages() {
+    for (n, package) in packages().iter().enumerate() {
         let package = package.to_str().expect("a name");
         let run = async |command, more: &[&str]| {
             let args = [&["problem", command, package, "--url", url][..], more].concat();
             quorun(home.path(), &args).await
         };
         // The verdicts are the same if test cases run at the same time.
-        for parallel in ["1", "3"] {
+        let both = ["1", "3"];
+        let in_turn = [both[n % 2]];
+        for &parallel in quorun_harness::by_profile(&in_turn[..], &both[..]) {
             let pushed = run("push", &["--parallel", parallel]).await;
             assert_eq!(
                 pushed.status.code(),

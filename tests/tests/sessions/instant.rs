@@ -7,9 +7,6 @@ use super::create;
 use super::disk::printed;
 use super::restores::fork;
 
-/// Number of checkpoints that a test examines.
-const FORKS: usize = 3;
-
 /// Creates a session with the programs of these tests. It starts a command in the background, and
 /// returns when that has created `NAME.ready`.
 async fn start(client: &Client, name: &str, command: &str) -> String {
@@ -30,18 +27,33 @@ async fn add(client: &Client, session: &str, name: &str, command: &str) {
     printed(client, session, &text).await;
 }
 
-/// Checks the invariant of a writer in forks of its session.
-async fn check_forks(client: &Client, session: &str, kind: &str) {
-    for round in 0..FORKS {
+/// Returns forks of a writer's session, each from another checkpoint.
+async fn forks(client: &Client, session: &str, kind: &str) -> Vec<String> {
+    let mut copies = Vec::new();
+    for _ in 0..quorun_harness::by_profile(2, 3) {
         // The log is empty while the writer works.
         assert_eq!(
             printed(client, session, &format!("cat {kind}.log")).await,
             ""
         );
-        let copy = fork(client, session).await;
-        let checked = printed(client, &copy, &format!("python3 writer.py {kind} check")).await;
+        copies.push(fork(client, session).await);
+    }
+    copies
+}
+
+/// Checks the invariant of a writer in forks of its session. Removes the session first, because the
+/// writer keeps a core busy.
+async fn check_forks(client: &Client, session: &str, kind: &str) {
+    let copies = forks(client, session, kind).await;
+    client.delete(session).await;
+    check_copies(client, &copies, kind).await;
+}
+
+async fn check_copies(client: &Client, copies: &[String], kind: &str) {
+    for (round, copy) in copies.iter().enumerate() {
+        let checked = printed(client, copy, &format!("python3 writer.py {kind} check")).await;
         assert_eq!(checked, "True\n", "{kind}, round {round}");
-        client.delete(&copy).await;
+        client.delete(copy).await;
     }
 }
 
@@ -127,7 +139,9 @@ async fn programs_notice_no_pause() {
     for _ in 0..5 {
         printed(client, &session, "true").await;
     }
-    check_forks(client, &session, "mmap").await;
+    let copies = forks(client, &session, "mmap").await;
     let end = "touch end; until [ -s bystander.log -a -s shell.log ]; do sleep 0.05; done; cat bystander.log shell.log";
     assert_eq!(printed(client, &session, end).await, "[]\n0\n");
+    client.delete(&session).await;
+    check_copies(client, &copies, "mmap").await;
 }

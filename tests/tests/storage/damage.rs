@@ -125,7 +125,7 @@ fn damage_is_detected_or_harmless() {
 
     let mut dice = Dice(0x9e37_79b9);
     let mut counts: BTreeMap<&str, [u32; 3]> = BTreeMap::new();
-    let trials = 5 * trials();
+    let trials = quorun_harness::by_profile(3, 5) * trials();
     for trial in 0..trials {
         replace(&place.data(), good.path());
         let (kind, what) = damage(&place.data(), old.path(), &mut dice);

@@ -4,7 +4,8 @@
 //! killed at any call, lose unsynced data, and get a disk that is full or fails. Everything that it
 //! has acknowledged must exist afterwards.
 //!
-//! `QUORUN_STORAGE_TRIALS` sets the number of trials for each kind of fault (default 40).
+//! `QUORUN_STORAGE_TRIALS` sets the number of trials for each kind of fault: by default 16, and 40 in
+//! the long run.
 
 #![allow(clippy::unwrap_used, missing_docs)]
 
@@ -17,5 +18,7 @@ pub mod store;
 
 /// Returns the number of trials for each kind of fault.
 fn trials() -> u64 {
-    std::env::var("QUORUN_STORAGE_TRIALS").map_or(40, |text| text.parse().unwrap())
+    std::env::var("QUORUN_STORAGE_TRIALS").map_or(quorun_harness::by_profile(16, 40), |text| {
+        text.parse().unwrap()
+    })
 }

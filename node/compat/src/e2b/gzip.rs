@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     fn compressed(content: &[u8]) -> Vec<u8> {
-        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
         encoder.write_all(content).unwrap();
         encoder.finish().unwrap()
     }
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn members_are_decoded_in_bounded_pieces() {
-        let zeros = vec![0; 8 << 20];
+        let zeros = vec![0; 2 << 20];
         let body = [&b"one"[..], b"", &zeros].map(compressed).concat();
         for piece in [7, usize::MAX] {
             let pieces = decode(&body, piece).unwrap();

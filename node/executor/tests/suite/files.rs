@@ -93,7 +93,7 @@ macro_rules! files {
             $with(|executor| async move {
                 let source = "import os, stat, sys\n\
                     text = sys.stdin.buffer.read()\n\
-                    print(len(text), set(text), stat.S_ISREG(os.fstat(0).st_mode))\n";
+                    print(len(text), set(text[:1] + text.strip(text[:1])), stat.S_ISREG(os.fstat(0).st_mode))\n";
                 for (size, is_file) in [(0, "True"), (7, "True"), (5_000_000, "True"), (40_000_000, "True"), (70_000_000, "False")] {
                     let mut task = common::task(common::python(), source);
                     task.spec.stdin = stored(b'a', size);

@@ -255,3 +255,9 @@ pub fn submit_of(id: JobId, owner: Option<&str>, priority: Priority) -> Command 
         key: None,
     }
 }
+
+/// Returns `long` in the profile `long` of nextest, and otherwise `short`.
+pub fn by_profile<T>(short: T, long: T) -> T {
+    let is_long = std::env::var_os("NEXTEST_PROFILE").is_some_and(|name| name == "long");
+    if is_long { long } else { short }
+}

@@ -139,7 +139,7 @@ fn bent(
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(crate::common::by_profile(400, 2000)))]
 
     /// Batches come from peers and from the disk, so decoding must handle any bytes: it either
     /// succeeds or returns an error.
@@ -166,7 +166,7 @@ fn part() -> impl Strategy<Value = Vec<Batch>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 150, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(crate::common::by_profile(30, 150)))]
 
     /// The counters match the jobs' stored sizes before, during and after the conversion to the
     /// size by records. After it, no job counts less than its records occupy.
@@ -214,7 +214,7 @@ fn log() -> impl Strategy<Value = Vec<Batch>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(crate::common::by_profile(80, 400)))]
 
     #[test]
     fn invariants_hold(log in log(), released: bool) {

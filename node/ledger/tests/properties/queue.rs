@@ -54,7 +54,7 @@ fn order_of(mut ledger: Ledger) -> Vec<JobId> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(crate::common::by_profile(80, 400)))]
 
     /// Within a level, jobs are served in the order of submission. The number of jobs from other
     /// levels that pass the first job of a level is bounded by the turns between two of its own

@@ -49,7 +49,10 @@ fn unmet_requirements_cost_and_delay_nothing() {
         assert_eq!(assigned(&applied.events), [one]);
         reads
     };
-    assert_eq!(cost_behind(10), cost_behind(100_000));
+    assert_eq!(
+        cost_behind(10),
+        cost_behind(crate::common::by_profile(5_000, 100_000))
+    );
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn step(cluster: &mut Cluster, id: Uuid, attempts: &[Job], kind: u8, n: u8) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(100))]
+    #![proptest_config(ProptestConfig::with_cases(crate::common::by_profile(20, 100)))]
 
     #[test]
     fn any_history_keeps_the_invariants(
