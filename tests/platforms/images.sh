@@ -1,7 +1,15 @@
-# shellcheck shell=bash
-# Builds the images of with_engine.sh and emulated.sh. They source this file at the top of the tree, after deploy.sh.
+# Builds images for the scripts of this folder. They source this file at the top of the tree, and set WORK.
+
+. deploy/lib/common.sh
+. deploy/lib/progress.sh
+. deploy/lib/engine.sh
+. deploy/lib/sources.sh
+. deploy/lib/debian.sh
+. deploy/lib/images.sh
 
 readonly ENGINE_IMAGE=quorun.invalid/test-engine:$VERSION
+INSTALL=0
+FORCE=0
 
 # Builds an image that installs Debian's packages, unless it is up to date.
 prepare_test_image() { # NAME CONTEXT BASE [OPTION]...

@@ -4,7 +4,6 @@ set -euo pipefail
 
 CALLER=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-. ./deploy.sh
 . tests/platforms/images.sh
 
 readonly START_SECONDS=120
@@ -64,7 +63,7 @@ load_images() {
 
 run_command() { # COMMAND...
     docker save "$BASE" "$PYTHON_IMAGE" \
-        | inside "$PWD" timeout 300 bash -c ". ./deploy.sh; $(declare -f load_images); load_images" "$SCRIPT" > /dev/null \
+        | inside "$PWD" timeout 300 bash -c "set -e; . tests/platforms/images.sh; $(declare -f load_images); load_images" "$SCRIPT" > /dev/null \
         || die "the second engine did not take the images"
     inside "$CALLER" "$@"
 }
