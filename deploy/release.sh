@@ -10,7 +10,7 @@ On Linux of each architecture:
   version [TAG]         check that the tag, the program, the images, the chart and the clients have one version
   program               build target/portable/quorun for glibc 2.31, in a container
   images [PROGRAM]      build the images node, base and sandbox
-  jobs                  start three nodes from these images, and run a job in every standard language
+  jobs                  start three nodes from these images, and run a job in every standard language, and a session
   packages [PROGRAM]    write the archive and the Debian package to target/assets
   push                  push the images as VERSION-ARCHITECTURE
 
@@ -94,8 +94,6 @@ release_packages() { # [PROGRAM]
 release_images() { # [PROGRAM]
     take_program "$@"
     require_engine
-    # an attestation would make each image a list, and lists cannot be nested
-    export BUILDX_NO_DEFAULT_ATTESTATIONS=1
     prepare_images
     [[ -z $(missing_parts) ]] || die "the image is incomplete: $(missing_parts)"
     QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$WORK/quorun"
@@ -117,6 +115,24 @@ release_jobs() {
         jq -e '.verdict == "accepted" and .stdout == "hello\n"' "$WORK/job" > /dev/null || die "$language does not work: $(cat "$WORK/job")"
         say "$language works"
     done < <(sed -n 's/^name = "\(.*\)"/\1/p' sandbox/image/languages.toml)
+    try_session "http://127.0.0.1:$port/v1/sessions"
+}
+
+# Posts a request, and ends the script unless the response meets a condition in jq's language. Prints the response's id.
+post() { # URL BODY CONDITION
+    curl -sS -m 120 -d "$2" -o "$WORK/response" "$1" || die "$1 does not answer"
+    jq -er "select($3).id" "$WORK/response" || die "$2, posted to $1, gave: $(cat "$WORK/response")"
+}
+
+# A fork restores the session's variables and files in another container.
+try_session() { # URL
+    local session fork
+    session=$(post "$1" '{}' .id)
+    post "$1/$session/runs?wait=100" '{"code": "x = 6"}' '.verdict == "accepted"' > /dev/null
+    post "$1/$session/runs?wait=100" '{"command": "echo 7 > /etc/factor", "user": "root"}' '.verdict == "accepted"' > /dev/null
+    fork=$(post "$1/$session/fork" '{}' .id)
+    post "$1/$fork/runs?wait=100" '{"code": "print(x * int(open(\"/etc/factor\").read()))"}' '.stdout == "42\n"' > /dev/null
+    say "a session and its fork work"
 }
 
 release_push() {
