@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Publishes a program to a registry and a file server on loopback, and starts a cluster from there as users do: published.sh PROGRAM
-# Needs an engine on which deploy.sh has built the images. The release has a version of its own, and `base` as both of its images.
+# Run it with tests/platforms/with_engine.sh. The release has a version of its own, and `base` as both of its images.
 set -euo pipefail
 program=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -8,7 +8,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 unset "${!QUORUN_@}"
 export no_proxy=127.0.0.1${no_proxy:+,$no_proxy}
 WORK=$(mktemp -d)
-tree=$PWD
 version=0.0.$$
 servers=()
 mapfile -t ports < <(free_ports 5)
@@ -44,17 +43,10 @@ expect() { # WORDS COMMAND...
 # What a start in the clone decides.
 decide() { bash -c '. ./deploy.sh; WORK=$(mktemp -d -p "$1"); read_settings; find_release' deploy.sh "$WORK"; }
 
-# An installation would start the registry as a service.
-tools=$tree/target/deploy-tools
-if [[ ! -x $tools/usr/bin/docker-registry ]]; then
-    ! can_be_root || apt_update
-    (cd "$WORK" && logged download.log apt-get -o Acquire::Retries=3 download docker-registry)
-    mkdir -p "$tools"
-    dpkg-deb --extract "$WORK"/docker-registry_*.deb "$tools"
-fi
+have docker-registry || die "docker-registry is missing; run this with tests/platforms/with_engine.sh"
 mkdir -p "$files" "$WORK/clone" "$WORK/bin"
 echo "{version: 0.1, storage: {filesystem: {rootdirectory: $WORK/registry}}, http: {addr: '${registry%%/*}'}}" > "$WORK/registry.yml"
-"$tools/usr/bin/docker-registry" serve "$WORK/registry.yml" > /dev/null 2>&1 &
+docker-registry serve "$WORK/registry.yml" > /dev/null 2>&1 &
 servers+=("$!")
 python3 -m http.server -b 127.0.0.1 -d "$WORK/www" "${ports[4]}" > /dev/null 2>&1 &
 servers+=("$!")
