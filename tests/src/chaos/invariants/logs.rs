@@ -54,6 +54,22 @@ const ALLOWED: &[(&str, &str)] = &[
         "could not be made: no space left",
         "a container engine has failed",
     ),
+    (
+        "is not available: Error in the hyper legacy client",
+        "a container engine has failed",
+    ),
+    (
+        "the sandbox has ended",
+        "a node was declared lost, and its neighbours removed its sandboxes",
+    ),
+    (
+        "the stream to the sandbox: ",
+        "a node was declared lost, and its neighbours removed its sandboxes",
+    ),
+    (
+        "reason=\"its session was removed, rewound or moved",
+        "a node that caught up began a run of a session that had left it",
+    ),
     ("removal: not removed", "a container engine has failed"),
     (
         "the connection to the session's machine has ended",
@@ -158,7 +174,7 @@ const ALLOWED: &[(&str, &str)] = &[
         "a node ended while it executed",
     ),
     (
-        "reason=\"the session's node is drained or stops\"",
+        "reason=\"the session's node is drained or stops, or is sick\"",
         "a run came to a node whose machines were leaving",
     ),
     (
