@@ -75,7 +75,7 @@ release_version() { # [TAG]
 release_program() {
     local glibc
     require_engine
-    build_in_container "$PORTABLE_IMAGE" dist "$WORK/quorun" --build-arg "QUORUN_RELEASES=${QUORUN_RELEASES-}"
+    build_in_container "$PORTABLE_IMAGE" dist "$WORK/quorun" --build-arg FEATURES=jemalloc --build-arg "QUORUN_RELEASES=${QUORUN_RELEASES-}"
     glibc=$(needed_glibc "$WORK/quorun")
     at_most "$glibc" "$PORTABLE_GLIBC" || die "the program needs glibc $glibc"
     install -D "$WORK/quorun" "$PORTABLE"

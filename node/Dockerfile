@@ -6,17 +6,18 @@ ARG RUST=rust:1.95-slim-trixie
 
 FROM ${RUST} AS program
 WORKDIR /src
-# what jemalloc is built with, beside the compiler
-RUN command -v make > /dev/null \
+ARG PROFILE=release
+ARG FEATURES=
+# jemalloc is built with make
+RUN [ -z "$FEATURES" ] || command -v make > /dev/null \
     || { apt-get update && apt-get install -y --no-install-recommends make && rm -rf /var/lib/apt/lists/*; }
 COPY . .
-ARG PROFILE=release
 # where a published program finds its release
 ARG QUORUN_RELEASES
 # target/host has the certificates of the machine that builds
 RUN set -eu; mkdir -p target/host; \
     (cd target/host && sh ../../sandbox/image/build/online cargo fetch --locked --target host-tuple); \
-    cargo build --profile "$PROFILE" --locked -p quorun; \
+    cargo build --profile "$PROFILE" --features "$FEATURES" --locked -p quorun; \
     cp "target/$PROFILE/quorun" /quorun; \
     rm -rf target
 

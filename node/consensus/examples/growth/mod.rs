@@ -20,10 +20,6 @@ use tokio::sync::{mpsc, watch};
 use tonic::service::Routes;
 use tracing_subscriber::fmt::MakeWriter;
 
-/// Same allocator as in a real node.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 /// Time limit after which the program gives up.
 pub const TIMEOUT: Duration = Duration::from_secs(300);
 /// Id of the node that all jobs are assigned to.

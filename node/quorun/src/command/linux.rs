@@ -5,15 +5,15 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::Subcommand;
 use quorun_cli::out;
-use tikv_jemallocator::Jemalloc;
 
 use crate::{dev, doctor, restore, serve, token};
 
 /// Memory that a job needs is often allocated on one thread and freed on another. With glibc's
 /// allocator this took a quarter of a node's CPU time under load (docs/internals/decisions/0025-jemalloc.md).
 /// `.cargo/config.toml` contains the allocator's settings.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
