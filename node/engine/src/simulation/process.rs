@@ -222,6 +222,7 @@ fn start_services(
         inputs: peers.inputs.clone(),
         max_machines: node.size.machines,
         memory_bytes: node.size.memory_mb << 20,
+        own_memory_bytes: node.size.memory_mb << 20,
         processors: node.size.slots,
         disk_mb: 16,
         may_pull: false,

@@ -39,7 +39,13 @@ pub fn usual_disk_mb(settings: &Settings) -> u64 {
 
 /// Returns the memory that the sessions on this node may use together, in MiB.
 pub fn total_memory_mb(settings: &Settings) -> u64 {
-    let usual = || share(settings, machine_memory_mb().unwrap_or(4096) * 3 / 4);
+    let usual = || machine_memory_mb().unwrap_or(4096) * 3 / 4;
+    settings.session_memory_mb.unwrap_or_else(usual)
+}
+
+/// Returns the part of [`total_memory_mb`] that they may keep when the machine is short of memory.
+pub fn own_memory_mb(settings: &Settings) -> u64 {
+    let usual = || share(settings, total_memory_mb(settings));
     settings.session_memory_mb.unwrap_or_else(usual)
 }
 
@@ -98,10 +104,14 @@ mod tests {
             session_layer_cache_mb: Some(90),
             ..shared.clone()
         };
-        for size in [total_memory_mb, image_cache_mb, layer_cache_mb] {
+        for size in [own_memory_mb, image_cache_mb, layer_cache_mb] {
             assert_eq!(size(&shared), size(&Settings::default()).div_ceil(3));
             assert_eq!(size(&explicit), 90);
         }
+        assert_eq!(
+            sizes(&shared).max_memory_kb,
+            sizes(&Settings::default()).max_memory_kb
+        );
     }
 
     #[test]

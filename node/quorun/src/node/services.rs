@@ -349,6 +349,7 @@ fn job_executor(
         inputs: base.peers.inputs.clone(),
         max_machines: settings.live_sessions.unwrap_or(usize::MAX),
         memory_bytes: sessions::total_memory_mb(settings) << 20,
+        own_memory_bytes: sessions::own_memory_mb(settings) << 20,
         processors: sessions::machine_processors(),
         disk_mb: sessions::usual_disk_mb(settings),
         allows_root: settings.session_root != crate::settings::SessionRoot::None,

@@ -73,6 +73,8 @@ pub struct HostParts {
     pub max_machines: usize,
     /// Memory that all machines together may use, in bytes.
     pub memory_bytes: u64,
+    /// Part of `memory_bytes` that is not borrowed from other nodes on the same host.
+    pub own_memory_bytes: u64,
     /// Number of the processors of its host.
     pub processors: u32,
     /// Disk of a session that has asked for none, in MiB.

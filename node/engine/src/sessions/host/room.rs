@@ -96,9 +96,34 @@ impl Hosted {
     }
 }
 
+/// Returns the memory that a node's sessions may use now, from the text of `/proc/meminfo`. They can
+/// borrow from the host's other nodes while an eighth of its memory stays available.
+fn memory_bound(own: u64, most: u64, used: u64, meminfo: &str) -> u64 {
+    let bytes = |name: &str| {
+        let rest = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(rest.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+    };
+    let (Some(total), Some(available)) = (bytes("MemTotal:"), bytes("MemAvailable:")) else {
+        return own;
+    };
+    (used + available)
+        .saturating_sub(total / 8)
+        .min(most)
+        .max(own)
+}
+
 impl Host {
-    fn has_memory(&self, live: &[Arc<Hosted>], more: u64) -> bool {
-        live.iter().map(|hosted| hosted.bytes()).sum::<u64>() + more <= self.0.node.memory_bytes
+    fn has_memory(&self, staying: &[Arc<Hosted>], more: u64) -> bool {
+        let node = &self.0.node;
+        let bytes_of = |all: &[Arc<Hosted>]| all.iter().map(|hosted| hosted.bytes()).sum::<u64>();
+        let wanted = bytes_of(staying) + more;
+        if wanted <= node.own_memory_bytes {
+            return true;
+        }
+
+        let meminfo = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+        let used = bytes_of(&self.live());
+        wanted <= memory_bound(node.own_memory_bytes, node.memory_bytes, used, &meminfo)
     }
 
     /// Tells sessions to leave until the others are within the node's bounds, also with a new session of
@@ -190,6 +215,22 @@ mod tests {
         processes: true,
         variables: false,
     };
+
+    #[test]
+    fn node_borrows_only_free_memory() {
+        let bound_gib = |used: u64, available: u64| {
+            let meminfo = format!(
+                "MemTotal: {} kB\nMemAvailable:  {} kB\n",
+                16 << 20,
+                available << 20
+            );
+            memory_bound(4 << 30, 12 << 30, used << 30, &meminfo) >> 30
+        };
+        assert_eq!(bound_gib(8, 7), 12);
+        assert_eq!(bound_gib(8, 1), 7);
+        assert_eq!(bound_gib(5, 0), 4);
+        assert_eq!(memory_bound(4, 12, 8, ""), 4);
+    }
 
     fn busy(owner: &str, takes: u64) -> Tenant<'_> {
         Tenant {
