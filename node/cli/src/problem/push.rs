@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 use http::Method;
 use quorun_api::problems::Problem;
-use quorun_client::error::{ErrorResponse, usage};
+use quorun_client::error::usage;
 use quorun_client::target::Target;
 use quorun_problems::{Layout, Package};
 use quorun_text::statement::{format_of, pictures};
@@ -19,7 +19,7 @@ use super::judge::Judge;
 use super::limits::{ALL_RUNS_MS, LimitOptions, milliseconds, runs, set_time, within_maxima};
 use super::request::request;
 use super::upload::upload;
-use super::{content, delete, path, task, temporary_name, timing, validators};
+use super::{delete, path, task, temporary_name, timing, validators};
 use crate::run::job;
 
 /// CPU time with which the reference solutions run while the problem has no limit.
@@ -185,32 +185,7 @@ pub async fn push(
     if !starter.is_empty() {
         whole["starter"] = starter.into();
     }
-    let stored = loop {
-        let error = match store(name, &mut whole).await {
-            Ok(stored) => break stored,
-            Err(error) => error,
-        };
-        let answer = error.downcast_ref::<ErrorResponse>();
-        let is_upgrading = answer.is_some_and(|answer| answer.is("older-nodes"));
-        let refused = answer.and_then(ErrorResponse::field);
-        let refused = refused.or(is_upgrading.then_some("pictures"));
-        let (member, loss) = match refused {
-            Some("statement") => ("statement", "keeps no statements"),
-            Some("statement_format") => ("statement_format", "shows statements as plain text"),
-            Some("pictures") => ("pictures", "keeps no pictures"),
-            _ => return Err(error),
-        };
-        whole
-            .as_object_mut()
-            .and_then(|own| own.remove(member))
-            .ok_or(error)?;
-        eprintln!("warning: an older node {loss}");
-    };
-    if content(&client, name).await?["limits"]["stack_kb"].is_null() {
-        eprintln!(
-            "warning: an older node ignores drivers, and limits of stack, processes and files; push again after the upgrade"
-        );
-    }
+    let stored = store(name, &mut whole).await?;
     if target.json {
         println!("{stored:#}");
         return Ok(ExitCode::SUCCESS);
