@@ -7,6 +7,7 @@ usage() {
 Usage: deploy/check.sh PROGRAM [CHECK]...
 
 Checks (default: all):
+  tools        only provide the servers that the others need
   package      install, upgrade, remove and purge the Debian package in a bare container, and install the archive
   chart        validate the Helm chart, and run its pods as processes
   monitoring   test the rules and the dashboards with Prometheus
@@ -71,6 +72,8 @@ stop_nodes() {
     NODES=()
     ADDRESSES=()
 } 2> /dev/null
+
+check_tools() { unpack prometheus promtool nginx caddy; }
 
 check_package() {
     local old new

@@ -125,6 +125,11 @@ cluster_ids() {
 
 sandboxes_of() { docker ps -a -q --filter "label=quorun.cluster=$1"; }
 
+# Removes the tags that keep images for the sessions of a cluster.
+release_images() { # CLUSTER
+    docker images --format '{{.Repository}}:{{.Tag}}' "quorun.invalid/kept:$1-*" | xargs -n 1 docker rmi > /dev/null 2>&1 || true
+}
+
 # The sandboxes' own program lies in a volume that all clusters of one version share; a node fills it again when needed.
 remove_warden() {
     [[ -z "$(docker ps -q --filter label=quorun.cluster)" ]] || return 0
@@ -139,6 +144,7 @@ stop_cluster() { # [--volumes]
     for id in $ids; do
         # -v: also what an image's own VOLUME lines have made; one that has gone by itself meanwhile is no failure
         sandboxes_of "$id" | xargs docker rm -f -v > /dev/null 2>&1 || true
+        [[ ${1-} != --volumes ]] || release_images "$id"
     done
     # compose forgets the volume that QUORUN_FILES has taken the place of
     QUORUN_FILES='' compose down --remove-orphans "$@" || die "compose could not remove the nodes"

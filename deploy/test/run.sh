@@ -19,6 +19,10 @@ test_console() {
     npx playwright test
 }
 
+on_second_engine() { # deployment|tests
+    TMPDIR=$TEST_TMPDIR tests/platforms/with_engine.sh deploy/test/on_second_engine.sh "$WORK" "$1"
+}
+
 run_test_programs() {
     step "tests" run_nextest "tests"
     step "nothing is left behind" check_leftovers
@@ -69,12 +73,13 @@ run_scripted_steps() { # PROGRAM
     step "installed program" tests/scripts/installed.sh "$1"
     finish "deployment"
     step "monitoring and proxies" deploy/check.sh "$1" monitoring proxies
+    step "deployment and release on the second engine" on_second_engine deployment
     finish "console"
 }
 
 run_long_steps() { # PROGRAM
     step "package and chart" deploy/check.sh "$1" package chart
-    step "published version" tests/scripts/published.sh "$1"
+    step "published version" tests/platforms/with_engine.sh tests/scripts/published.sh "$1"
     # both must find the bugs that a build with the feature `bugs` can switch on
     step "chaos finds the planted bugs" linting_cargo run --locked -p quorun-tests --bin chaos -- --validate
     step "the simulation finds the planted bugs" linting_cargo test --locked -p quorun-engine --features bugs --lib simulation::planted
@@ -110,6 +115,7 @@ run_all_tests() {
     fi
     TEST_SELECTION=(-E 'not kind(lib) & not kind(bin) & not kind(proc-macro)')
     run_test_programs
+    step "tests on the second engine" on_second_engine tests
     [[ $TEST_PROFILE != long ]] || run_long_steps "$program"
 }
 

@@ -87,7 +87,7 @@ note_missing_for_rust_tests() {
     has_nextest || ((INSTALL)) || lacks "cargo-nextest $NEXTEST_VERSION or later (https://nexte.st)"
     links_statically || lacks "a C compiler that links statically; on Fedora with glibc-static" gcc libc6-dev
     # the manual's examples run as they stand there, and the clients are installed from git
-    for tool in curl jq git; do
+    for tool in curl jq git openssl; do
         have "$tool" || lacks "$tool" "$tool"
     done
     if have python3 && ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
@@ -137,6 +137,7 @@ require_tools() { # all|rust
         check_engine
         has_buildkit || die "the tests need Docker's plugin buildx, and apt has no package of it"
         probe_if_building
+        deploy/check.sh /bin/true tools
         provide_node
         find_browser > /dev/null || install_browser
     fi

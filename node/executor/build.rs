@@ -107,7 +107,10 @@ fn build(workspace: &Path, out: &Path) -> Result<PathBuf, String> {
     // settings are fixed, so that everybody builds the same program.
     command
         .env("RUSTC", variable("RUSTC")?)
-        .env("RUSTFLAGS", "-C target-feature=+crt-static")
+        .env(
+            "RUSTFLAGS",
+            "-C target-feature=+crt-static --cap-lints=warn",
+        )
         .env("CARGO_PROFILE_DIST_PANIC", "abort")
         .env("CARGO_PROFILE_DIST_LTO", "fat")
         .env("CARGO_PROFILE_DIST_CODEGEN_UNITS", "1")

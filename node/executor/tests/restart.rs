@@ -39,7 +39,8 @@ fn missing() -> Option<String> {
         return Some(missing.to_owned());
     }
     let own_network = Command::new("unshare").args(["--net", "true"]).status();
-    (!own_network.is_ok_and(|status| status.success())).then(|| "the right to have a network of its own".to_owned())
+    (!own_network.is_ok_and(|status| status.success()))
+        .then(|| "the right to have a network of its own".to_owned())
 }
 
 /// Files of the test's engine. When this value is dropped, the remaining processes, mounts and

@@ -430,7 +430,7 @@ async fn code_goes_on_with_another_user_and_a_new_folder() {
 /// The upload meets `fs.protected_regular` only on a host that sets it.
 #[test]
 async fn root_replaces_files_of_the_user_in_tmp() {
-    let cluster = containers().await;
+    let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
     let start = ["id -un; touch /dev/shm/started"];
     let session = create(client, &json!({ "user": "root", "start": start })).await;

@@ -43,7 +43,7 @@ pub fn example() -> Language {
         },
         name: "lua".to_owned(),
         nodes: vec![LanguageNode {
-            image_id: Some(Some("sha256:0a1b".to_owned())),
+            image_id: Some(Some("content:0a1b".to_owned())),
             node: 1,
             state: ImageState::Present,
             version: Some(Some("Lua 5.4.7".to_owned())),
