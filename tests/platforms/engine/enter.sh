@@ -10,6 +10,10 @@ ln -sf /run/engine/usr/libexec/docker/cli-plugins /run/client
 chown "$1" /run/client
 export PATH=/run/client/bin:$PATH DOCKER_CONFIG=/run/client
 
+# An interrupted command is killed, and cannot remove its temporary files.
+install -d -m 1777 /run/tmp
+export TMPDIR=${TMPDIR:-/run/tmp}
+
 for folder in dev proc run sys; do
     umount --lazy "/host/$folder" 2> /dev/null || true
     mount --rbind "/$folder" "/host/$folder"
