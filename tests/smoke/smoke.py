@@ -242,6 +242,11 @@ def sessions(suite: Suite) -> None:
     run("keeps it", {"code": "print(x)"}, stdout="42\n")
     change = "echo kept > /etc/note && chown 1234 /etc/note && rm /usr/bin/tac"
     run("root changes the image", {"command": change, "user": "root"}, verdict="accepted")
+    # With fs.protected_regular, not even root may open this file with O_CREAT.
+    run("the user writes to /tmp", {"command": "echo old > /tmp/patch"}, verdict="accepted")
+    upload = suite.call(f"/v1/sessions/{session}/root/tmp/patch?user=root", 42, "PUT")
+    suite.expect("root uploads over that file", upload, http=Between(200, 204))
+    run("has the uploaded content", {"command": "cat /tmp/patch"}, stdout="42")
     run("sees its one processor", {"command": "nproc"}, stdout="1\n")
     run("has sudo and chroot", {"command": "sudo chroot / id -u"}, stdout="0\n")
     # Ctrl-P Ctrl-Q detaches a terminal from a container.
