@@ -80,6 +80,11 @@ run_scripted_steps() { # PROGRAM
 run_long_steps() { # PROGRAM
     step "package and chart" deploy/check.sh "$1" package chart
     step "published version" tests/platforms/with_engine.sh tests/scripts/published.sh "$1"
+    if [[ $(architecture) == amd64 ]]; then
+        step "machine with cgroup v2" tests/platforms/emulated.sh "$1"
+    else
+        echo "machine with cgroup v2: needs x86-64" >> "$WORK/skipped-tests"
+    fi
     # both must find the bugs that a build with the feature `bugs` can switch on
     step "chaos finds the planted bugs" linting_cargo run --locked -p quorun-tests --bin chaos -- --validate
     step "the simulation finds the planted bugs" linting_cargo test --locked -p quorun-engine --features bugs --lib simulation::planted
