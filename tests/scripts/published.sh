@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Publishes a program to a registry and a file server on loopback, and starts a cluster from there as users do: published.sh PROGRAM
-# Run it with tests/platforms/with_engine.sh. The release has a version of its own, and `base` as both of its images.
+# Run it with tests/platforms/with_engine.sh. The release has a version of its own, and a stand-in for the standard image.
 set -euo pipefail
 program=$(realpath "$1")
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -66,7 +66,15 @@ commit=(git -c user.name=test -c user.email=test@quorun.invalid -c commit.gpgsig
 expect "no release answers at $repository/releases/download/v$version" decide
 
 docker tag "$PYTHON_IMAGE" "quorun/base:$version"
-docker tag "$PYTHON_IMAGE" "quorun/sandbox:$version"
+# A start ends with a job in Ruby, which shows that the nodes have gone over from `base` to this image.
+docker build -q --provenance=false -t "quorun/sandbox:$version" - > /dev/null << END
+FROM $PYTHON_IMAGE
+RUN printf '#!/bin/sh\\nprintf 42' > /usr/bin/ruby && chmod 755 /usr/bin/ruby
+END
+# Nodes would take this other version instead of waiting. On the second engine, it is only a name of `base`.
+[[ "$(docker images -q "$SANDBOX_IMAGE")" != "$(docker images -q "$PYTHON_IMAGE")" ]] || docker rmi "$SANDBOX_IMAGE" > /dev/null
+# The program's built-in languages name the images of its own version.
+export QUORUN_FILES=./sandbox/image QUORUN_LANGUAGES=/etc/quorun/languages.toml
 bash -c '. ./deploy.sh; WORK=$1; require_builder; QUORUN_NODE_IMAGE=$NODE_IMAGE prepare_node "$2"' deploy.sh "$WORK" "$program"
 name=quorun-$version-linux-$(architecture)
 install -D "$program" "$WORK/$name/quorun"
