@@ -35,7 +35,7 @@ pub enum NodeCommand {
 impl NodeCommand {
     pub async fn run(self) -> anyhow::Result<ExitCode> {
         match self {
-            Self::Serve(args) => serve::serve(*args).await,
+            Self::Serve(args) => Box::pin(serve::serve(*args)).await,
             Self::Dev(args) => dev::dev(args).await,
             Self::Restore(args) => restore::restore(args).await,
             Self::Token(command) => token::token(command),
