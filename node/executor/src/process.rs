@@ -22,7 +22,8 @@ const WARDEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum number of retries to start the warden while its file is busy. The file has just been
 /// written, and when another thread forks, the child briefly holds a copy of the descriptor that
-/// wrote it. Until that copy is closed, the kernel reports "text file busy".
+/// wrote it. Until that copy is closed, the kernel reports "text file busy". The same
+/// bound applies to removing a folder that is still in use.
 const BUSY_TRIES: u32 = 50;
 const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
@@ -60,10 +61,7 @@ impl Processes {
         // Only one node at a time uses a data folder, and its wardens end with it. Any sandbox
         // found here is therefore left over.
         let folder = data_dir.join("sandboxes");
-        match std::fs::remove_dir_all(&folder) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+        remove_tree(&folder)?;
         Ok(Self {
             program,
             folder,
@@ -175,11 +173,26 @@ impl Processes {
     }
 
     async fn remove_folder(&self, folder: &Path) {
-        match tokio::fs::remove_dir_all(folder).await {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!("removing {}: {error}", folder.display());
+        let path = folder.to_owned();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || remove_tree(&path)).await {
+            tracing::warn!("removing {}: {error}", folder.display());
+        }
+    }
+}
+
+/// Removes a folder, in which programs can create files until their warden has killed them.
+fn remove_tree(folder: &Path) -> io::Result<()> {
+    let mut tries = 0;
+    loop {
+        match std::fs::remove_dir_all(folder) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            Err(error)
+                if error.kind() == io::ErrorKind::DirectoryNotEmpty && tries < BUSY_TRIES =>
+            {
+                tries += 1;
+                std::thread::sleep(BUSY_PAUSE);
             }
-            _ => {}
+            result => return result,
         }
     }
 }
