@@ -499,6 +499,17 @@ async fn watch_store(
     }
 }
 
+impl Options {
+    /// Checks the options without starting a node.
+    ///
+    /// # Errors
+    /// Returns the error with which a start would reject them.
+    pub fn check(&self) -> Result<(), Error> {
+        self.raft()?;
+        PeerServer::new(self).map(drop)
+    }
+}
+
 impl Running {
     /// Waits for the shutdown request. Returns the stores, which the caller must close.
     async fn serve(mut self) -> Option<(LogStore, LedgerStore)> {

@@ -8,7 +8,6 @@ use quorun_ledger::{NodeId, QueueBound};
 use quorun_storage::{ClusterId, Member};
 
 use crate::error::Error;
-use crate::network::PeerServer;
 use crate::peer_access::PeerAccess;
 
 /// Startup options of consensus.
@@ -89,15 +88,6 @@ impl Options {
             access: PeerAccess::default(),
             dial: BTreeMap::new(),
         }
-    }
-
-    /// Checks the options without starting a node.
-    ///
-    /// # Errors
-    /// Returns the error with which a start would reject them.
-    pub fn check(&self) -> Result<(), Error> {
-        self.raft()?;
-        PeerServer::new(self).map(drop)
     }
 
     /// Returns the configuration of openraft.

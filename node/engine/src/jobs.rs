@@ -6,6 +6,7 @@ mod details;
 mod error;
 pub mod follow;
 mod purge;
+pub(crate) mod rules;
 mod submit;
 pub mod throughput;
 mod waiting_for;

@@ -7,8 +7,6 @@ use quorun_consensus::{Handle, ProposeError, Records};
 use quorun_ledger::{Command, Reply, StoreError, View};
 use tokio::time::Instant;
 
-use crate::jobs;
-
 /// Maximum time for which a request waits for the leader.
 pub const DEADLINE: Duration = Duration::from_secs(10);
 
@@ -72,19 +70,6 @@ where
     match tokio::task::spawn_blocking(move || question(&view)).await {
         Ok(answer) => Ok(answer?),
         Err(_) => Err(ReadFailed::Stopped),
-    }
-}
-
-/// Waits for rules that something outside a command needs. A proposal waits for its own.
-pub(crate) async fn wait_for_rules(consensus: &Handle, rules: u32) -> Result<(), jobs::Error> {
-    match consensus
-        .wait_for_rules(rules, Instant::now() + DEADLINE)
-        .await
-    {
-        Ok(()) => Ok(()),
-        Err(ProposeError::OlderNodes) => Err(jobs::Error::OlderNodes),
-        Err(ProposeError::Stopped) => Err(jobs::Error::Stopped),
-        Err(ProposeError::Unavailable | ProposeError::Unknown) => Err(jobs::Error::NoLeader),
     }
 }
 

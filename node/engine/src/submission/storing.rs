@@ -11,7 +11,7 @@ use super::service::Submissions;
 use super::trial::Trial;
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
-use crate::ledger;
+use crate::jobs::rules::wait_for_rules;
 
 /// A valid problem that is not stored yet.
 pub struct CheckedProblem {
@@ -62,7 +62,7 @@ impl Submissions {
             let mut manifest = self.rules().problem(draft)?;
             // An older node could not read the manifest, or would ignore a part of it.
             let rules = manifest.judging.needed_rules();
-            ledger::wait_for_rules(&self.inner.consensus, rules).await?;
+            wait_for_rules(&self.inner.consensus, rules).await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             let problems = &self.inner.problems;
             let content = problems

@@ -17,6 +17,7 @@ use uuid::Uuid;
 
 use super::request;
 use crate::caller::Principal;
+use crate::jobs::rules::wait_for_rules;
 use crate::ledger;
 use crate::sessions::{Error, LABEL, RUNS_AT_ONCE, Sessions, owners};
 
@@ -211,7 +212,7 @@ impl Sessions {
 
     async fn adopt(&self, end: End, is_removed: bool) -> Result<(), Error> {
         let jobs = &self.node.jobs;
-        ledger::wait_for_rules(&self.node.consensus, RULES_KEEPING).await?;
+        wait_for_rules(&self.node.consensus, RULES_KEEPING).await?;
         // The chain can have grown until the newer rules began, and its settings with it.
         let id = end.run.session;
         let owner = end.owner.clone();
