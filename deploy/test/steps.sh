@@ -21,10 +21,12 @@ beside() { # NAME COMMAND...
         set +e
         TIMEFORMAT='%0U %0S'
         {
-            time (
-                set -e
-                "$@" 2>&1
-            )
+            time {
+                (
+                    set -e
+                    "$@"
+                ) 2>&1
+            }
         } 2> "$WORK/time $name"
         echo "$? $SECONDS $(tail -n 1 "$WORK/time $name")" > "$WORK/ended $name"
     ) < /dev/null >> "$WORK/output $name" 2>&1 &
