@@ -30,6 +30,8 @@ enum Undo {
     Links(Vec<(usize, usize)>),
     Latency,
     Disks,
+    /// Transfers the leadership away from this node.
+    Away(usize),
     /// Transfers the leadership to this node.
     Back(usize),
     LateBatches,
@@ -183,9 +185,10 @@ impl<'a> Storm<'a> {
             Fault::MoveAndBack { back } => {
                 let Some(leader) = leader else { return };
                 simulation::late_batches(2);
-                self.cluster.nodes[leader].ask(Request::Move(None));
-                let back = self.cluster.sim.elapsed() + *back;
-                self.active.push((back, Undo::Back(leader)));
+                // By then the leader has a late batch, which can outlast its term.
+                let away = self.cluster.sim.elapsed() + Duration::from_millis(400);
+                self.active.push((away, Undo::Away(leader)));
+                self.active.push((away + *back, Undo::Back(leader)));
                 self.active.push((end, Undo::LateBatches));
             }
         }
@@ -254,6 +257,7 @@ impl<'a> Storm<'a> {
                 }
                 Undo::Latency => self.cluster.sim.set_max_message_latency(LATENCY),
                 Undo::Disks => simulation::slow_disks(self.sync),
+                Undo::Away(from) => self.cluster.nodes[from].ask(Request::Move(None)),
                 Undo::Back(to) => {
                     if let Some(leader) = self.cluster.leader() {
                         let to = self.cluster.nodes[to].id;
