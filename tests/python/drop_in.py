@@ -4,6 +4,7 @@ Usage: drop_in.py URL. Waits for a line on stdin when half of the programs have 
 """
 
 import asyncio
+import os
 import sys
 
 import judge0
@@ -66,7 +67,9 @@ async def main() -> None:
         judge(client, number)
         reward(number)
         await chat(piston, number)
-    print("ok")
+    print("ok", flush=True)
 
 
 asyncio.run(main())
+# The client of Piston has native threads, which can abort the interpreter during its shutdown.
+os._exit(0)
