@@ -385,7 +385,7 @@ error_types! {
         member "job" "the id that the job has if it was accepted; of a submission only"
         example r#"{"detail": "the cluster did not confirm within 10s; whether the request was taken is not known: look for job 01900000-0000-7000-8000-000000000000, or send the request again with the same Idempotency-Key", "job": "01900000-0000-7000-8000-000000000000"}"#
 
-    NodeFailing "node-failing" SERVICE_UNAVAILABLE "This node cannot read its ledger"
+    NodeFailing "node-failing" SERVICE_UNAVAILABLE "This node is failing"
         means "This node cannot read its disk, or is too sick to keep its ledger up to date. Or it is an executor node, and reaches no member or was asked for a backup."
         remedy "Try another node. The node's log has the cause."
         retry true
