@@ -41,6 +41,8 @@ pub struct BackgroundFaults {
     /// Lost chunks per thousand. A lost chunk is resent, except that one in ten breaks its
     /// connection.
     pub loss: u16,
+    /// Size in bytes above which a chunk is held, with all that follows it on its connection.
+    pub largest_chunk: Option<usize>,
 }
 
 /// The link from one node to another.
@@ -274,6 +276,13 @@ async fn carry(
                 }
                 tokio::time::sleep(RESEND).await;
             }
+            let fits =
+                |now: &BackgroundFaults| now.largest_chunk.is_none_or(|most| chunk.len() <= most);
+            link.faults
+                .subscribe()
+                .wait_for(fits)
+                .await
+                .map_err(io::Error::other)?;
             open(link).await?;
             open(firewall).await?;
             to.write_all(&chunk).await?;

@@ -106,6 +106,31 @@ async fn leader_that_hears_nothing_is_replaced() {
 }
 
 #[test]
+async fn follower_that_loses_full_packets_is_sick() {
+    run(processes(), async |cluster, _| {
+        let leader = cluster.leader_among(&[1, 2, 3], NOTICED).await.unwrap();
+        let follower = leader % 3 + 1;
+        for to in cluster.ids() {
+            cluster
+                .network
+                .set(follower, to, |link| link.largest_chunk = Some(1400));
+        }
+
+        within(NOTICED, "the follower is sick", async || {
+            let answer = cluster.client(follower, LONG).get("/readyz").await.text();
+            if answer.contains("answers its calls") {
+                Ok(())
+            } else {
+                Err(answer)
+            }
+        })
+        .await;
+        Some(())
+    })
+    .await;
+}
+
+#[test]
 async fn far_slower_leader_hands_over() {
     run(processes(), async |cluster, caller| {
         Role::Leader.give(cluster, SICK).await?;

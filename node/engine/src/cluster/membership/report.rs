@@ -8,6 +8,7 @@ use quorun_consensus::{EXECUTOR_REPORTS_EVERY, Status};
 use quorun_ledger::{FileTotals, NodeId};
 use quorun_proto::v1::{HeartbeatRequest, NodeReport, PeerReport, StoredFiles};
 use tonic::Code;
+use tonic::metadata::AsciiMetadataValue;
 use tracing::debug;
 
 use super::{Membership, PEER_DEADLINE};
@@ -243,7 +244,7 @@ impl Membership {
         let mut status = inner.consensus.status();
         let mut client = inner.consensus.peer(target)?;
         let answered = tokio::select! {
-            answered = tokio::time::timeout(time_limit, client.heartbeat(request)) => answered,
+            answered = tokio::time::timeout(time_limit, client.heartbeat(padded(request))) => answered,
             // The old leader may be cut off, and the new one must receive a report in time.
             Ok(_) = status.wait_for(|now| now.leader.is_some() && now.leader != leader) => return None,
         };
@@ -276,4 +277,16 @@ impl Membership {
             .remember_peers(reply.peers.clone(), reply.applied_index > 0);
         Some(reply.peers)
     }
+}
+
+/// Makes a report larger than an Ethernet packet. A path that loses only full packets (an MTU black
+/// hole) carries no results, so it must not carry reports either.
+fn padded(report: HeartbeatRequest) -> tonic::Request<HeartbeatRequest> {
+    let mut request = tonic::Request::new(report);
+    // HPACK has a code of eight bits for this letter, and sends a sensitive value each time.
+    if let Ok(mut padding) = AsciiMetadataValue::try_from("X".repeat(1500)) {
+        padding.set_sensitive(true);
+        request.metadata_mut().insert("quorun-padding", padding);
+    }
+    request
 }
