@@ -173,7 +173,8 @@ two
 COPY --parents --exclude=*.md src/./**/*.c ./
 LABEL a=b
 ENTRYPOINT ["sh", "-c", "echo $0 > started"]
-CMD ["it's"]"#;
+CMD ["it's"]
+COPY --chmod=700 src/a/b.c new/"#;
     let files = ["src/a/b.c", "src/a/b.h"].map(|name| json!({ "name": name, "content": "c\n" }));
     let build = site.build(instructions, json!({ "files": files })).await;
     assert_eq!(
@@ -186,14 +187,14 @@ CMD ["it's"]"#;
         &json!({ "environment": "app", "entrypoint": true }),
     )
     .await;
-    let command = "until [ -s started ]; do sleep 0.05; done; cat quoted replaced plain script one two a/* started; stat -c %a one";
+    let command = "until [ -s started ]; do sleep 0.05; done; cat quoted replaced plain script one two a/* started; stat -c %a one new";
     let run = site
         .client()
         .post_json(&runs, &json!({ "command": command }))
         .await
         .expect(200);
     assert_eq!(
-        run["stdout"], "# $A \\\na.b\n4\npython\n\"a\"\n$A\nc\nit's\n744\n",
+        run["stdout"], "# $A \\\na.b\n4\npython\n\"a\"\n$A\nc\nit's\n744\n755\n",
         "{run}"
     );
 
