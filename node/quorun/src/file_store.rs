@@ -41,7 +41,7 @@ pub struct FileStore {
     is_executor: bool,
 }
 
-/// What [`check`] does with a storage that belongs to no cluster.
+/// Action of [`check`] on a storage that belongs to no cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Unowned {
     Claim,

@@ -80,7 +80,7 @@ impl Order {
     }
 }
 
-/// What a node keeps on its engine for sessions.
+/// Sizes of the caches that a node keeps on its engine for sessions.
 #[derive(Clone, Copy, Debug)]
 pub struct CacheSizes {
     /// Size of the images that it has pulled, in bytes.
