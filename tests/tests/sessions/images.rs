@@ -12,11 +12,29 @@ use super::restores::fork;
 const BASE: &str = concat!("quorun/base:", env!("CARGO_PKG_VERSION"));
 const MIB: f64 = 1024.0 * 1024.0;
 
-pub async fn docker(words: &[&str]) -> String {
+/// Returns the output of a command of Docker's client, or its error message.
+async fn try_docker(words: &[&str]) -> Result<String, String> {
     let done = tokio::process::Command::new("docker").args(words).output();
     let done = done.await.expect("docker");
-    assert!(done.status.success(), "{done:?}");
-    String::from_utf8_lossy(&done.stdout).trim().to_owned()
+    if done.status.success() {
+        Ok(String::from_utf8_lossy(&done.stdout).trim().to_owned())
+    } else {
+        Err(String::from_utf8_lossy(&done.stderr).into_owned())
+    }
+}
+
+pub async fn docker(words: &[&str]) -> String {
+    let output = try_docker(words).await;
+    output.unwrap_or_else(|error| panic!("docker {words:?}: {error}"))
+}
+
+/// Removes a tag, or an ID with all its tags. The engine fails if a node removes a related image at the
+/// same time, so this repeats the command. With `--force`, a missing image is no error.
+pub async fn remove_image(image: &str) {
+    eventually("the image is removed", async || {
+        try_docker(&["rmi", "--force", image]).await
+    })
+    .await;
 }
 
 pub async fn id_of(image: &str) -> String {
@@ -42,7 +60,7 @@ async fn start(images: &str) -> Cluster {
 async fn has_holds(cluster: &Cluster, count: usize) {
     let pattern = format!("quorun.invalid/kept:{}-*", cluster.id().await);
     eventually("only the needed builds have a tag", async || {
-        let holds = docker(&["images", "--format={{.Tag}}", &pattern]).await;
+        let holds = try_docker(&["images", "--format={{.Tag}}", &pattern]).await?;
         (holds.lines().count() == count).then_some(()).ok_or(holds)
     })
     .await;
@@ -90,7 +108,7 @@ async fn rebuilt_image_stays_while_it_is_needed() {
     cluster.node(1).stop().await;
     cluster.node(1).restart().await;
     has_holds(&cluster, 0).await;
-    docker(&["rmi", image]).await;
+    remove_image(image).await;
 }
 
 #[test]
@@ -102,14 +120,14 @@ async fn equal_content_with_another_id_is_the_same_build() {
     let session = create(client, &json!({ "image": image })).await;
 
     cluster.node(1).stop().await;
-    docker(&["rmi", "--force", &first]).await;
+    remove_image(&first).await;
     assert_ne!(build(image, "ENV EDITION=same\nLABEL build=2").await, first);
     cluster.node(1).restart().await;
     has_holds(&cluster, 1).await;
     assert_restores(client, &session, "same").await;
 
     cluster.stop().await;
-    docker(&["rmi", image]).await;
+    remove_image(image).await;
 }
 
 #[test]
@@ -157,5 +175,6 @@ async fn shared_layers_count_once() {
     assert!(one > MIB && both < 1.1 * one, "{one} and {both} bytes");
 
     cluster.stop().await;
-    docker(&["rmi", &first, &second]).await;
+    remove_image(&first).await;
+    remove_image(&second).await;
 }

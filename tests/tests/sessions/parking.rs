@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use super::create;
 use super::disk::{command, printed};
-use super::images::{docker, id_of};
+use super::images::{docker, id_of, remove_image};
 use super::restores::fork;
 
 const SERVER: &str = "sleep 1000 > /dev/null 2>&1 &";
@@ -230,7 +230,7 @@ async fn session_keeps_the_build_of_its_image_or_names_the_other() {
     assert_eq!(kept["restored"]["state"], "full", "{kept}");
 
     cluster.node(1).stop().await;
-    docker(&["rmi", "--force", &id_of(&old).await]).await;
+    remove_image(&id_of(&old).await).await;
     cluster.node(1).restart().await;
     let moved = command(&client, &session, "echo $IMAGE").await;
     assert_eq!(moved["stdout"], format!("{new}\n"), "{moved}");
@@ -239,5 +239,6 @@ async fn session_keeps_the_build_of_its_image_or_names_the_other() {
         json!(["the image, which is another build"])
     );
     cluster.stop().await;
-    docker(&["rmi", "--force", &new, &own]).await;
+    remove_image(&new).await;
+    remove_image(&own).await;
 }
