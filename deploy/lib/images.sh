@@ -38,14 +38,19 @@ run_builder() { # NAME CONTEXT BASE [OPTION]...
         options+=(--build-arg "$proxy")
     done
     former=$(docker image inspect --format '{{.Id}}' "$name" 2> /dev/null) || true
+    # The containerd store shows a name before it has unpacked the image, and unpacks it once more for each container that is created
+    # meanwhile. So the image gets the name that nodes wait for only at the end.
+    local unfinished=quorun.invalid/unfinished:${job:0:128}
     # An attestation would give each build a new id, and make the image a list, which the lists of a release cannot contain.
     # The host's network: a proxy or a name server may be reachable from nowhere else.
     begin "$job" env BUILDX_NO_DEFAULT_ATTESTATIONS=1 docker build --force-rm --network host --build-arg "BASE=$base" \
-        --label "quorun.inputs=$(inputs_of "$context" "$base")" "${options[@]}" -t "$name" "$context"
+        --label "quorun.inputs=$(inputs_of "$context" "$base")" "${options[@]}" -t "$unfinished" "$context"
     if ! await "$job"; then
         tail -n 40 "$WORK/$job.log" >&2
         die "the image $name could not be built; what the builder said is above"
     fi
+    docker tag "$unfinished" "$name"
+    docker rmi "$unfinished" > /dev/null
     [[ $name != "$SANDBOX_IMAGE" ]] || tag_for_compose
     # The build that this replaces goes, unless something runs from it or it has another name, as those have that sessions need.
     if [[ $former && "$(docker image inspect --format '{{len .RepoTags}}' "$former" 2> /dev/null)" == 0 ]]; then

@@ -45,6 +45,17 @@ expect_content quorun.invalid/former former
 build "$PYTHON_IMAGE" base
 build "$SANDBOX_IMAGE" sandbox
 
+# Nodes must not find an image while the builder still unpacks it.
+mkdir bin
+install /dev/stdin bin/docker << END
+#!/bin/sh
+"$(command -v docker)" "\$@" || exit
+[ "\$1" != build ] || "$(command -v docker)" images -q quorun.invalid/awaited > "$WORK/early"
+END
+PATH=$WORK/bin:$PATH build quorun.invalid/awaited awaited
+[[ -e early && ! -s early ]] || die "an image had its name before the builder ended"
+expect_content quorun.invalid/awaited awaited
+
 curl -fs --retry 60 --retry-delay 1 --retry-connrefused -o /dev/null "http://$address/v2/" || die "no registry: $(cat registry.log)"
 logged release.log deploy/release.sh push
 
