@@ -136,19 +136,24 @@ report() {
     RESULT="$PASSED passed, $FAILED failed"
 }
 
-run_tests() {
-    # A test that is killed leaves its folders here. The path is short because those of sockets are limited.
+# A test that is killed leaves its folders here. The path is short because those of sockets are limited.
+create_test_folder() {
     TEST_TMPDIR=$(mktemp -d /tmp/qt.XXXX)
     chmod 1777 "$TEST_TMPDIR"
+}
 
+run_tests() {
     if ((TEST_UPGRADE && ${#TEST_FILTERS[@]} == 0)) && [[ $TEST_PROFILE != long ]]; then
         TEST_FILTERS=(quorun-tests::cluster rolling_upgrade)
     fi
     if ((${#TEST_FILTERS[@]} > 0)); then
         require_tools rust
+        [[ ${TEST_FILTERS[*]} != *quorun-tests::cluster* ]] || require_engine
+        create_test_folder
         run_selected_tests
     else
         require_tools all
+        create_test_folder
         run_all_tests
     fi
     report

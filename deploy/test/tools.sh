@@ -111,6 +111,12 @@ note_missing_for_all_steps() {
         fi
     fi
     ! have docker || ((INSTALL)) || has_buildkit || lacks "Docker's plugin buildx" docker-buildx
+    have docker || ((INSTALL)) || lacks "Docker"
+    # with apt, deploy/check.sh unpacks them below target/
+    local tool
+    for tool in prometheus promtool nginx caddy; do
+        have apt-get || have "$tool" || lacks "$tool"
+    done
 }
 
 # The distributions' own Node.js is often too old.
@@ -135,6 +141,8 @@ require_tools() { # all|rust
     if [[ $1 == all ]]; then
         require_engine
         check_engine
+        [[ "$(docker info --format '{{.SecurityOptions}}')" != *rootless* ]] \
+            || die "the tests run a second engine in a privileged container, so they need a Docker engine that is not rootless"
         has_buildkit || die "the tests need Docker's plugin buildx, and apt has no package of it"
         probe_if_building
         deploy/check.sh /bin/true tools
