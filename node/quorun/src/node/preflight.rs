@@ -19,6 +19,8 @@ use crate::identity;
 
 /// Folders that a node writes within its data folder.
 const FOLDERS: [&str; 4] = ["log", "ledger", "files", "artefacts"];
+/// Maximum length of a file's name on Linux, in bytes.
+const MAX_NAME: usize = 255;
 
 /// Returns an error about the first setting with which the node cannot start here.
 pub fn check(config: &Config) -> anyhow::Result<()> {
@@ -27,6 +29,11 @@ pub fn check(config: &Config) -> anyhow::Result<()> {
     if let Some(file) = &settings.audit_log {
         may_write_file(file, &settings.data)
             .with_context(|| format!("--audit-log {}", file.display()))?;
+        ensure!(
+            !is_reserved(file, &settings.data)?,
+            "--audit-log {}: the node keeps its own data under this name",
+            file.display()
+        );
     }
 
     for (option, address) in [("--peer", config.peer), ("--http", settings.http)] {
@@ -62,9 +69,19 @@ fn data_folder(data: &Path) -> anyhow::Result<()> {
     may_write_file(&lock, data).with_context(|| refusal(&lock))
 }
 
+/// Returns whether a path is that of one of the node's own folders.
+fn is_reserved(path: &Path, data: &Path) -> io::Result<bool> {
+    let path = std::path::absolute(path)?;
+    let data = std::path::absolute(data)?;
+    Ok(FOLDERS.iter().any(|name| path == data.join(name)))
+}
+
 /// Checks a folder, or else the one in which it would be created.
 fn may_write_folder(folder: &Path) -> io::Result<()> {
     let folder = std::path::absolute(folder)?;
+    if folder.iter().any(|name| name.len() > MAX_NAME) {
+        return Err(io::ErrorKind::InvalidFilename.into());
+    }
     let existing = folder
         .ancestors()
         .find(|path| path.symlink_metadata().is_ok());
@@ -79,7 +96,8 @@ fn may_write_folder(folder: &Path) -> io::Result<()> {
 fn may_write_file(file: &Path, data: &Path) -> io::Result<()> {
     let file = std::path::absolute(file)?;
     let data = std::path::absolute(data)?;
-    if file.is_dir() || data.starts_with(&file) {
+    let names_folder = file.as_os_str().as_encoded_bytes().ends_with(b"/");
+    if names_folder || file.is_dir() || data.starts_with(&file) {
         return Err(io::ErrorKind::IsADirectory.into());
     }
     if file.try_exists()? {
@@ -87,6 +105,10 @@ fn may_write_file(file: &Path, data: &Path) -> io::Result<()> {
     }
 
     let folder = file.parent().unwrap_or(&file);
+    // The node would create the link's target. A circle of links has failed above.
+    if let Ok(target) = file.read_link() {
+        return may_write_file(&folder.join(target), &data);
+    }
     if !data.starts_with(folder) {
         folder.metadata()?;
     }
@@ -113,4 +135,29 @@ fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
         wide.ip().is_unspecified() && (wide.is_ipv6() || other.is_ipv4())
     };
     a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || covers(a, b) || covers(b, a))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_that_cannot_be_created_are_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let data = path("data");
+        for (link, target) in [("good", "new"), ("bad", "none/new"), ("circle", "circle")] {
+            std::os::unix::fs::symlink(target, path(link)).unwrap();
+        }
+
+        for name in ["new", "good", "data/audit"] {
+            may_write_file(&path(name), &data).unwrap();
+            assert!(!is_reserved(&path(name), &data).unwrap());
+        }
+        for name in ["new/", "bad", "circle"] {
+            assert!(may_write_file(&path(name), &data).is_err(), "{name}");
+        }
+        assert!(is_reserved(&path("data/log"), &data).unwrap());
+        assert!(may_write_folder(&data.join("n".repeat(MAX_NAME + 1))).is_err());
+    }
 }
