@@ -142,7 +142,7 @@ require_tools() { # all|rust
         require_engine
         check_engine
         [[ "$(docker info --format '{{.SecurityOptions}}')" != *rootless* ]] \
-            || die "the tests run a second engine in a privileged container, so they need a Docker engine that is not rootless"
+            || die "the tests run a second engine in an unconfined container, so they need a Docker engine that is not rootless"
         has_buildkit || die "the tests need Docker's plugin buildx, and apt has no package of it"
         probe_if_building
         deploy/check.sh /bin/true tools
