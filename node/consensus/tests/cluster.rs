@@ -535,6 +535,8 @@ async fn peer_port_rejects_misdirected_calls() {
     };
     // All nodes, including the caller itself.
     for id in [1, 2, 3] {
+        let node = &cluster.nodes[&id];
+        node.until("its members", |status| status.initialized).await;
         let mut peer = cluster.nodes[&1].handle.peer(id).unwrap();
         let reply = peer.hello(hello("me")).await.unwrap().into_inner();
         assert_eq!((reply.id, reply.process.as_str()), (id, "me"));
