@@ -160,10 +160,17 @@ fn sockets() -> usize {
 
 #[cfg(test)]
 mod tests {
+    use rustix::process::{Resource, getrlimit, setrlimit};
+
     use super::*;
 
     #[test]
     fn sockets_are_counted() {
+        // A login's soft limit is usually 1024.
+        let mut limit = getrlimit(Resource::Nofile);
+        limit.current = limit.maximum;
+        setrlimit(Resource::Nofile, limit).unwrap();
+
         // Other tests of this process and other processes of this machine have sockets, too.
         let pairs: Vec<_> = (0..1000).map(|_| UnixStream::pair().unwrap()).collect();
         let with = sockets();
