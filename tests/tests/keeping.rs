@@ -134,7 +134,7 @@ async fn node_beside_restored_data_forms_no_cluster() {
     let (saved, printed) =
         quorun(&["cluster", "backup", &backup, "--url", cluster.any().url()]).await;
     assert!(saved, "{printed}");
-    let place = ["--id=1", "--peers=1=127.0.0.1:9", "--data"];
+    let place = ["--id=1", "--peers=1=127.0.0.1:9009", "--data"];
     let restored = folder.path().join("outer/restored");
     let data = text(&restored);
     let (done, printed) = quorun(&[&["restore", &backup], &place[..], &[&data]].concat()).await;
