@@ -363,7 +363,8 @@ async fn tenfold_load_keeps_leader_and_accepted_jobs() {
                 };
                 let job = json!({
                     "language": "bash",
-                    "source": format!("echo {number}; wc -c"),
+                    // The pause keeps the cluster slower than clients that a busy machine holds up.
+                    "source": format!("echo {number}; wc -c; sleep 0.5"),
                     "stdin": "x".repeat(stdin),
                     "limits": { "cpu_ms": 20_000, "wall_ms": 60_000 },
                 });
