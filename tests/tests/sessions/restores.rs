@@ -3,6 +3,7 @@
 use quorun_tests::{Client, SharedCluster};
 use serde_json::{Value, json};
 
+use super::disk::containers;
 use super::state::limits;
 use super::{create, run};
 
@@ -65,6 +66,15 @@ async fn python_is_restored_or_named() {
         include_str!("restores/python.toml"),
     )
     .await;
+}
+
+/// This needs a container, because the process executor reads only what the node's user may read.
+#[test]
+async fn files_without_permissions_are_restored() {
+    let mut cluster = containers().await;
+    let cases = include_str!("restores/permissions.toml");
+    check(cluster.any(), "python", cases).await;
+    cluster.stop().await;
 }
 
 #[test]
