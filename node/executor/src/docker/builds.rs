@@ -13,7 +13,7 @@ use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bollard::models::ImageInspect;
-use bollard::query_parameters::{ListImagesOptions, TagImageOptionsBuilder};
+use bollard::query_parameters::TagImageOptionsBuilder;
 use serde_json::json;
 
 use super::{Docker, describe};
@@ -110,13 +110,8 @@ impl Docker {
     }
 
     async fn builds(&self) -> io::Result<Vec<Build>> {
-        let listing = async {
-            self.client()
-                .await?
-                .list_images(None::<ListImagesOptions>)
-                .await
-        };
-        let images = listing
+        let images = self
+            .list_images(None)
             .await
             .map_err(|error| io::Error::other(describe(&error)))?;
         let ids = BTreeSet::from_iter(images.iter().map(|image| &image.id));

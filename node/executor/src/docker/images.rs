@@ -1,12 +1,13 @@
 //! Images of the container engine.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error as DockerError;
-use bollard::models::ImageInspect;
+use bollard::models::{ImageInspect, ImageSummary};
 use bollard::query_parameters::{
-    CreateImageOptionsBuilder, ListContainersOptionsBuilder, RemoveImageOptions,
+    CreateImageOptionsBuilder, ListContainersOptionsBuilder, ListImagesOptions, RemoveImageOptions,
 };
 use futures::StreamExt;
 
@@ -18,20 +19,50 @@ use crate::own_images;
 /// Label of a running container that a script keeps while it builds or pulls the image named in it.
 const LABEL_COMING: &str = "quorun.coming";
 
+const MAX_RETRIES: usize = 10;
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
 /// Reason why the engine does not show an image.
 pub(crate) enum NotShown {
     Missing(String),
     Unknown(String),
 }
 
+/// Repeats a request that has failed because another image was removed meanwhile. To list or remove
+/// images, the containerd store reads the manifests of all of them, and fails if one has vanished.
+async fn despite_removals<T, F>(request: impl Fn() -> F) -> Result<T, DockerError>
+where
+    F: Future<Output = Result<T, DockerError>>,
+{
+    for _ in 0..MAX_RETRIES {
+        match request().await {
+            // The status is the same as for an unknown image.
+            Err(DockerError::DockerResponseServerError { message, .. })
+                if message.contains("NotFound: ") || message.ends_with(": not found") =>
+            {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            response => return response,
+        }
+    }
+    request().await
+}
+
 impl Docker {
+    /// Lists the engine's images.
+    pub(super) async fn list_images(
+        &self,
+        options: Option<ListImagesOptions>,
+    ) -> Result<Vec<ImageSummary>, DockerError> {
+        let client = self.client().await?;
+        despite_removals(|| client.list_images(options.clone())).await
+    }
+
     /// Removes an image, and returns whether it is gone. The engine keeps one that a container uses.
     pub(crate) async fn remove_image(&self, name: &str) -> bool {
         let removed = async {
-            self.client()
-                .await?
-                .remove_image(name, None::<RemoveImageOptions>, None)
-                .await
+            let client = self.client().await?;
+            despite_removals(|| client.remove_image(name, None::<RemoveImageOptions>, None)).await
         };
         matches!(
             removed.await,
@@ -241,5 +272,27 @@ mod tests {
         );
         assert_eq!(digest_of("mine/python:3", &digests), None);
         assert_eq!(digest_of("python", &[]), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_requests_that_met_a_removal_are_repeated() {
+        for (message, expected) in [
+            (
+                "NotFound: content digest sha256:1: not found",
+                MAX_RETRIES + 1,
+            ),
+            ("No such image: a:1", 1),
+        ] {
+            let requests = std::cell::Cell::new(0);
+            let response = despite_removals(|| async {
+                requests.set(requests.get() + 1);
+                Err::<(), _>(DockerError::DockerResponseServerError {
+                    status_code: 404,
+                    message: message.to_owned(),
+                })
+            });
+            assert!(response.await.is_err());
+            assert_eq!(requests.get(), expected);
+        }
     }
 }

@@ -140,12 +140,7 @@ impl Docker {
             ("reference", vec![REPOSITORY.to_owned()]),
         ]);
         let options = ListImagesOptionsBuilder::default().filters(&filters);
-        let listed = async {
-            self.client()
-                .await?
-                .list_images(Some(options.build()))
-                .await
-        };
+        let listed = self.list_images(Some(options.build()));
         for image in listed.await.unwrap_or_default() {
             if wanted(Some(&image.labels)) {
                 self.remove_image(&image.id).await;

@@ -17,12 +17,7 @@ impl Docker {
         // In the containerd store, only the list counts the unpacked layers beside the packed ones.
         let filters = HashMap::from([("reference", vec![familiar(repository(name))])]);
         let options = ListImagesOptionsBuilder::default().filters(&filters);
-        let listed = self
-            .client()
-            .await
-            .ok()?
-            .list_images(Some(options.build()))
-            .await;
+        let listed = self.list_images(Some(options.build())).await;
         let mut listed = listed.into_iter().flatten();
         let entry = listed.find(|entry| Some(&entry.id) == image.id.as_ref());
         image
