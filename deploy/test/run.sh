@@ -167,5 +167,8 @@ clean_up_tests() {
     fi
     remove_deployment
     remove_leftovers
-    [[ -z $TEST_TMPDIR ]] || rm -rf --one-file-system "$TEST_TMPDIR"
+    [[ $TEST_TMPDIR ]] || return 0
+    # programs of the tests leave folders that their owner may not write
+    find "$TEST_TMPDIR" -xdev -type d ! -perm -u=rwx -exec chmod u+rwx {} \; || true
+    rm -rf --one-file-system "$TEST_TMPDIR"
 }
