@@ -209,7 +209,9 @@ async fn pulled_images_are_a_bounded_cache() {
             .ok_or("it is there")
     })
     .await;
-    assert!(docker(["rmi", "--force"], &images[1..]));
+    for image in &images[1..] {
+        remove_image(image).await;
+    }
 }
 
 #[test]
