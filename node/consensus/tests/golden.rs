@@ -73,7 +73,7 @@ fn describe(handle: &Handle) -> String {
         let size: usize = spec
             .files
             .iter()
-            .map(|file| file.content.inline().len())
+            .map(|file| file.content.inline_size())
             .sum();
         writeln!(text, "job {number}: {:?}, {size} bytes", found.state).unwrap();
     }

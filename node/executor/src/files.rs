@@ -236,7 +236,7 @@ pub(crate) type FilePiece = Result<Bytes, String>;
 pub(crate) fn announced(name: &str, content: &Content) -> File {
     File {
         name: name.to_owned(),
-        content: content.inline().to_vec(),
+        content: content.inline().unwrap_or_default().to_vec(),
         rest: content.stored().map_or(0, |stored| stored.size),
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn arranged(task: &Task) -> Cow<'_, Task> {
     let files = &task.spec.files;
     let texts: Vec<_> = files
         .iter()
-        .map(|file| String::from_utf8_lossy(file.content.inline()))
+        .map(|file| String::from_utf8_lossy(file.content.inline().unwrap_or_default()))
         .collect();
     let mut units: Vec<Unit<'_>> = files
         .iter()

@@ -401,7 +401,8 @@ fn mentions(spec: &JobSpec, words: &str) -> bool {
     );
     assertions.is_some_and(|calls| has_word(&calls.setup))
         || code.any(|code| {
-            code.stored().is_some() || has_word(&String::from_utf8_lossy(code.inline()))
+            code.stored().is_some()
+                || has_word(&String::from_utf8_lossy(code.inline().unwrap_or_default()))
         })
 }
 

@@ -40,13 +40,20 @@ impl Content {
         }
     }
 
-    /// Returns the bytes that the submission contains. There are none for a stored file.
+    /// Returns the bytes, unless they are in a stored file.
     #[must_use]
-    pub fn inline(&self) -> &[u8] {
+    pub fn inline(&self) -> Option<&[u8]> {
         match self {
-            Self::Inline(bytes) => bytes,
-            Self::Stored(_) => &[],
+            Self::Inline(bytes) => Some(bytes),
+            Self::Stored(_) => None,
         }
+    }
+
+    /// Returns the number of bytes that the content adds to a request or a log entry. A stored
+    /// file adds none.
+    #[must_use]
+    pub fn inline_size(&self) -> usize {
+        self.inline().map_or(0, <[u8]>::len)
     }
 
     /// Returns the reference to a stored file, if this is one.

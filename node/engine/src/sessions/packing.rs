@@ -27,14 +27,14 @@ impl Sessions {
         let mut packed = Vec::new();
         for group in groups {
             if let [call] = group
-                && (!is_small_write(call) || call.content.inline().len() <= INLINE)
+                && (!is_small_write(call) || call.content.inline_size() <= INLINE)
             {
                 packed.push(call.clone());
                 continue;
             }
             let mut bytes = Vec::new();
             for call in group {
-                let content: &[u8] = call.content.inline();
+                let content: &[u8] = call.content.inline().unwrap_or_default();
                 for part in [call.path.as_bytes(), content] {
                     bytes.extend((part.len() as u32).to_be_bytes());
                     bytes.extend_from_slice(part);

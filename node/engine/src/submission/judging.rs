@@ -154,7 +154,8 @@ impl Rules<'_> {
                 case.wall_ms = Some(wall_ms).filter(|wall_ms| *wall_ms > limits.wall_ms);
             }
             if let (Checker::Regex, Some(expected)) = (checker, &case.expected)
-                && let Err(reason) = quorun_text::pattern::matches(b"", expected.inline())
+                && let Err(reason) =
+                    quorun_text::pattern::matches(b"", expected.inline().unwrap_or_default())
             {
                 let field = format!("tests[{n}].expected");
                 return Err(Invalid::new(
@@ -346,5 +347,5 @@ fn check_outputs(names: &[String]) -> Result<(), Invalid> {
 /// Returns the size of the texts that a test case contains, in bytes.
 fn inline_size(case: &TestCase) -> usize {
     let expected = case.expected.as_ref();
-    case.stdin.inline().len() + expected.map_or(0, |text| text.inline().len())
+    case.stdin.inline_size() + expected.map_or(0, |text| text.inline_size())
 }

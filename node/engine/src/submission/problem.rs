@@ -366,7 +366,7 @@ fn public_files(
         );
         return Err(Invalid::new(field, detail));
     }
-    let size: usize = files.iter().map(|file| file.content.inline().len()).sum();
+    let size: usize = files.iter().map(|file| file.content.inline_size()).sum();
     if size > most {
         return Err(Invalid::too_large(field, most as u64).with_value(size));
     }

@@ -86,7 +86,7 @@ impl Rules<'_> {
             let error = Invalid::new("files", "files is empty; at least one is needed");
             return Err(error.with_value(0).with_limit(1));
         }
-        let size: usize = files.iter().map(|file| file.content.inline().len()).sum();
+        let size: usize = files.iter().map(|file| file.content.inline_size()).sum();
         if size == 0 && files.iter().all(|file| file.content.stored().is_none()) {
             return Err(empty_source());
         }

@@ -88,7 +88,11 @@ mod tests {
             ..Draft::default()
         };
         let job = sample::rules().check(draft).unwrap();
-        let contents: Vec<_> = job.files.iter().map(|file| file.content.inline()).collect();
+        let contents: Vec<_> = job
+            .files
+            .iter()
+            .map(|file| file.content.inline().unwrap_or_default())
+            .collect();
         assert_eq!(contents, [&b"1\n"[..], b"\xff\r\n", b"1\r\n", b"1\r\n"]);
     }
 }

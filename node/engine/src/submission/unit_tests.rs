@@ -26,7 +26,7 @@ fn is_code(file: &DraftFile, command: &[String]) -> bool {
 
 /// Returns whether a file of unit tests takes the place of the submitted one with this name.
 pub(super) fn replaces(file: &SourceFile, name: &str) -> bool {
-    file.name == name && inline_tests(name, file.content.inline()).is_none()
+    file.name == name && inline_tests(name, file.content.inline().unwrap_or_default()).is_none()
 }
 
 impl Rules<'_> {
@@ -59,7 +59,7 @@ impl Rules<'_> {
         let limit = self.ceilings.tests_bytes;
         if files
             .iter()
-            .map(|file| file.content.inline().len())
+            .map(|file| file.content.inline_size())
             .sum::<usize>()
             > limit
         {

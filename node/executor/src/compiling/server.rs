@@ -124,10 +124,12 @@ fn request(task: &Task) -> Option<Bytes> {
     }
     let mut message = Vec::new();
     let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-    let files = spec
-        .files
-        .iter()
-        .flat_map(|file| [file.name.as_bytes(), file.content.inline()]);
+    let files = spec.files.iter().flat_map(|file| {
+        [
+            file.name.as_bytes(),
+            file.content.inline().unwrap_or_default(),
+        ]
+    });
     for list in [words, files.collect()] {
         message.put_u32(list.len().try_into().ok()?);
         for item in list {

@@ -239,7 +239,7 @@ impl UnitTests {
             .map(String::len);
         self.files
             .iter()
-            .map(|file| file.name.len() + file.content.inline().len())
+            .map(|file| file.name.len() + file.content.inline_size())
             .chain(words)
             .sum()
     }
@@ -338,7 +338,7 @@ impl Checker {
             .map(|program| {
                 let files = program.files.iter();
                 let files: usize = files
-                    .map(|file| file.name.len() + file.content.inline().len())
+                    .map(|file| file.name.len() + file.content.inline_size())
                     .sum();
                 files + program.args.iter().map(String::len).sum::<usize>()
             })

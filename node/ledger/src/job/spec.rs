@@ -245,9 +245,7 @@ impl JobSpec {
     #[must_use]
     pub fn payload_size(&self) -> u64 {
         let size = |files: &[SourceFile]| -> usize {
-            let sizes = files
-                .iter()
-                .map(|f| f.name.len() + f.content.inline().len());
+            let sizes = files.iter().map(|f| f.name.len() + f.content.inline_size());
             sizes.sum()
         };
         let files = size(&self.files);
@@ -262,8 +260,8 @@ impl JobSpec {
             .tests
             .iter()
             .map(|test| {
-                test.stdin.inline().len()
-                    + test.expected.as_ref().map_or(0, |text| text.inline().len())
+                test.stdin.inline_size()
+                    + test.expected.as_ref().map_or(0, |text| text.inline_size())
                     + test.name.as_ref().map_or(0, String::len)
                     + test.args.iter().map(String::len).sum::<usize>()
                     + size(&test.files)
@@ -274,8 +272,7 @@ impl JobSpec {
         let callback = self.callback.as_ref().map_or(0, Callback::payload_size);
         let definition = self.definition.as_ref().map_or(0, |d| d.payload_size());
         let hosts: usize = self.network.iter().map(String::len).sum();
-        let own =
-            files + args + env + self.stdin.inline().len() + tests + checker + outputs + hosts;
+        let own = files + args + env + self.stdin.inline_size() + tests + checker + outputs + hosts;
         let run = self.run.iter().map(|run| crate::codec::encode(run).len());
         (own + run.sum::<usize>()) as u64 + callback + definition
     }

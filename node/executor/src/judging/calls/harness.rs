@@ -111,7 +111,11 @@ pub(crate) async fn install(task: &mut Task) -> Result<Option<Outcome>, String> 
 fn tests_itself(spec: &JobSpec) -> bool {
     let is_foreign = |label: &String| ["jobe", "judge0", "piston"].contains(&label.as_str());
     let may_assert = |file: &SourceFile| {
-        let mut words = file.content.inline().windows("assert".len());
+        let mut words = file
+            .content
+            .inline()
+            .unwrap_or_default()
+            .windows("assert".len());
         [".java", ".php"].iter().any(|end| file.name.ends_with(end))
             && (file.content.stored().is_some() || words.any(|word| word == b"assert"))
     };
@@ -216,7 +220,7 @@ pub(super) fn rewrite(
         .find(|file| file.name == *name && file.content.stored().is_none());
     let source =
         source.ok_or_else(|| format!("{name} is too large to be joined with its tests"))?;
-    let text = String::from_utf8_lossy(source.content.inline());
+    let text = String::from_utf8_lossy(source.content.inline().unwrap_or_default());
     *source = file(name, change(text.trim_start_matches('\u{feff}')));
     Ok(())
 }
@@ -225,7 +229,10 @@ pub(super) fn rewrite(
 fn argument_count(spec: &JobSpec) -> usize {
     /// No function has more parameters, and the generated code grows with them.
     const MOST: usize = 32;
-    let mut lists = spec.tests.iter().map(|case| case.stdin.inline());
+    let mut lists = spec
+        .tests
+        .iter()
+        .map(|case| case.stdin.inline().unwrap_or_default());
     match lists.find(|json| !json.is_empty()).map(Value::parse) {
         Some(Ok(Value::List(arguments))) => arguments.len().min(MOST),
         _ => 0,

@@ -108,7 +108,11 @@ impl<'a> Batch<'a> {
     /// Turns the parameters of the first case's run into those of the batch.
     pub(crate) fn adapt(&self, params: &mut RunParams) {
         if self.is_shared() {
-            let inputs = Vec::from_iter(self.cases.iter().map(|case| case.stdin.inline()));
+            let inputs = Vec::from_iter(
+                self.cases
+                    .iter()
+                    .map(|case| case.stdin.inline().unwrap_or_default()),
+            );
             params.stdin = Bytes::from(inputs.join(&0)).into();
         }
         if self.calls.function.is_none() {

@@ -17,7 +17,9 @@ pub(super) fn declarations(spec: &JobSpec, source: &str) -> String {
         let end = file.name.rsplit('.').next().unwrap_or_default();
         end == extension || ["h", "hpp"].contains(&end)
     });
-    let texts = Vec::from_iter(texts.map(|file| String::from_utf8_lossy(file.content.inline())));
+    let texts = Vec::from_iter(
+        texts.map(|file| String::from_utf8_lossy(file.content.inline().unwrap_or_default())),
+    );
     let texts = texts.iter().filter(|text| text.contains("Node"));
     let tokens = Vec::from_iter(texts.flat_map(|text| tokens(text)));
     let mut code = String::new();

@@ -63,7 +63,8 @@ pub(super) fn base(name: &str) -> &str {
 
 fn mentions(files: &[SourceFile], text: &str) -> bool {
     files.iter().any(|file| {
-        file.name.contains(text) || String::from_utf8_lossy(file.content.inline()).contains(text)
+        file.name.contains(text)
+            || String::from_utf8_lossy(file.content.inline().unwrap_or_default()).contains(text)
     })
 }
 
@@ -398,7 +399,7 @@ fn rename_main(source: &mut SourceFile) {
     if mentions(std::slice::from_ref(source), "main") && source.content.stored().is_none() {
         let parts: [&[u8]; 3] = [
             b"#define main submitted_main\n#line 1\n",
-            source.content.inline(),
+            source.content.inline().unwrap_or_default(),
             b"\n#undef main\n",
         ];
         *source = file(&source.name, parts.concat());

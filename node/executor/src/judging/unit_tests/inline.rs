@@ -27,7 +27,10 @@ pub(super) fn join(spec: &mut JobSpec, files: &[SourceFile]) -> Option<Vec<Sourc
     let mut others = Vec::new();
     let mut added = BTreeMap::<usize, String>::new();
     for own in files {
-        match place(&own.name).zip(inline_tests(&own.name, own.content.inline())) {
+        match place(&own.name).zip(inline_tests(
+            &own.name,
+            own.content.inline().unwrap_or_default(),
+        )) {
             Some((at, tests)) => added.entry(at).or_default().push_str(&tests),
             None => others.push(own.clone()),
         }
@@ -37,7 +40,7 @@ pub(super) fn join(spec: &mut JobSpec, files: &[SourceFile]) -> Option<Vec<Sourc
     }
     for (at, own) in spec.files.iter_mut().enumerate() {
         if own.name.ends_with(".rs") && own.content.stored().is_none() {
-            let text = String::from_utf8_lossy(own.content.inline());
+            let text = String::from_utf8_lossy(own.content.inline().unwrap_or_default());
             let text = text
                 .replace("#[cfg(test)]", NEVER)
                 .replace("#[test]", NEVER);

@@ -77,7 +77,10 @@ impl Run {
         let mut helpers = Vec::new();
         let mut sources = Vec::new();
         for file in files_of(tests, hidden) {
-            match declared(&file.name, &String::from_utf8_lossy(file.content.inline())) {
+            match declared(
+                &file.name,
+                &String::from_utf8_lossy(file.content.inline().unwrap_or_default()),
+            ) {
                 Some(own) => sources.push((file, own)),
                 None => helpers.push(file),
             }

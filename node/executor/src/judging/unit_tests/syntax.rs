@@ -33,7 +33,7 @@ pub(super) fn checking(task: &Task, tests: &UnitTests, mut files: Vec<SourceFile
     };
     let mut sources = Vec::new();
     for own in &mut files {
-        let inline = inline_tests(&own.name, own.content.inline());
+        let inline = inline_tests(&own.name, own.content.inline().unwrap_or_default());
         // Other sources can be data, such as examples that must not compile.
         let is_built = match framework {
             Framework::Go => own.name.ends_with("_test.go"),
@@ -48,7 +48,7 @@ pub(super) fn checking(task: &Task, tests: &UnitTests, mut files: Vec<SourceFile
         }
         if let Some(module) = inline {
             // The rest of such a source is the student's to mend. The lines keep their numbers.
-            let text = String::from_utf8_lossy(own.content.inline());
+            let text = String::from_utf8_lossy(own.content.inline().unwrap_or_default());
             let before = text.split("#[cfg(test)]").next().unwrap_or_default();
             let blank = "\n".repeat(before.matches('\n').count());
             *own = file(&own.name, blank + &module);

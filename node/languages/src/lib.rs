@@ -1,0 +1,1 @@
+//! What Quorun knows about each language and each test framework.
