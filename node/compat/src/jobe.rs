@@ -344,6 +344,7 @@ fn draft<'a>(
             ..LimitsRequest::default()
         },
         buffered: true,
+        plain_flags: true,
         labels: vec![Api::Jobe.name().to_owned()],
         ..Draft::default()
     })

@@ -143,6 +143,12 @@ impl Handle {
         })
     }
 
+    /// Returns the rules that have begun in this node's ledger.
+    #[must_use]
+    pub fn rules(&self) -> u32 {
+        *self.shared.metrics.figures.rules.borrow()
+    }
+
     /// Waits until these rules have begun in the ledger. The leader begins them as soon as all nodes
     /// have reported that they know them, and a cluster answers requests before that.
     ///

@@ -290,6 +290,7 @@ impl JobSpec {
             run,
             output_order,
             buffered,
+            plain_flags,
             network,
             trace,
         } = self;
@@ -318,6 +319,7 @@ impl JobSpec {
             if_used(!network.is_empty(), RULES_FILES),
             if_used(trace.is_some(), RULES_FILES),
             if_used(*buffered, RULES_KEEPING),
+            if_used(*plain_flags, RULES_HEALTH),
             if_used(grader.is_some(), RULES_KEEPING),
             grader.rules(),
         ])

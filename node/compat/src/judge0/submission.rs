@@ -234,6 +234,7 @@ pub fn read(
             .collect(),
         lists_files: true,
         buffered: true,
+        plain_flags: true,
         stdin,
         judging,
         args,

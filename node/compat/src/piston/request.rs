@@ -115,6 +115,7 @@ impl Request {
                 memory_kb: Some(memory_kb.clamp(LEAST.memory_kb, most.memory_kb)),
                 ..LimitsRequest::default()
             },
+            plain_flags: true,
             labels: vec![Api::Piston.name().to_owned()],
             ..Draft::default()
         })

@@ -72,6 +72,8 @@ pub struct Draft {
     pub output_order: bool,
     /// Let the program buffer its output, if all nodes can. A program that is killed loses its buffer.
     pub buffered: bool,
+    /// Leaves the language's flags as they are, so that `assert` is not switched on.
+    pub plain_flags: bool,
 }
 
 impl Draft {

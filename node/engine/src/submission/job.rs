@@ -151,6 +151,7 @@ impl Rules<'_> {
             run: None,
             output_order: draft.output_order,
             buffered: draft.buffered,
+            plain_flags: draft.plain_flags,
             trace: None,
             network,
         })

@@ -73,6 +73,7 @@ mod judging;
 mod limits;
 mod network;
 mod problem;
+pub(crate) mod released;
 mod requirements;
 mod rules;
 mod run;

@@ -10,6 +10,7 @@ use quorun_ledger::{Content, FileHash, IdempotencyKey, JobSpec, StoredContent};
 
 use super::draft::{Data, Draft};
 use super::error::{Error, Invalid, InvalidKind};
+use super::released;
 use super::rules::{NamedProblems, Rules, SOURCE_SETTING};
 use super::spill;
 use crate::caller::Principal;
@@ -195,6 +196,7 @@ impl Submissions {
             .rules_with_problems(caller, names)
             .await?
             .check(draft)?;
+        released::write_flags(&mut spec, self.inner.consensus.rules());
         self.resolve(caller, &mut spec, key).await?;
         Ok(spec)
     }

@@ -178,7 +178,7 @@ impl Inner {
             ));
         }
         let _turn = search.finish(!in_session && !is_interactive).await;
-        let task = Task {
+        let mut task = Task {
             job,
             attempt,
             language,
@@ -188,6 +188,7 @@ impl Inner {
             files: JobFiles::default(),
             network: None,
         };
+        crate::submission::released::read_flags(&mut task.spec, self.consensus.rules());
         if let Some(input) = input.as_ref().filter(|_| is_interactive) {
             tokio::select! {
                 () = input.wait_for_client() => {}

@@ -64,7 +64,7 @@ pub struct JobSpec {
     /// Maximum number of passes of a test case, if its checker can ask for further ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passes: Option<u32>,
-    /// Maximum number of test cases that run at the same time. `None` leaves it to the node.
+    /// Maximum number of test cases that run at the same time. `None` means one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parallel: Option<u32>,
     /// Files to return as part of the result, as paths relative to the job's folder.
@@ -137,6 +137,10 @@ pub struct JobSpec {
     /// True if nobody watches the program's output, so that it may be buffered.
     #[serde(default, skip_serializing_if = "is_false")]
     pub buffered: bool,
+    /// True if the language's flags must stay as they are, so that `assert` is not switched on.
+    /// Clients of other systems' APIs expect that.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub plain_flags: bool,
     /// Hosts that the programs can reach, those of the language included: `pypi.org`,
     /// `*.example.com`, `host:8080`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -340,6 +344,7 @@ mod tests {
             "requires",
             "commands",
             "parallel",
+            "plain_flags",
             "rejudge",
             "order",
             "network",

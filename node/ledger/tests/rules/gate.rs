@@ -100,6 +100,10 @@ fn command_needs_rules_of_its_newest_field() {
         needed(|spec| spec.fresh_interpreter = true),
         RULES_TEMPLATES
     );
+    assert_eq!(
+        needed(|spec| spec.plain_flags = true),
+        quorun_ledger::RULES_HEALTH
+    );
     let changes: [fn(&mut JobSpec); 11] = [
         |spec| spec.files[0].content = stored(),
         |spec| case(spec).expected = Some(stored()),

@@ -80,6 +80,7 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         network: request.network.0,
         output_order: false,
         buffered: false,
+        plain_flags: false,
     })
 }
 
