@@ -234,9 +234,13 @@ pub(crate) type FilePiece = Result<Bytes, String>;
 
 /// Converts a file for the warden. The content of a stored file follows later.
 pub(crate) fn announced(name: &str, content: &Content) -> File {
+    let (content, rest) = match content {
+        Content::Inline(bytes) => (bytes.to_vec(), 0),
+        Content::Stored(stored) => (Vec::new(), stored.size),
+    };
     File {
         name: name.to_owned(),
-        content: content.inline().unwrap_or_default().to_vec(),
-        rest: content.stored().map_or(0, |stored| stored.size),
+        content,
+        rest,
     }
 }

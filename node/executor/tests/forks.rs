@@ -103,7 +103,7 @@ fn task(language: &Language, path: &Path) -> (Task, String) {
     add(&mut task, path, if path.is_dir() { "" } else { source });
     let files = &task.spec.files;
     let program = files.iter().find(|file| file.name == source).unwrap();
-    let text = String::from_utf8_lossy(program.content.inline().unwrap_or_default()).into_owned();
+    let text = String::from_utf8_lossy(program.content.inline().unwrap()).into_owned();
     let marker = if language.name == "java" {
         "//: "
     } else {

@@ -349,6 +349,25 @@ async fn put(client: &Client, name: &str, problem: &Value) -> Answer {
 }
 
 #[test]
+async fn source_limit_counts_stored_files() {
+    let shared = SharedCluster::join().await;
+    let client = shared.any();
+    let problem = json!({ "tests": [{ "expected": "" }], "source_kb": 1 });
+    put(client, "short", &problem).await.expect(201);
+
+    for (size, status) in [(1024, 200), (1025, 413)] {
+        let upload = client.request(Method::POST, "/v1/files");
+        let stored = client.send(upload.body("#".repeat(size))).await.expect(201);
+        let files = json!([{ "name": "main.sh", "sha256": stored["sha256"] }]);
+        let job = json!({ "problem": "short", "language": "bash", "files": files });
+        client
+            .post_json("/v1/jobs?wait=60", &job)
+            .await
+            .expect(status);
+    }
+}
+
+#[test]
 async fn submission_is_judged_by_the_problem_that_it_names() {
     let (shared, others) = (SharedCluster::join().await, SharedCluster::join().await);
     let client = shared.any();

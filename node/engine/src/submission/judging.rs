@@ -154,8 +154,8 @@ impl Rules<'_> {
                 case.wall_ms = Some(wall_ms).filter(|wall_ms| *wall_ms > limits.wall_ms);
             }
             if let (Checker::Regex, Some(expected)) = (checker, &case.expected)
-                && let Err(reason) =
-                    quorun_text::pattern::matches(b"", expected.inline().unwrap_or_default())
+                && let Some(pattern) = expected.inline()
+                && let Err(reason) = quorun_text::pattern::matches(b"", pattern)
             {
                 let field = format!("tests[{n}].expected");
                 return Err(Invalid::new(

@@ -379,6 +379,7 @@ fn sent_size(data: &Data) -> usize {
         Data::Text(text) => text.len(),
         Data::Spill(bytes) => bytes.len(),
         Data::Bytes(bytes) => bytes.len().div_ceil(3) * 4,
+        // `Submissions::resolve` counts it, once its size is known.
         Data::Stored(_) => 0,
     }
 }

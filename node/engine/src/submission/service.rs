@@ -277,8 +277,34 @@ impl Submissions {
                     return Ok(());
                 }
             }
-            found
+            found?;
+            self.check_source_size(spec).await
         })
+    }
+
+    /// Applies the `source_kb` of a job's problem to stored files, whose sizes a draft lacks.
+    async fn check_source_size(&self, spec: &JobSpec) -> Result<(), Error> {
+        let Some(problem) = &spec.problem else {
+            return Ok(());
+        };
+        let has_stored_files = spec
+            .files
+            .iter()
+            .any(|file| file.content.stored().is_some());
+        if problem.tests_only || !has_stored_files {
+            return Ok(());
+        }
+
+        let manifest = self.inner.problems.manifest(problem.manifest).await?;
+        let Some(source_kb) = manifest.limits.source_kb else {
+            return Ok(());
+        };
+        let limit = source_kb.saturating_mul(1024);
+        let size: u64 = spec.files.iter().map(|file| file.content.size()).sum();
+        if size > limit {
+            return Err(Invalid::too_large("files", limit).with_value(size).into());
+        }
+        Ok(())
     }
 
     /// Sets the sizes of stored files, which must belong to the caller. Each comes with the field

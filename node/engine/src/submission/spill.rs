@@ -91,7 +91,7 @@ mod tests {
         let contents: Vec<_> = job
             .files
             .iter()
-            .map(|file| file.content.inline().unwrap_or_default())
+            .map(|file| file.content.inline().unwrap())
             .collect();
         assert_eq!(contents, [&b"1\n"[..], b"\xff\r\n", b"1\r\n", b"1\r\n"]);
     }

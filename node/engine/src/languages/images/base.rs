@@ -84,8 +84,9 @@ pub(crate) fn fits(spec: &JobSpec, language: &Language) -> bool {
 
 fn run_fits(run: &RunSpec) -> bool {
     let fits = |content: &Content, check: fn(&str) -> bool| {
-        content.stored().is_none()
-            && std::str::from_utf8(content.inline().unwrap_or_default()).is_ok_and(check)
+        content
+            .inline()
+            .is_some_and(|bytes| std::str::from_utf8(bytes).is_ok_and(check))
     };
     match &run.action {
         Action::Files | Action::Wake | Action::Reset(_) => true,

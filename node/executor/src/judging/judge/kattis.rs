@@ -56,14 +56,14 @@ impl Feedback {
         let name = path(name);
         let at = self.0.iter().position(|file| file.name == name)?;
         Some(Bytes::copy_from_slice(
-            self.0.swap_remove(at).content.inline().unwrap_or_default(),
+            self.0.swap_remove(at).content.inline()?,
         ))
     }
 
     fn text(&self, name: &str) -> Option<String> {
         let name = path(name);
         let file = self.0.iter().find(|file| file.name == name)?;
-        let text = String::from_utf8_lossy(file.content.inline().unwrap_or_default().trim_ascii());
+        let text = String::from_utf8_lossy(file.content.inline()?.trim_ascii());
         (!text.is_empty()).then(|| truncated(&text))
     }
 }

@@ -156,7 +156,7 @@ fn unchanged_request_is_valid() {
     });
     let spec = checked(&job).unwrap();
     assert_eq!(spec.tests.len(), 2);
-    assert_eq!(spec.tests[1].stdin.inline().unwrap_or_default(), b"a");
+    assert_eq!(spec.tests[1].stdin.inline().unwrap(), b"a");
     assert_eq!((spec.tests[0].weight, spec.tests[0].cpu_ms), (2, Some(5)));
     assert!(matches!(spec.checker, Checker::Program(_)));
 }
