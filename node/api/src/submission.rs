@@ -97,8 +97,8 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 100)]
     pub passes: Option<u32>,
-    /// Most test cases that run at the same time, on slots that no other job needs. By default
-    /// up to 4, where that cannot change a verdict.
+    /// Maximum number of test cases that run at the same time, on slots that no other job needs.
+    /// The default is 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 64)]
     pub parallel: Option<u32>,

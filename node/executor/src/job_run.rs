@@ -6,7 +6,7 @@
 //! case makes the sandbox unusable, for example by exhausting its memory, the sandbox is replaced
 //! and the archive is moved to the new one. The expected output of a case never enters the sandbox.
 //!
-//! After the first case, [further sandboxes](crate::spare) can help with the others. Each has a run of
+//! With `parallel`, [further sandboxes](crate::spare) help after the first case. Each has a run of
 //! its own, and all take their cases from the same [`Cases`].
 
 use bytes::Bytes;
@@ -205,18 +205,20 @@ impl<'a> JobRun<'a> {
                 return Ok(NextStep::SandboxFailed(reason));
             }
             let ran = matches!(transcript.end, End::Ran(_));
+
             // An interactor has changed what it keeps from earlier passes.
-            // A slow case that had company is given back, and begins anew.
-            let is_repeatable = is_timed
-                && (dialogue.is_none() || pass.input.is_none())
-                && !self.turn.as_ref().is_some_and(Turn::is_accompanied);
-            let repeats = dialogue
-                .as_ref()
-                .is_some_and(|dialogue| dialogue.may_be_flood)
-                || (is_repeatable && self.second_runs.repeats(&transcript.end, &limits));
-            if repeats {
-                self.turn.iter().for_each(Turn::dismiss_helpers);
+            let is_repeatable = is_timed && (dialogue.is_none() || pass.input.is_none());
+            let repetition = match &dialogue {
+                Some(dialogue) if dialogue.may_be_flood => {
+                    Some("exceeded a limit of the interactor".to_owned())
+                }
+                _ if is_repeatable => self.second_runs.reason(&transcript.end, &limits),
+                _ => None,
+            };
+            if let Some(first_run) = &repetition {
+                self.cases.note_repetition(index, first_run);
             }
+
             let (stdout, stderr) = output.finish();
             let mut result = self.program.result(&limits, transcript, stdout, stderr);
             if is_timed {
@@ -230,7 +232,7 @@ impl<'a> JobRun<'a> {
                 return Ok(NextStep::Finished(Box::new(not_run(result, hidden))));
             }
             let decided = match (batch, dialogue) {
-                _ if repeats => Ok(Vec::new()),
+                _ if repetition.is_some() => Ok(Vec::new()),
                 (Some(batch), _) => Box::pin(batch.results(result))
                     .await
                     .map_err(RunResult::Retry),
@@ -441,24 +443,24 @@ impl<'a> JobRun<'a> {
     async fn end_case(
         &mut self,
         mut result: JobResult,
-        mut checked: Option<CheckResult>,
+        checked: Option<CheckResult>,
         last: bool,
     ) -> Option<JobResult> {
         let Some(turn) = self.turn.take() else {
             return Some(result);
         };
         self.passes.finish(&mut result.outcome);
-        let message = checked.as_mut().map(|checked| &mut checked.message);
-        self.second_runs
-            .finish(message.unwrap_or(&mut result.outcome.message));
+        self.second_runs.finish();
         self.turn = match self.helpers {
             // The case may have been interrupted, and is given back.
-            Helpers::Helper(slot) if slot.is_needed() || self.cases.is_alone() => {
+            Helpers::Helper(slot) if slot.is_needed() => {
+                self.cases
+                    .note_repetition(turn.index(), "gave its slot to another job");
                 return Some(result);
             }
             Helpers::Helper(_) => {
                 turn.end(result, checked, last);
-                self.cases.join().then(|| self.cases.begin()).flatten()
+                self.cases.begin()
             }
             _ => {
                 turn.end(result, checked, last);

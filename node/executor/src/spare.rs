@@ -1,18 +1,13 @@
-//! Runs test cases of a job on spare slots of the node, beside the job's own run.
+//! Runs test cases of a job with `parallel` on spare slots of the node, beside the job's own run.
 //!
 //! Each slot has a run of its own, with the program that the job has compiled. A run ends when no case
 //! is left to begin or a job needs the slot. The case that it was at is then run again. If a run fails, the
 //! job's own run meets the same failure and decides what follows.
 
-use std::time::Duration;
-
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use quorun_ledger::job::Checker;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
-use crate::backend::Backend;
 use crate::executor::Executor;
 use crate::input::Input;
 use crate::job_run::{Helpers, JobRun, Shared};
@@ -20,34 +15,17 @@ use crate::judging::cases::Cases;
 use crate::judging::judge::Judge;
 use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
-use crate::task::{self, Task};
+use crate::task::Task;
 
-/// Maximum number of slots that a job borrows without having asked for them.
-const MOST_UNREQUESTED: usize = 3;
-
-/// Time after which the cases of such a job are worth a new container.
-const WORTH_A_CONTAINER: Duration = Duration::from_millis(250);
+/// Returns how many slots a job may borrow. Its first case runs alone, so two cases need none.
+pub(crate) fn max_spare_slots(task: &Task) -> usize {
+    match task.spec.parallel {
+        Some(parallel) if task.spec.tests.len() > 2 => parallel.saturating_sub(1) as usize,
+        _ => 0,
+    }
+}
 
 impl Executor {
-    /// Returns how many slots a job may borrow.
-    pub(crate) fn most_spare_slots(&self, task: &Task) -> usize {
-        let spec = &task.spec;
-        // Cases could meet outside a container or in the network, and a dialogue takes two cores.
-        let are_independent = matches!(self.sandboxes.pool.backend(), Backend::Docker(_))
-            && task.network.is_none()
-            && !matches!(spec.checker, Checker::Interactor(_))
-            && !spec
-                .checker
-                .calls()
-                .is_some_and(|calls| calls.share_process);
-        match spec.parallel {
-            _ if spec.tests.len() <= 2 => 0,
-            Some(parallel) => parallel.saturating_sub(1) as usize,
-            None if are_independent => MOST_UNREQUESTED,
-            None => 0,
-        }
-    }
-
     /// Runs test cases on up to `most` spare slots, once the job's own run has sent the program. Ends
     /// after the job.
     pub(crate) async fn run_beside(
@@ -64,25 +42,13 @@ impl Executor {
         self.sandboxes.cache(shared.artefact.take());
         let mut most = most;
         let mut runs = FuturesUnordered::new();
-        let worth_a_container = Instant::now() + WORTH_A_CONTAINER;
-        let borrow = || async {
-            let slot = self.slots.borrow(cases.helping()).await;
-            // A checker needs yet another sandbox.
-            let memory_kb = task::sandbox_memory_kb(task);
-            let is_cheap = || checker.is_none() && self.sandboxes.has_idle(task, memory_kb);
-            if task.spec.parallel.is_some() || is_cheap() {
-                return slot;
-            }
-            drop(slot);
-            tokio::time::sleep_until(worth_a_container).await;
-            self.slots.borrow(cases.helping()).await
-        };
         loop {
+            let needs_slot = runs.len() < most && cases.has_next() && !cases.over().is_cancelled();
             tokio::select! {
                 biased;
-                () = cases.helping().cancelled(), if runs.is_empty() => return,
+                () = cases.over().cancelled(), if runs.is_empty() => return,
                 Some(worked) = runs.next() => most = if worked { most } else { 0 },
-                slot = borrow(), if runs.len() < most && cases.has_next() && !cases.helping().is_cancelled() => {
+                slot = self.slots.borrow(cases.over()), if needs_slot => {
                     runs.push(self.help(task, cases, &shared, checker, slot));
                 }
             }
@@ -114,13 +80,11 @@ impl Executor {
                 return slot.is_needed();
             };
             let helpers = Helpers::Helper(&slot);
-            let job_run = cases
-                .join()
-                .then(|| JobRun::new(task, shared.program.clone(), cases, helpers));
-            let Some(job_run) = job_run.filter(|job_run| !job_run.has_ended()) else {
+            let job_run = JobRun::new(task, shared.program.clone(), cases, helpers);
+            if job_run.has_ended() {
                 lease.return_to_pool();
                 return true;
-            };
+            }
             let mut input = Input::none();
             let run =
                 executor.run_in_sandboxes(lease, job_run, &mut judge, &mut input, slot.cancel());

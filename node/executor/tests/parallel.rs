@@ -235,6 +235,12 @@ fn new_job_takes_the_slot_of_a_case() {
         let result = job.await.expect("the job").expect("a result");
         assert_eq!(result.outcome.verdict, Verdict::Accepted, "{result:?}");
         assert_eq!(result.output.tests.len(), 9);
+        let cases = result.output.tests.iter();
+        let messages = Vec::from_iter(cases.filter_map(|case| case.outcome.message.as_deref()));
+        assert_eq!(
+            messages,
+            ["second run; the first gave its slot to another job"]
+        );
         for index in 0..9 {
             match reader.next().await {
                 Some(LogChunk::Case(case)) => assert_eq!(case.index, index),
@@ -263,7 +269,7 @@ fn cancelled_job_ends_all_its_cases() {
 }
 
 #[test]
-fn cases_in_containers_use_idle_slots_unless_told_otherwise() {
+fn cases_use_idle_slots_only_with_parallel() {
     common::docker::with_options(
         |options| options.slots = 2,
         |executor| async move {
@@ -271,20 +277,12 @@ fn cases_in_containers_use_idle_slots_unless_told_otherwise() {
             // Each sandbox has a namespace of its own. A case lasts until a free slot can be borrowed.
             let mut task = common::task(common::bash(), "sleep 0.2; readlink /proc/self/ns/pid");
             task.spec.tests = vec![TestCase::default(); 6];
-            for (parallel, sandboxes) in [(None, 2), (Some(1), 1)] {
+            for (parallel, sandboxes) in [(None, 1), (Some(2), 2)] {
                 task.spec.parallel = parallel;
                 let cases = common::run(&executor, task.clone()).await.output.tests;
                 let seen: BTreeSet<_> = cases.iter().map(|case| &case.stdout).collect();
                 assert_eq!((cases.len(), seen.len()), (6, sandboxes), "{cases:?}");
             }
-
-            let source = "read n; while [ $n = 2 ]; do :; done; echo $n";
-            let mut task = common::task(common::bash(), source);
-            task.spec.limits.cpu_ms = 200;
-            task.spec.tests = common::cases(&["0", "1", "2", "3", "2", "5"].map(|n| (n, Some(n))));
-            let found = seen(&common::run(&executor, task.clone()).await);
-            task.spec.parallel = Some(1);
-            assert_eq!(found, seen(&common::run(&executor, task).await));
         },
     );
 }

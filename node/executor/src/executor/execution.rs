@@ -236,7 +236,7 @@ impl Executor {
                 Err(run_result) => run_result,
             };
         }
-        let spare = self.most_spare_slots(task);
+        let spare = crate::spare::max_spare_slots(task);
         // Boxed, to keep the future of a job small for its callers.
         let run_result = if spare == 0 {
             Box::pin(self.run_task(&cases, &mut judge, input, first, Helpers::None)).await

@@ -1,11 +1,10 @@
 //! Test cases of a job: which of them runs next, and their results.
 //!
-//! Several sandboxes can run cases of the same job at the same time. Their results are recorded in the
+//! With `parallel`, several sandboxes run cases of a job at once. Their results are recorded in the
 //! order of the cases, so they are the same as if one case had run after the other: what a failed case
 //! would have skipped counts as skipped, even if it has run.
 //!
-//! Programs slow each other down. So unless the job has asked for concurrent cases, the first one that
-//! may have suffered from that ends the help of other sandboxes, and runs again.
+//! A case that has run more than once says so in its message.
 //!
 //! The subtasks of a problem often include the cases of easier ones. Such a case runs once, as in
 //! problemtools, so that a program near a limit cannot pass it in one group and fail it in another.
@@ -14,9 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use quorun_ledger::job::{
-    GroupTree, JobResult, Limits, Points, Reason, Score, TestCase, TestResult, Verdict,
-};
+use quorun_ledger::job::{GroupTree, JobResult, Limits, Points, TestCase, TestResult, Verdict};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -33,9 +30,6 @@ pub(crate) const MAX_CASE_OUTPUT: usize = 16 << 10;
 /// less is kept of each.
 const MAX_TOTAL_OUTPUT: usize = 4 << 20;
 
-/// Time from which a program may have stopped at a deadline of its own, unless its limits are short.
-const SHORTEST_DEADLINE_MS: u64 = 200;
-
 /// The test cases of a task and their progress.
 #[derive(Debug)]
 pub(crate) struct Cases<'a> {
@@ -48,8 +42,6 @@ pub(crate) struct Cases<'a> {
     changed: Notify,
     /// Ends all runs of the job. It is cancelled with the job, and when the job has its result.
     over: CancellationToken,
-    /// Ends the runs of the helpers. It is cancelled with `over`.
-    helping: CancellationToken,
 }
 
 #[derive(Debug, Default)]
@@ -66,10 +58,8 @@ struct Progress {
     given_back: BTreeSet<usize>,
     /// All cases that count are recorded.
     over: bool,
-    /// A helper has joined the job's own run.
-    is_helped: bool,
-    /// Only the job's own run may go on.
-    is_alone: bool,
+    /// What became of the first run of each repeated case, by the case's index.
+    first_runs: BTreeMap<usize, String>,
 }
 
 /// A case that has ended.
@@ -85,23 +75,19 @@ struct Ended {
 pub(crate) struct Turn<'a> {
     cases: &'a Cases<'a>,
     index: usize,
-    /// No helper may run beside it.
-    is_alone: bool,
     ended: bool,
 }
 
 impl<'a> Cases<'a> {
     /// Creates the cases of a task. Their runs end when `cancel` is cancelled.
     pub(crate) fn new(task: &'a Task, output: &'a OutputLog, cancel: &CancellationToken) -> Self {
-        let over = cancel.child_token();
         Self {
             task,
             groups: GroupTree::of(&task.spec),
             output,
             progress: Mutex::default(),
             changed: Notify::new(),
-            helping: over.child_token(),
-            over,
+            over: cancel.child_token(),
         }
     }
 
@@ -122,22 +108,13 @@ impl<'a> Cases<'a> {
         &self.over
     }
 
-    /// Returns the token that ends the runs of the helpers.
-    pub(crate) fn helping(&self) -> &CancellationToken {
-        &self.helping
-    }
-
-    /// Returns whether only the job's own run may go on.
-    pub(crate) fn is_alone(&self) -> bool {
-        self.progress().is_alone
-    }
-
-    /// Notes that a helper is about to run cases. Returns `false` if it is not needed.
-    pub(crate) fn join(&self) -> bool {
+    /// Notes that a case will run again. `first_run` completes the sentence "The first run …".
+    pub(crate) fn note_repetition(&self, index: usize, first_run: impl Into<String>) {
         let mut progress = self.progress();
-        let is_needed = !progress.is_alone && progress.next(self.task.spec.tests.len()).is_some();
-        progress.is_helped |= is_needed;
-        is_needed
+        progress
+            .first_runs
+            .entry(index)
+            .or_insert_with(|| first_run.into());
     }
 
     /// Returns the groups of the cases.
@@ -160,7 +137,6 @@ impl<'a> Cases<'a> {
         Some(Turn {
             cases: self,
             index,
-            is_alone: progress.is_alone,
             ended: false,
         })
     }
@@ -360,36 +336,23 @@ impl<'a> Turn<'a> {
         self.cases.task.spec.tests.get(self.index)
     }
 
-    /// Returns whether helpers that the job has not asked for may have slowed the case down.
-    pub(crate) fn is_accompanied(&self) -> bool {
-        self.cases.task.spec.parallel.is_none() && !self.is_alone && self.cases.progress().is_helped
-    }
-
-    /// Leaves the remaining cases to the job's own run, unless the job has asked for helpers.
-    pub(crate) fn dismiss_helpers(&self) {
-        if self.cases.task.spec.parallel.is_none() {
-            self.cases.progress().is_alone = true;
-            self.cases.helping.cancel();
-        }
-    }
-
     /// Ends the case with the result of its run and check. No further cases run if `last` is set, if
-    /// Quorun itself ended the case, or if it failed and the job stops then. A case that may have suffered
-    /// from unrequested helpers is given back instead.
+    /// Quorun itself ended the case, or if it failed and the job stops then.
     pub(crate) fn end(mut self, result: JobResult, checked: Option<CheckResult>, last: bool) {
+        self.ended = true;
         let Some(case) = self.case() else {
-            self.ended = true;
             return;
         };
-        let result = self.cases.judged(case, result, checked);
-        if may_have_suffered(&result, &case.limits(&self.cases.task.spec.limits)) {
-            let is_accompanied = self.is_accompanied();
-            self.dismiss_helpers();
-            if is_accompanied {
-                return;
-            }
+
+        let mut result = self.cases.judged(case, result, checked);
+        if let Some(first_run) = self.cases.progress().first_runs.remove(&self.index) {
+            let remark = format!("second run; the first {first_run}");
+            result.outcome.message = Some(match &result.outcome.message {
+                Some(message) => format!("{message} ({remark})"),
+                None => remark,
+            });
         }
-        self.ended = true;
+
         let verdict = result.outcome.verdict;
         let failed = verdict != Verdict::Accepted;
         let stops = failed && self.cases.task.spec.stop_on_failure;
@@ -403,24 +366,6 @@ impl Drop for Turn<'_> {
         if !self.ended {
             self.cases.give_back(self.index);
         }
-    }
-}
-
-/// Returns whether the case could have earned more on a machine without other programs.
-fn may_have_suffered(result: &TestResult, limits: &Limits) -> bool {
-    let outcome = &result.outcome;
-    let reason = outcome.recorded_cause.map(|cause| cause.reason);
-    let is_out_of_time = matches!(reason, Some(Reason::CpuTime | Reason::WallTime));
-    // A search often reads the clock, and prints the best that it has found before any limit.
-    let deadline_ms = SHORTEST_DEADLINE_MS.min(limits.cpu_ms.min(limits.wall_ms) / 2);
-    let may_have_stopped = outcome.wall_us / 1000 >= deadline_ms;
-    match outcome.verdict {
-        Verdict::Cancelled => false,
-        Verdict::TimeLimit | Verdict::MemoryLimit | Verdict::InternalError => true,
-        Verdict::Accepted => {
-            may_have_stopped && (result.score() < Score::FULL || result.points.is_some())
-        }
-        _ => may_have_stopped || is_out_of_time,
     }
 }
 
@@ -536,67 +481,19 @@ mod tests {
     }
 
     #[test]
-    fn slow_case_beside_unrequested_helpers_runs_again_alone() {
-        for (parallel, is_helped, repeats) in [
-            (None, true, true),
-            (None, false, false),
-            (Some(2), true, false),
-        ] {
-            let mut task = task::tests::task(Limits::default());
-            task.spec.tests = vec![TestCase::default(); 3];
-            task.spec.parallel = parallel;
-            let output = OutputLog::default();
-            let cases = Cases::new(&task, &output, &CancellationToken::new());
-            assert!(!is_helped || cases.join());
-            let slow = |turn: Turn<'_>| turn.end(result(Verdict::TimeLimit), None, false);
-            slow(cases.begin().unwrap());
-            assert_eq!(cases.results().is_empty(), repeats);
-            assert_eq!(cases.helping().is_cancelled(), parallel.is_none());
-            assert_eq!(cases.join(), parallel.is_some());
-            slow(cases.begin().unwrap());
-            assert_eq!(cases.results().len(), if repeats { 1 } else { 2 });
+    fn only_repeated_case_names_its_first_run() {
+        let mut task = task::tests::task(Limits::default());
+        task.spec.tests = vec![TestCase::default(); 2];
+        let output = OutputLog::default();
+        let cases = Cases::new(&task, &output, &CancellationToken::new());
+        cases.note_repetition(0, "was slow");
+        while let Some(turn) = cases.begin() {
+            turn.end(result(Verdict::WrongAnswer), None, false);
         }
-    }
 
-    #[test]
-    fn case_that_may_have_suffered_runs_again_alone() {
-        use Verdict::{Accepted, Cancelled, InternalError, MemoryLimit, WrongAnswer};
-        let right = CheckResult::judged(true);
-        let with = |verdict, score| CheckResult {
-            verdict,
-            score,
-            ..right.clone()
-        };
-        let with_points = CheckResult {
-            points: Some(Points::default()),
-            ..right.clone()
-        };
-        for (checked, wall_ms, cpu_ms, repeats) in [
-            (with(WrongAnswer, None), 200, 1000, true),
-            (with(WrongAnswer, None), 199, 1000, false),
-            (with(WrongAnswer, None), 140, 150, true),
-            (with(WrongAnswer, Some(Score::FULL)), 200, 1000, true),
-            (with(Accepted, Score::new(0.5)), 200, 1000, true),
-            (with(Accepted, None), 200, 1000, false),
-            (with_points, 200, 1000, true),
-            (with(MemoryLimit, None), 0, 1000, true),
-            (with(InternalError, None), 0, 1000, true),
-            (with(Cancelled, None), 200, 1000, false),
-        ] {
-            let mut task = task::tests::task(Limits::default());
-            task.spec.limits.cpu_ms = cpu_ms;
-            task.spec.limits.wall_ms = 5000;
-            task.spec.tests = vec![TestCase::default(); 3];
-            let output = OutputLog::default();
-            let cases = Cases::new(&task, &output, &CancellationToken::new());
-            assert!(cases.join());
-            let mut ran = result(Accepted);
-            ran.outcome.wall_us = wall_ms * 1000;
-            let case = format!("{checked:?} after {wall_ms} of {cpu_ms} ms");
-            cases.begin().unwrap().end(ran, Some(checked), false);
-            assert_eq!(cases.results().is_empty(), repeats, "{case}");
-            assert_eq!(cases.is_alone(), repeats, "{case}");
-        }
+        let results = cases.results().into_iter();
+        let messages = Vec::from_iter(results.filter_map(|case| case.outcome.message));
+        assert_eq!(messages, ["why (second run; the first was slow)", "why"]);
     }
 
     #[test]

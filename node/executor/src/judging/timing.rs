@@ -15,8 +15,8 @@ use crate::verdict::counted_wall_us;
 
 /// Number of second runs of a job, and of those among them that fail or are not alone. They hold up the
 /// node.
-const MOST: u32 = 10;
-const MOST_IN_VAIN: u32 = 2;
+const MAX_SECOND_RUNS: u32 = 10;
+const MAX_IN_VAIN: u32 = 2;
 
 /// Returns the limits at which the program of a problem is stopped.
 pub(crate) fn with_margin(limits: Limits) -> Limits {
@@ -65,10 +65,8 @@ pub(crate) fn enforce(outcome: &mut Outcome, limits: &Limits) {
 /// Second runs of a job.
 #[derive(Debug, Default)]
 pub(crate) struct SecondRuns {
-    /// Reason why the current run is a second one.
-    reason: Option<String>,
-    /// Remark for the result of the current case.
-    remark: Option<String>,
+    /// The current run is a second one.
+    is_second: bool,
     count: u32,
     in_vain: u32,
 }
@@ -80,39 +78,32 @@ impl SecondRuns {
         quiet: &Quiet,
         cancel: &CancellationToken,
     ) -> Option<OwnedSemaphorePermit> {
-        let is_second = self.reason.is_some();
-        let permit = quiet.enter(is_second, cancel).await;
-        self.in_vain += u32::from(is_second && permit.is_none());
+        let permit = quiet.enter(self.is_second, cancel).await;
+        self.in_vain += u32::from(self.is_second && permit.is_none());
         permit
     }
 
-    /// Returns whether a run that has ended so is to be repeated.
-    pub(crate) fn repeats(&mut self, end: &End, limits: &Limits) -> bool {
-        let End::Ran(report) = end else { return false };
+    /// Returns why a run that has ended so is to be repeated, if it is.
+    pub(crate) fn reason(&mut self, end: &End, limits: &Limits) -> Option<String> {
+        let End::Ran(report) = end else { return None };
         let missed = exceeded(report.cpu_us, counted_wall_us(report, limits), limits);
-        if let Some(reason) = self.reason.take() {
-            self.remark = Some(format!("second run; the first {reason}"));
+        if std::mem::take(&mut self.is_second) {
             self.count += 1;
             self.in_vain += u32::from(missed.is_some() || report.limit.is_some());
-            return false;
+            return None;
         }
-        self.reason = match report.limit {
-            _ if self.count >= MOST || self.in_vain >= MOST_IN_VAIN => None,
-            None => missed.map(|(_, name, _, took)| format!("took {took} ms of {name} time")),
-            Some(_) => None,
-        };
-        self.reason.is_some()
+        if report.limit.is_some() || self.count >= MAX_SECOND_RUNS || self.in_vain >= MAX_IN_VAIN {
+            return None;
+        }
+
+        let (_, name, _, took) = missed?;
+        self.is_second = true;
+        Some(format!("took {took} ms of {name} time"))
     }
 
-    /// Ends a test case. Its message says if it ran twice.
-    pub(crate) fn finish(&mut self, message: &mut Option<String>) {
-        self.reason = None;
-        if let Some(remark) = self.remark.take() {
-            *message = Some(match message {
-                Some(message) => format!("{message} ({remark})"),
-                None => remark,
-            });
-        }
+    /// Ends a test case.
+    pub(crate) const fn finish(&mut self) {
+        self.is_second = false;
     }
 }
 
@@ -135,7 +126,7 @@ mod tests {
             wall_us: (2500 + delayed_ms) * 1000,
             ..Report::default()
         };
-        runs.repeats(
+        runs.reason(
             &End::Ran(report),
             &Limits {
                 cpu_ms: 1000,
@@ -143,6 +134,7 @@ mod tests {
                 ..Limits::default()
             },
         )
+        .is_some()
     }
 
     #[test]
