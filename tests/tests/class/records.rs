@@ -1,6 +1,6 @@
 //! Grades after the end of their jobs, a backup and an upgrade.
 
-use quorun_tests::{Client, Cluster, Plan, Tokens, eventually, program};
+use quorun_tests::{Client, Cluster, Plan, SharedCluster, Tokens, eventually, program};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -96,4 +96,40 @@ async fn rolling_upgrade_gives_existing_submissions_their_grades() {
     node.stop().await;
     node.restart().await;
     class.grades_without_job().await;
+}
+
+#[test]
+async fn internal_error_has_no_score() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    // The first case passes, and the checker fails at the second.
+    let checker = json!({ "type": "program", "language": "bash", "source": "exit $(cat \"$2\")" });
+    let problem = json!({
+        "checker": checker,
+        "groups": [{ "name": "all", "points": 10, "aggregation": "sum" }],
+        "tests": [{ "stdin": "0", "group": "all" }, { "stdin": "99", "group": "all" }],
+    });
+    let put = client.request(Method::PUT, "/v1/problems/broken");
+    client.send(put.json(&problem)).await.expect(201);
+    let submission = |source| json!({ "problem": "broken", "language": "bash", "source": source });
+    let best = async || {
+        let results = client.get("/v1/results").await.expect(200);
+        results["owners"][0]["problems"]["broken"]["best"].clone()
+    };
+
+    let job = client.run(&submission("cat")).await;
+    assert_eq!(job["tests"][0]["score"], 1.0, "{job}");
+    for result in [&job, &job["tests"][1], &best().await] {
+        assert_eq!(result["verdict"], "internal_error", "{result}");
+        for member in ["score", "points", "groups"] {
+            assert!(result[member].is_null(), "{member}: {result}");
+        }
+    }
+    let path = format!("/v1/jobs/{}/events", job["id"].as_str().unwrap());
+    let events = client.get(&path).await.text();
+    assert!(!events.contains("\"score\":0"), "{events}");
+
+    // The case that has passed does not outrank a real score.
+    let failed = client.run(&submission("exit 1")).await;
+    assert_eq!(best().await["id"], failed["id"]);
 }

@@ -271,7 +271,7 @@ async fn custom_grader_decides_points_and_verdict() {
             [&job["verdict"], &job["cause"]["party"]],
             ["internal_error", "grader"]
         );
-        assert_eq!(job["score"], 0.0);
+        assert!(job["score"].is_null(), "{job}");
     }
 }
 

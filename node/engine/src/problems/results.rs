@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorun_ledger::grades::{Grade, Grades};
 use quorun_ledger::rejudging::Judgement;
-use quorun_ledger::{Job, JobFilter};
+use quorun_ledger::{Job, JobFilter, Score, Verdict};
 
 use crate::caller::Principal;
 use crate::jobs::{Error, Jobs};
@@ -31,6 +31,24 @@ pub struct Best {
 /// Best submissions by owner and problem.
 pub type Table = BTreeMap<String, BTreeMap<String, Best>>;
 
+/// Returns whether a verdict is about the program, and so has a score.
+///
+/// The ledger holds a number for the other verdicts too, because nodes of all versions must store
+/// the same. That number is neither shown nor compared.
+#[must_use]
+pub const fn has_score(verdict: Verdict) -> bool {
+    !matches!(verdict, Verdict::InternalError | Verdict::Cancelled)
+}
+
+/// Returns a key by which a better grade is greater. Any score is better than none.
+fn rank(grade: &Grade) -> Option<(Option<Score>, bool)> {
+    if has_score(grade.result?.verdict) {
+        grade.rank()
+    } else {
+        Some((None, false))
+    }
+}
+
 /// Counts a submission, and returns its cell.
 fn add<'a>(
     table: &'a mut Table,
@@ -48,7 +66,7 @@ fn add<'a>(
     let row = table.entry(owner.to_owned()).or_default();
     let best = row.entry(problem.to_owned()).or_insert_with(|| new(0));
     best.submissions = best.submissions.saturating_add(1);
-    if (grade.rank(), grade.job) > (best.grade.rank(), best.grade.job) {
+    if (rank(&grade), grade.job) > (rank(&best.grade), best.grade.job) {
         *best = new(best.submissions);
     }
     best

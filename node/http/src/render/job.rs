@@ -4,6 +4,7 @@ use quorun_api::job::{Compilation, Job, Timings, Truncated};
 use quorun_api::session::{Restored, RestoredState};
 use quorun_api::words;
 use quorun_engine::jobs::Details;
+use quorun_engine::problems::results::has_score;
 use quorun_engine::sessions;
 use quorun_ledger::{self as ledger, Compile, Output};
 use uuid::{Uuid, uuid};
@@ -21,7 +22,8 @@ pub fn id(id: ledger::JobId) -> Uuid {
 pub fn summary(job: &ledger::Job) -> Job {
     let outcome = job.outcome.as_ref();
     let judged = outcome.and_then(|o| o.judged);
-    let earned = judged.and_then(|j| j.earned);
+    let scored = outcome.and_then(|o| results::scored(o.verdict, o.judged));
+    let earned = scored.and_then(|j| j.earned);
     Job {
         attempts: job.attempt,
         cause: outcome.and_then(cause),
@@ -45,7 +47,7 @@ pub fn summary(job: &ledger::Job) -> Job {
             let result = judgement(new.job, Some(&new.result));
             Box::new(result)
         }),
-        score: judged.map(|j| results::score(j.score)),
+        score: scored.map(|j| results::score(j.score)),
         signal: outcome.and_then(|o| o.signal),
         started_at: job.started_ms.map(time),
         state: state(job.state),
@@ -146,13 +148,17 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
     } else {
         &output.files
     };
+    let groups = match &job.outcome {
+        Some(outcome) if !has_score(outcome.verdict) => Vec::new(),
+        _ => results::groups(&output.groups),
+    };
     let mut shown = Job {
         callback: callback.as_ref().map(delivery::show),
         compile: Some(compile.map(|compile| compile_step(compile, show.encoding))),
         compile_args: submitted.compile_args.clone(),
         connections: output.network.iter().map(results::connections).collect(),
         files: Some(results::files(files, show)),
-        groups: results::groups(&output.groups),
+        groups,
         queue_position: waits.as_ref().map(|waits| waits.position),
         stderr,
         stderr_base64,
@@ -256,12 +262,13 @@ pub fn judgement(
     result: Option<&quorun_ledger::rejudging::Judgement>,
 ) -> quorun_api::rejudging::Judgement {
     let judged = result.and_then(|result| result.judged);
-    let earned = judged.and_then(|judged| judged.earned);
+    let scored = result.and_then(|result| results::scored(result.verdict, result.judged));
+    let earned = scored.and_then(|judged| judged.earned);
     quorun_api::rejudging::Judgement {
         id: id(job),
         max_points: earned.map(|earned| earned.most.get()),
         points: earned.map(|earned| earned.points.get()),
-        score: judged.map(|judged| results::score(judged.score)),
+        score: scored.map(|judged| results::score(judged.score)),
         tests_passed: judged.map(|judged| judged.passed),
         tests_total: judged.map(|judged| judged.total),
         verdict: result.map(|result| verdict(result.verdict)),

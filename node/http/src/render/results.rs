@@ -6,6 +6,7 @@ use quorun_api::job::{
 };
 use quorun_api::judging::GroupResult;
 use quorun_api::words;
+use quorun_engine::problems::results::has_score;
 use quorun_ledger::job::network;
 use quorun_ledger::{self as ledger, Content, Points, Score, SourceFile, TestCase};
 
@@ -28,6 +29,11 @@ pub struct ViewOptions {
 /// Converts a score to a number from 0 to 1.
 pub fn score(score: Score) -> f64 {
     f64::from(score.millionths()) / f64::from(Score::FULL.millionths())
+}
+
+/// Returns the summary of a job's tests if its score and points may be shown.
+pub fn scored(verdict: ledger::Verdict, judged: Option<ledger::Judged>) -> Option<ledger::Judged> {
+    if has_score(verdict) { judged } else { None }
 }
 
 /// Returns connections of a job to a host.
@@ -193,14 +199,16 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
         memory_kb: Some(outcome.memory_kb),
         message: Some(message(result, secret)),
         name: result.name.clone(),
-        points: result.points.map(Points::get),
-        score: Some(score(result.score())),
         signal: Some(outcome.signal),
         team_message: result.team_message.clone(),
         verdict: Some(verdict(outcome.verdict)),
         wall_ms: Some(us_to_ms(outcome.wall_us)),
         ..TestResult::default()
     };
+    if has_score(outcome.verdict) {
+        shown.points = result.points.map(Points::get);
+        shown.score = Some(score(result.score()));
+    }
     if !secret {
         shown.returned.clone_from(&result.returned);
         (shown.stdout, shown.stdout_base64) = show.encoding.output(&result.stdout);

@@ -27,6 +27,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use quorun_api::event::{OutputEvent, ReplacedEvent, ShownEvent, StateEvent};
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Error, Jobs};
+use quorun_engine::problems::results::has_score;
 use quorun_engine::streams::cursor::{Position, StreamCursor};
 use quorun_ledger::JobState;
 
@@ -96,7 +97,14 @@ pub async fn events(
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
     let waits = requester.waiting_slot()?;
-    let events = jobs.follow(id, cursor, until).map(move |item| {
+    // Clients rely on the score of each `test` event. A case without one is in the finished job.
+    let events = jobs.follow(id, cursor, until).filter(|item| {
+        std::future::ready(match item {
+            Ok((JobEvent::Case { result, .. }, _)) => has_score(result.outcome.verdict),
+            _ => true,
+        })
+    });
+    let events = events.map(move |item| {
         let _waits = &waits;
         Ok::<_, Infallible>(event(item))
     });
