@@ -104,6 +104,15 @@ pub fn code(job: &Job) -> u8 {
     }
 }
 
+/// Returns the score of a job. A failure of the cluster or of the tests has none, although nodes of
+/// version 0.2 send one.
+pub fn score(job: &Job) -> Option<f64> {
+    match job.verdict? {
+        Verdict::Cancelled | Verdict::InternalError => None,
+        _ => job.score,
+    }
+}
+
 /// Returns [`code`] as the exit code of this process.
 pub fn exit_code(job: &Job) -> ExitCode {
     ExitCode::from(code(job))

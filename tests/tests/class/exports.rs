@@ -4,7 +4,7 @@ use quorun_tests::{SharedCluster, program};
 use serde_json::json;
 
 /// Runs a script in a new folder. Its `grade` prints name and verdict of each student who is to double a number.
-async fn graded(script: &str) -> String {
+pub(super) async fn graded(script: &str) -> String {
     let (cluster, folder) = (SharedCluster::join().await, tempfile::tempdir().unwrap());
     let setup = r#"set -e; mkdir cases; echo 4 > cases/1.in; echo 8 > cases/1.out; right='print(2 * int(input()))'
         put() { mkdir -p "$(dirname "$1")"; printf "$2" > "$1"; }

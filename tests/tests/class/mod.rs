@@ -2,6 +2,7 @@
 
 mod exports;
 mod frameworks;
+mod handins;
 mod records;
 mod sharing;
 mod trial;

@@ -17,7 +17,6 @@ use crate::pages::escaped;
 use crate::run::test_files::{TestArgs, text_of};
 use crate::run::{job, trial};
 use crate::table::table;
-use crate::uploads::Uploads;
 
 /// A problem that consists of tests.
 #[derive(Debug, clap::Args)]
@@ -76,11 +75,9 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     if !args.compile_arg.is_empty() {
         problem["compile_args"] = json!(args.compile_arg);
     }
-    trial::add_solution(&client, &mut problem, &args.solution, None).await?;
-    Uploads::new(&client).replace_large(&mut problem).await?;
-    let stored: Value = client
-        .ask(Method::PUT, &super::path(&args.name)?, Some(&problem))
-        .await?;
+    let path = super::path(&args.name)?;
+    let stored =
+        trial::store_problem(&client, &path, &problem, &args.tests, &args.solution).await?;
     let Problem {
         name,
         version,

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::super::table::{cell, score, table};
 use super::difference::Difference;
-use crate::printable;
+use crate::{outcome, printable};
 
 /// Number of failed cases whose stderr is shown.
 const MAX_CASES: u32 = 5;
@@ -20,7 +20,7 @@ const MAX_CHARACTERS: usize = 200;
 
 /// Returns whether a case was run and not accepted. Cases that were skipped, after a compile error
 /// or the failure that ended the job, have no verdict.
-fn failed(test: &TestResult) -> bool {
+pub fn failed(test: &TestResult) -> bool {
     test.verdict
         .is_some_and(|verdict| verdict != Verdict::Accepted)
 }
@@ -134,6 +134,9 @@ pub fn first_failure(job: &Job, judging: &Value) -> String {
     }
     let mut tests = job.tests.iter().flatten().enumerate();
     let Some((n, test)) = tests.find(|(_, test)| failed(test)) else {
+        if let (Some(Verdict::InternalError), Some(message)) = (job.verdict, &job.message) {
+            return message.clone();
+        }
         let compile = job.compile.iter().flatten();
         let compile = compile.filter(|_| job.verdict == Some(Verdict::CompileError));
         let printed = compile.flat_map(|c| [&c.stderr, &c.stdout]).flatten();
@@ -149,6 +152,11 @@ pub fn first_failure(job: &Job, judging: &Value) -> String {
         let reason = error.or(job.message.as_deref()).unwrap_or_default();
         return reason.trim().to_owned();
     };
+    failure(n, test, judging)
+}
+
+/// Describes the failure of the case with the index `n` in a line.
+pub fn failure(n: usize, test: &TestResult, judging: &Value) -> String {
     let stderr = test.stderr.as_deref().unwrap_or_default().trim_end();
     let error = stderr.lines().rfind(|line| names_error(line));
     let error = error.or_else(|| stderr.lines().next_back());
@@ -240,7 +248,10 @@ pub fn report(job: &Job) -> String {
         if skipped > 0 {
             out += &format!(", {skipped} not run");
         }
-        out += &format!("; score {}\n", score(job.score));
+        out += &match outcome::score(job) {
+            None => "; no score\n".to_owned(),
+            earned => format!("; score {}\n", score(earned)),
+        };
     }
     out
 }

@@ -1,32 +1,34 @@
 //! `quorun run --each`: judges the programs of a class by the same tests.
 
 use std::io::IsTerminal as _;
+use std::path::PathBuf;
 
 use anyhow::anyhow;
 use futures::{StreamExt, stream};
 use http::Method;
 use quorun_api::job::Job;
-use quorun_client::error::{self as errors, ErrorResponse};
+use quorun_client::error as errors;
 use quorun_client::{Client, IDEMPOTENCY_KEY, error::problem, parse};
-use quorun_problems::handins::{Export, HandIn, Reader, Tree};
-use quorun_text::report::{is_named, is_test_file};
-use quorun_text::test_sources::inline_tests;
+use quorun_problems::handins::{Export, HandIn, Reader};
+use quorun_text::report::is_named;
 use serde_json::{Value, json};
 
 use super::super::outcome::{self, SIGNALLED, narrow};
 use super::super::table::{cell, score, table};
 use super::super::{NOT_RUN, out, printable};
-use super::job::{LANGUAGES, Languages};
+use super::grader::{Grader, earns_nothing};
+use super::layout::Project;
 use super::unfinished_jobs::UnfinishedJobs;
-use super::{RunArgs, RunExit, cases, handin, job, trial};
+use super::{RunArgs, RunExit, cases, job, shared_failure, trial};
 use crate::retry::{ask, finished};
 use crate::system::Signals;
-use crate::uploads::Uploads;
 
 /// Number of files that are judged concurrently. The limit keeps the queue short for other users.
 const AT_ONCE: usize = 16;
 /// Maximum length of a failure in the table, in characters.
 const FAILURE: usize = 100;
+/// Exit code if the whole class fails in the same way.
+const CLASS_FAILS: u8 = 3;
 /// Terminal sequence that clears the current line.
 const CLEAR: &str = "\r\u{1b}[K";
 /// Values of `--export`.
@@ -39,32 +41,19 @@ pub const EXPORTS: [(&str, Export); 5] = [
 ];
 
 /// Judges each file. Prints a table. With `--json`, prints a line for each file as soon as that
-/// file and all files before it are judged.
+/// file and all files before it are judged, and their scores are certain.
 pub async fn judge(client: &Client, args: &RunArgs) -> anyhow::Result<RunExit> {
-    let languages = match client.ask::<Value>(Method::GET, LANGUAGES, None).await {
-        // The cluster answered, and may only be overloaded at the moment.
-        Err(error) if error.is::<ErrorResponse>() => {
-            ask(client, Method::GET, LANGUAGES, None, &[]).await
-        }
-        other => other,
-    };
     let judging = &args.judging()?;
-    let uploads = Uploads::new(client);
-    let mut sent = judging.clone();
-    uploads.replace_large(&mut sent).await?;
     let batch = Batch {
-        client,
         args,
         judging,
-        sent,
-        uploads,
-        languages: Languages::new_with(Some(parse(&languages?)?)),
+        grader: Grader::new(client, args, judging).await?,
         unfinished: UnfinishedJobs::default(),
     };
     // Report an invalid option once, not for every file.
     job::options(args)?;
     job::beside(&args.with)?;
-    let judged = batch.judge();
+    let judged = Box::pin(batch.judge());
     match until_interrupted(client, &batch.unfinished, !args.target.json, judged).await? {
         Ok(ended) => ended,
         Err(code) => Ok(RunExit {
@@ -92,6 +81,14 @@ pub async fn until_interrupted<T>(
     Ok(ended)
 }
 
+/// A hand-in that is still to be judged.
+struct Student {
+    name: String,
+    number: Option<String>,
+    project: anyhow::Result<Project>,
+    notes: Vec<String>,
+}
+
 /// A file that was judged.
 struct JudgedFile {
     name: String,
@@ -107,23 +104,34 @@ impl JudgedFile {
     fn code(&self) -> u8 {
         self.result.as_ref().map_or(NOT_RUN, outcome::code)
     }
+
+    fn score(&self) -> Option<f64> {
+        outcome::score(self.result.as_ref().ok()?)
+    }
+
+    /// Removes a score for which there is no evidence.
+    fn withhold_score(&mut self) {
+        if let Ok(job) = &mut self.result {
+            job.score = None;
+            self.json["score"] = Value::Null;
+            if let Some(members) = self.json.as_object_mut() {
+                members.remove("points");
+            }
+        }
+    }
 }
 
 /// Programs that are judged by the same test cases.
 struct Batch<'a> {
-    client: &'a Client,
     args: &'a RunArgs,
     judging: &'a Value,
-    /// The same, with references to the contents that are too large for a submission.
-    sent: Value,
-    uploads: Uploads<'a>,
-    languages: Languages,
+    grader: Grader<'a>,
     unfinished: UnfinishedJobs,
 }
 
 impl Batch<'_> {
     /// Reads the hand-ins, and says which exports they are from.
-    fn read(&self) -> anyhow::Result<Vec<HandIn>> {
+    fn read(&self) -> anyhow::Result<Vec<Student>> {
         let args = self.args;
         let mut task = format!("{} {:?}", self.judging, args.entrypoint);
         for (_, content) in job::beside(&args.with)? {
@@ -142,47 +150,29 @@ impl Batch<'_> {
         for (export, students) in class.exports {
             eprintln!("quorun: export of {export:?}; students: {students}");
         }
-        Ok(class.handins)
-    }
 
-    /// Lets the cluster try the tests as those of a problem.
-    async fn try_tests(&self) -> anyhow::Result<()> {
-        let args = self.args;
-        if args.solution.is_empty() && self.judging["unit_tests"].is_null() {
-            return Ok(());
+        let mut students = Vec::new();
+        for HandIn {
+            name,
+            number,
+            mut files,
+            mut notes,
+        } in class.handins
+        {
+            let path = PathBuf::from(&name);
+            if args.is_library && args.files.contains(&path) && path.is_file() {
+                // The tests may need the folder of a file that the command line names.
+                files = self.grader.read(&[path]);
+            }
+            let project = self.grader.project(files, &mut notes);
+            students.push(Student {
+                name,
+                number,
+                project,
+                notes,
+            });
         }
-        let mut problem = self.sent.clone();
-        problem["limits"] = job::limits(&args.limit)?.into();
-        problem["requires"] = json!(args.require);
-        problem["languages"] = args.lang.iter().map(String::as_str).collect();
-        let with = job::beside(&args.with)?;
-        let with = with
-            .iter()
-            .map(|(name, content)| job::file(name, content, None));
-        problem["included"]["default"] = with.collect();
-        let mut solution = args.solution.clone();
-        if !solution.is_empty() && args.entrypoint.is_some() {
-            // One of them can be the file that is run.
-            solution.extend_from_slice(&args.with);
-        }
-        trial::add_solution(
-            self.client,
-            &mut problem,
-            &solution,
-            args.entrypoint.as_deref(),
-        )
-        .await?;
-        if !args.compile_arg.is_empty() {
-            let language = problem["solution"]["language"]
-                .as_str()
-                .or(args.lang.as_deref());
-            let language = language.ok_or_else(|| {
-                errors::usage(&anyhow!("--compile-arg needs --lang or --solution"))
-            })?;
-            problem["languages"] = json!([language]);
-            problem["compile_args"] = json!(args.compile_arg);
-        }
-        trial::without_storing(self.client, &problem).await
+        Ok(students)
     }
 
     /// Returns a weight that names none of the tests that have run. Hidden tests have no names here.
@@ -196,38 +186,94 @@ impl Batch<'_> {
         keys.find(|key| !names.is_empty() && !names.iter().any(|name| is_named(name, key)))
     }
 
+    /// Returns whether nothing shows yet that the unit tests can give a point to any hand-in.
+    fn lacks_evidence(&self, done: &[JudgedFile], empty: Option<&Job>) -> bool {
+        let mut jobs = done.iter().flat_map(|file| &file.result);
+        self.args.solution.is_empty()
+            && !self.judging["unit_tests"].is_null()
+            && jobs.all(|job| outcome::score(job).is_none() || earns_nothing(job, empty))
+    }
+
+    /// Prints the table or the sheet, and the notes.
+    fn print(&self, done: &[JudgedFile]) -> anyhow::Result<()> {
+        let format = if self.args.csv { sheet } else { report };
+        out::write(format(done, self.judging).as_bytes())?;
+
+        for file in done {
+            for note in &file.notes {
+                eprintln!("{}", printable::line(&format!("{}: {note}", file.name)));
+            }
+        }
+        let accepted = done.iter().filter(|job| job.code() == 0).count();
+        eprintln!("{accepted} of {} files accepted", done.len());
+        Ok(())
+    }
+
+    /// Says so if the class fails as a whole, and returns whether it does.
+    fn report_shared_failure(
+        &self,
+        done: &mut [JudgedFile],
+        empty: Option<&Job>,
+    ) -> anyhow::Result<bool> {
+        let jobs = Vec::from_iter(done.iter().flat_map(|file| &file.result));
+        let Some(failure) = shared_failure::describe(&jobs, empty, self.judging) else {
+            return Ok(false);
+        };
+
+        let advice = if self.lacks_evidence(done, empty) {
+            done.iter_mut().for_each(JudgedFile::withhold_score);
+            "Nobody gets a score. Show with --solution that the tests can pass, or run their own tool with --command"
+        } else {
+            "Check the task and its tests before you use these scores"
+        };
+        let line = format!(
+            "{}. {advice}\n",
+            printable::line(failure.trim_end_matches('.'))
+        );
+        if self.args.csv || self.args.target.json {
+            eprint!("quorun: {line}");
+        } else {
+            out::write(line.as_bytes())?;
+        }
+        Ok(true)
+    }
+
     async fn judge(&self) -> anyhow::Result<RunExit> {
-        let files = self.read()?;
-        self.try_tests().await?;
-        let count = files.len();
+        let students = self.read()?;
+        let projects = Vec::from_iter(students.iter().flat_map(|student| &student.project));
+        let empty = trial::before_class(&self.grader, &projects, &self.unfinished).await?;
+        let empty = empty.as_ref();
+
+        let count = students.len();
         let json = self.args.target.json;
-        let mut judged =
-            stream::iter(files.into_iter().map(|file| self.one(file))).buffered(AT_ONCE);
         let counts = !json && std::io::stderr().is_terminal();
+        let mut judged = stream::iter(students)
+            .map(|student| self.one(student, empty))
+            .buffered(AT_ONCE);
         let mut done = Vec::new();
-        while let Some(job) = judged.next().await {
+        let mut printed = 0;
+        while let Some(file) = judged.next().await {
             if counts {
                 eprint!("{CLEAR}");
             }
-            let job = job?;
-            if json {
-                out::write(format!("{}\n", job.json).as_bytes())?;
+            done.push(file?);
+            if json && !self.lacks_evidence(&done, empty) {
+                print_json(&done[printed..])?;
+                printed = done.len();
             }
-            done.push(job);
             if counts && done.len() < count {
                 eprint!("{} of {count} judged", done.len());
             }
         }
-        if !json {
-            let format = if self.args.csv { sheet } else { report };
-            out::write(format(&done, self.judging).as_bytes())?;
-            for file in &done {
-                file.notes.iter().for_each(|note| {
-                    eprintln!("{}", printable::line(&format!("{}: {note}", file.name)));
-                });
-            }
-            let accepted = done.iter().filter(|job| job.code() == 0).count();
-            eprintln!("{accepted} of {} files accepted", done.len());
+
+        let class_fails = self.report_shared_failure(&mut done, empty)?;
+        if json {
+            print_json(&done[printed..])?;
+        } else {
+            self.print(&done)?;
+        }
+        if class_fails && done.iter().any(|file| file.code() != NOT_RUN) {
+            return Ok(CLASS_FAILS.into());
         }
         if let Some(key) = self.unused_weight(&done) {
             return Err(errors::usage(&anyhow!(
@@ -241,18 +287,23 @@ impl Batch<'_> {
         Ok(done.iter().map(JudgedFile::code).max().unwrap_or(0).into())
     }
 
-    async fn one(
-        &self,
-        HandIn {
+    async fn one(&self, student: Student, empty: Option<&Job>) -> anyhow::Result<JudgedFile> {
+        let Student {
             name,
             number,
-            files,
+            project,
             mut notes,
-        }: HandIn,
-    ) -> anyhow::Result<JudgedFile> {
-        let (mut json, result) = match self.job(files, &mut notes).await {
-            Ok((body, job)) => (body, Ok(job)),
-            Err(error) if self.is_of_file(&error) => {
+        } = student;
+        let graded = match project {
+            Ok(project) => self.grader.judge(&project, empty, &self.unfinished).await,
+            Err(error) => Err(error),
+        };
+        let (mut json, result) = match graded {
+            Ok(graded) => {
+                notes.extend(graded.notes);
+                (graded.json, Ok(graded.job))
+            }
+            Err(error) if self.grader.is_of_handin(&error) => {
                 let refused = errors::to_json(&error);
                 (
                     json!({ "problem": refused }),
@@ -263,7 +314,7 @@ impl Batch<'_> {
                     }),
                 )
             }
-            Err(error) if self.is_of_tests(&error) => return Err(error),
+            Err(error) if self.grader.is_of_tests(&error) => return Err(error),
             Err(error) => return Err(error.context(name)),
         };
         json["file"] = name.as_str().into();
@@ -275,70 +326,13 @@ impl Batch<'_> {
             notes,
         })
     }
+}
 
-    /// Submits a file and returns its job once that has finished, also as it was received.
-    async fn job(&self, mut files: Tree, notes: &mut Vec<String>) -> anyhow::Result<(Value, Job)> {
-        let (uploads, languages) = (
-            &self.uploads,
-            self.languages.get().map_or(&[][..], |list| &list.languages),
-        );
-        let tests = &self.judging["unit_tests"];
-        let given = ["files", "hidden_files"]
-            .into_iter()
-            .filter_map(|list| tests[list].as_array());
-        let given = given.flatten();
-        let sources = given.clone().filter_map(|file| file["content"].as_str());
-        handin::restore_names(
-            &mut files,
-            &Vec::from_iter(sources).join("\n"),
-            languages,
-            notes,
-        );
-        let files = handin::program(files, self.args, languages, notes)
-            .map_err(|error| errors::usage(&error))?;
-        for file in given {
-            let name = file["name"].as_str().unwrap_or_default();
-            let text = file["content"].as_str().unwrap_or_default();
-            if !is_test_file(name)
-                && inline_tests(name, text.as_bytes()).is_none()
-                && files.iter().any(|(path, _)| path.as_os_str() == name)
-            {
-                notes.push(format!("{name} is replaced by that of the tests"));
-            }
-        }
-        let request = job::request(
-            self.client,
-            uploads,
-            self.args,
-            files,
-            &self.sent,
-            &self.languages,
-            notes,
-        );
-        let mut request = request.await?;
-        uploads.replace_large(&mut request).await?;
-        submit_and_wait(self.client, &request, &self.unfinished).await
+fn print_json(files: &[JudgedFile]) -> anyhow::Result<()> {
+    for file in files {
+        out::write(format!("{}\n", file.json).as_bytes())?;
     }
-
-    /// Returns whether an error concerns the tests, so that no student is to blame.
-    fn is_of_tests(&self, error: &anyhow::Error) -> bool {
-        let field = error.downcast_ref().and_then(ErrorResponse::field);
-        let member = field.and_then(|field| field.split(['.', '[']).next());
-        member.is_some_and(|member| self.judging.get(member).is_some())
-    }
-
-    /// Returns whether an error concerns one file only, so that the others can still be judged.
-    fn is_of_file(&self, error: &anyhow::Error) -> bool {
-        let Some(refused) = error.downcast_ref::<ErrorResponse>() else {
-            return errors::is_usage(error);
-        };
-        let field = refused.field().unwrap_or_default();
-        // A language from the command line applies to all files.
-        let own = ["source", "files", "body", "entrypoint"]
-            .iter()
-            .any(|own| field.starts_with(own));
-        own || field == "language" && self.args.lang.is_none()
-    }
+    Ok(())
 }
 
 /// Submits a job and returns it once it has finished, also as it was received.
@@ -370,28 +364,23 @@ fn sheet(judged: &[JudgedFile], judging: &Value) -> String {
         "notes",
     ];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
-    for JudgedFile {
-        name,
-        result,
-        json,
-        notes,
-    } in judged
-    {
+    for file in judged {
+        let JudgedFile {
+            name,
+            result,
+            json,
+            notes,
+        } = file;
         let (verdict, failure) = match result {
             Ok(job) => (cell(job.verdict), cases::first_failure(job, judging)),
             Err(problem) => ("not judged".to_owned(), problem.clone()),
         };
         // A failure of the cluster or of the tests is no score of 0.
-        let is_judged = result
-            .as_ref()
-            .is_ok_and(|job| outcome::code(job) != NOT_RUN);
-        let [score, passed, total] = ["score", "tests_passed", "tests_total"].map(|member| {
-            json[member]
-                .as_f64()
-                .filter(|_| is_judged)
-                .map(|number| number.to_string())
-                .unwrap_or_default()
-        });
+        let [score, passed, total] =
+            ["score", "tests_passed", "tests_total"].map(|member| match json[member].as_f64() {
+                Some(number) if file.score().is_some() => number.to_string(),
+                _ => String::new(),
+            });
         rows.push(vec![
             name.clone(),
             json["number"].as_str().unwrap_or_default().to_owned(),
@@ -421,7 +410,7 @@ fn report(judged: &[JudgedFile], judging: &Value) -> String {
         let (verdict, points, passed, failure) = match result {
             Ok(job) => (
                 cell(job.verdict),
-                score(job.score.filter(|_| outcome::code(job) != NOT_RUN)),
+                score(outcome::score(job)),
                 format!("{}/{}", cell(job.tests_passed), cell(job.tests_total)),
                 printable::beginning(&cases::first_failure(job, judging), FAILURE),
             ),

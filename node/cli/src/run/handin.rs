@@ -8,7 +8,8 @@ use quorun_problems::handins::Tree;
 use quorun_text::pattern::fixed;
 
 use super::RunArgs;
-use super::job::{FileContent, ProgramFiles, beside, find};
+use super::job::{beside, find};
+use super::layout::Project;
 
 /// Extensions of documents and of what compilers make. No program needs such files.
 const UNNEEDED: [&str; 11] = [
@@ -67,13 +68,13 @@ pub fn restore_names(
     }
 }
 
-/// Returns the files of a program, the one that is run first.
+/// Returns the files that the program needs, and finds the one that is run.
 pub fn program(
     handed_in: Tree,
     args: &RunArgs,
     languages: &[Language],
     notes: &mut Vec<String>,
-) -> anyhow::Result<ProgramFiles> {
+) -> anyhow::Result<Project> {
     let is_alone = handed_in.len() == 1;
     let mut files = Vec::new();
     let mut causes = Vec::new();
@@ -82,7 +83,7 @@ pub fn program(
         let cause = match content {
             Err(reason) if is_alone => bail!("{reason}"),
             Err(reason) => format!("{path} is left out: {reason}"),
-            Ok(_) if is("ipynb") => {
+            Ok(_) if is("ipynb") && !args.tests.has_command() => {
                 format!("{path} is left out: a notebook cannot be run; export it as a script")
             }
             Ok(_) if UNNEEDED.into_iter().any(is) => format!("{path} is left out"),
@@ -126,14 +127,21 @@ pub fn program(
                 size(name),
             )
         });
-    let others = files
-        .iter()
-        .filter(|(path, _)| language_of(path).is_some_and(|own| Some(own) != language));
-    notes.extend(
-        others
-            .map(|(path, _)| format!("{} is in another language, and is not run", path.display())),
-    );
-    let is_source = |path: &Path| is_alone || language.is_some() && language_of(path) == language;
+    for (path, _) in &files {
+        if language_of(path).is_some_and(|name| Some(name) != language) && !args.tests.has_command()
+        {
+            notes.push(format!(
+                "{} is in another language, and is not run",
+                path.display()
+            ));
+        }
+    }
+
+    let is_source = |path: &Path| match language {
+        Some(_) => language_of(path) == language,
+        // Tests can also read headers, queries or notebooks.
+        None => is_alone || args.is_library && args.lang.is_some(),
+    };
     let sources = Vec::from_iter(files.iter().filter(|(path, _)| is_source(path)).map(
         |(path, content)| {
             (
@@ -180,46 +188,11 @@ pub fn program(
             found
         }
     };
-    // The program runs in the folder that has all its sources, and headers, unless its name is part of their paths.
-    let is_root = |folder: &&Path| {
-        let has_headers = files.iter().all(|(path, _)| {
-            path.starts_with(folder)
-                || path
-                    .extension()
-                    .is_none_or(|own| own != "h" && own != "hpp")
-        });
-        has_headers
-            && !(args.is_library && (folder.ends_with("src") || folder.ends_with("lib")))
-            && sources
-                .iter()
-                .all(|(path, _)| path.starts_with(folder) && *path != folder.join("__init__.py"))
-    };
-    let (root, start) = (
-        start
-            .ancestors()
-            .skip(1)
-            .find(is_root)
-            .map(Path::to_owned)
-            .unwrap_or_default(),
-        start.to_owned(),
-    );
-    files.sort_by_key(|(path, _)| (*path != start, !path.starts_with(&root)));
-    let mut placed = ProgramFiles::new();
-    for (path, content) in files {
-        let name = root
-            .ancestors()
-            .find_map(|folder| path.strip_prefix(folder).ok())
-            .unwrap_or(&path);
-        if placed.iter().any(|(other, _)| other == name) {
-            notes.push(format!(
-                "{} is left out: a file beside the program has its name",
-                path.display()
-            ));
-        } else {
-            placed.push((name.to_owned(), FileContent::Read(content)));
-        }
-    }
-    Ok(placed)
+
+    let start = start.to_owned();
+    let sources = Vec::from_iter(sources.iter().map(|(path, _)| path.to_path_buf()));
+    files.sort_by_key(|(path, _)| *path != start);
+    Ok(Project::new(files, &sources, args.is_library))
 }
 
 /// Returns the source that starts a program. Each sign that some have rules out the others.

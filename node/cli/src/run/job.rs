@@ -107,12 +107,12 @@ pub async fn request(
     request["language"] = args.lang.as_deref().or(name).into();
     if let [(path, FileContent::Read(content))] = &files[..] {
         let text = program(path, content, notes)?;
-        let own_name = language.and_then(|own| file_name::of(path, text.as_deref()?, own));
-        // Unit tests find the program by its name.
-        let is_imported = !from_stdin && args.is_library;
-        let own_name = place_in_project(path, judging)
-            .or(own_name)
-            .or_else(|| Some(path.file_name()?.to_str()?.to_owned()).filter(|_| is_imported));
+        let mut own_name = language.and_then(|own| file_name::of(path, text.as_deref()?, own));
+        if args.is_library && !from_stdin {
+            // Unit tests find the program by its path.
+            let path = own_name.map_or_else(|| path.clone(), |name| path.with_file_name(name));
+            own_name = Some(name_of(&path)?);
+        }
         match (own_name, text) {
             (None, Some(text)) => match language {
                 // The source of a program that is too large for a submission can be stored as a file.
@@ -164,15 +164,6 @@ pub async fn request(
         request[name] = value.clone();
     }
     Ok(request)
-}
-
-/// Returns the path of a single source with its folder, if the unit tests name it like that.
-pub fn place_in_project(path: &Path, judging: &Value) -> Option<String> {
-    let folder = path.parent()?.file_name()?.to_str()?;
-    let imported = format!("../{folder}/{}", path.file_stem()?.to_str()?);
-    let name = path.file_name()?.to_str()?;
-    let is_named = judging["unit_tests"].to_string().contains(&imported);
-    is_named.then(|| format!("{folder}/{name}"))
 }
 
 /// Rejects sources in Go that are a library or its tests. The compiler would make no program of them.

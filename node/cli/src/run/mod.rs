@@ -7,10 +7,13 @@ mod each;
 mod end_of_input;
 mod file_name;
 mod file_watcher;
+mod grader;
 mod handin;
 pub(crate) mod input;
 pub(crate) mod job;
+mod layout;
 pub(crate) mod outputs;
+mod shared_failure;
 pub mod test_files;
 pub(crate) mod trial;
 mod unfinished_jobs;
@@ -43,6 +46,7 @@ use super::uploads::Uploads;
 use super::{NOT_RUN, out, printable};
 use attach::AttachOptions;
 use file_watcher::FileWatcher;
+use grader::Grader;
 use input::{Input, StdinReader};
 use job::Languages;
 use test_files::TestArgs;
@@ -51,7 +55,7 @@ pub use each::{submit_and_wait, until_interrupted};
 pub use unfinished_jobs::UnfinishedJobs;
 
 /// Run a program on a cluster.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 #[command(group(clap::ArgGroup::new("judged").multiple(true)
     .args(["tests", "unit_tests", "hidden_tests", "problem"])
     .conflicts_with_all(["stdin", "interactive", "output"])))]
@@ -97,7 +101,7 @@ pub struct RunArgs {
     #[arg(long, requires = "problem")]
     samples: bool,
     /// Judge each file, folder or archive as a separate program, or each student of an export; exit
-    /// with 1 if one fails, and with 125 if one was not judged
+    /// with 1 if one fails, with 3 if all fail alike, and with 125 if one was not judged
     #[arg(long, requires = "judged", conflicts_with = "watch")]
     each: bool,
     /// With --each: print CSV for a spreadsheet
@@ -108,7 +112,12 @@ pub struct RunArgs {
     export: Option<String>,
     /// With --each: file or folder of a model solution, which must pass before anybody is judged;
     /// repeatable
-    #[arg(long, value_name = "PATH", requires = "each", conflicts_with_all = ["problem", "env", "args"])]
+    #[arg(
+        long,
+        value_name = "PATH",
+        requires = "each",
+        conflicts_with = "problem"
+    )]
     solution: Vec<PathBuf>,
     /// File, or folder whose content, goes beside the program and replaces its files; repeatable
     #[arg(long, value_name = "PATH")]
@@ -233,6 +242,14 @@ async fn run_job(
     read: Option<&[u8]>,
 ) -> anyhow::Result<RunExit> {
     let mut judging = args.judging()?;
+    if let [path] = &args.files[..]
+        && args.is_library
+        && path.is_file()
+        && layout::path_of_argument(path).contains('/')
+    {
+        return Box::pin(run_handin(client, args, &judging, unfinished)).await;
+    }
+
     let languages = Languages::new();
     let uploads = Uploads::new(client);
     let (files, mut notes) = (job::named_files(&uploads, args).await?, Vec::new());
@@ -315,6 +332,38 @@ async fn run_job(
         None if !whole => NOT_RUN.into(),
         None => outcome::code(&job).into(),
     })
+}
+
+/// Judges a single file in a folder as a hand-in, because its unit tests may need that folder.
+async fn run_handin(
+    client: &Client,
+    args: &RunArgs,
+    judging: &Value,
+    unfinished: &UnfinishedJobs,
+) -> anyhow::Result<RunExit> {
+    let grader = Grader::new(client, args, judging).await?;
+    let mut notes = Vec::new();
+    let project = grader.project(grader.read(&args.files), &mut notes)?;
+    let work = grader.judge(&project, None, unfinished);
+    let result = match until_interrupted(client, unfinished, !args.target.json, work).await? {
+        Ok(result) => result?,
+        Err(code) => {
+            return Ok(RunExit {
+                code,
+                interrupted: true,
+            });
+        }
+    };
+
+    for note in notes.iter().chain(&result.notes) {
+        eprintln!("quorun: {}", printable::line(note));
+    }
+    if args.target.json {
+        out::write(format!("{:#}\n", result.json).as_bytes())?;
+    } else {
+        show_end(&result.job, judging)?;
+    }
+    Ok(outcome::code(&result.job).into())
 }
 
 /// Prints how a job ended, and a hint if one applies.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use clap::builder::NonEmptyStringValueParser;
 use quorun_client::error::usage;
 use quorun_problems::{Package, ReadOptions, yaml_as_json};
 use quorun_text::{decode, document, sheet};
@@ -40,7 +41,7 @@ const TEXTS: [&str; 12] = [
 ];
 
 /// Tests by which programs are judged.
-#[derive(clap::Args, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug, Default)]
 #[group(id = "test_files", multiple = true)]
 pub struct TestArgs {
     /// Test cases: a file in JSON, TOML, YAML or CSV, or a folder of .in and .out files
@@ -67,6 +68,24 @@ pub struct TestArgs {
     /// Framework of the unit tests, such as pytest for a program in C [default: that of the language]
     #[arg(long, value_name = "NAME")]
     framework: Option<String>,
+    /// Line for Bash that runs the unit tests instead of a framework. It prints TAP or JUnit XML,
+    /// unless --report or --success is given
+    #[arg(long, value_name = "LINE", conflicts_with = "framework", value_parser = NonEmptyStringValueParser::new())]
+    command: Option<String>,
+    /// Files that the command writes, in JUnit XML, TAP or Gradescope's JSON; - for its output
+    #[arg(long, value_name = "PATTERN")]
+    report: Option<String>,
+    /// Judge the command as one test, which passes if it prints this text and exits with 0
+    #[arg(
+        long,
+        value_name = "TEXT",
+        conflicts_with = "report",
+        allow_hyphen_values = true
+    )]
+    success: Option<String>,
+    /// Path of a file that students hand in, to tell it from a missing library; repeatable
+    #[arg(long, value_name = "PATH")]
+    submitted_file: Vec<String>,
     /// Remove the marks by which the files of unit tests skip some, as those of Exercism do
     #[arg(long)]
     run_skipped: bool,
@@ -83,7 +102,12 @@ impl TestArgs {
 
     /// Returns whether the options name unit tests.
     pub const fn has_unit_tests(&self) -> bool {
-        !self.unit_tests.is_empty() || !self.hidden_tests.is_empty()
+        !self.unit_tests.is_empty() || !self.hidden_tests.is_empty() || self.has_command()
+    }
+
+    /// Returns whether the teacher's own command runs the tests.
+    pub const fn has_command(&self) -> bool {
+        self.command.is_some()
     }
 
     /// Returns the members of a submission or a problem, or null without tests.
@@ -104,7 +128,7 @@ impl TestArgs {
                 .as_array()
                 .cloned()
                 .unwrap_or_default();
-            for (name, content) in unit_files::read(paths)? {
+            for (name, content) in unit_files::read(paths, self.command.as_deref())? {
                 let mut text = decode(&content, None).ok();
                 if self.run_skipped {
                     text = text.map(|text| unit_files::without_skips(&name, &text).into());
@@ -119,10 +143,18 @@ impl TestArgs {
             ("test_ms", json!(self.test_ms)),
             ("subtests", json!(self.subtests.then_some(true))),
             ("framework", json!(self.framework)),
+            ("report", json!(self.report)),
+            ("success", json!(self.success)),
         ] {
             if !value.is_null() {
                 members["unit_tests"][member] = value;
             }
+        }
+        if let Some(line) = &self.command {
+            members["unit_tests"]["command"] = json!(["bash", "-c", line]);
+        }
+        if !self.submitted_file.is_empty() {
+            members["unit_tests"]["submitted_files"] = json!(self.submitted_file);
         }
         for text in &self.weight {
             let pair = text

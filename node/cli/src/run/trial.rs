@@ -1,98 +1,224 @@
 //! The trial of tests with a model solution and an empty submission, which the cluster makes when it
 //! stores a problem.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
+use anyhow::{Context, anyhow};
 use http::Method;
 use quorun_api::job::Job;
-use quorun_api::language::LanguageList;
 use quorun_api::problems::{Problem, Trial};
-use quorun_client::Client;
-use quorun_client::error::usage;
-use quorun_text::report::is_test_file;
+use quorun_client::error::{ErrorResponse, usage};
+use quorun_client::{Client, parse};
 use serde_json::{Value, json};
 
-use super::job;
-use crate::printable;
+use super::grader::Grader;
+use super::layout::Project;
+use super::test_files::TestArgs;
+use super::{RunArgs, UnfinishedJobs, cases, job};
 use crate::table::{cell, score, table};
+use crate::{outcome, printable};
 
-/// Adds the solution at these paths to a problem, if there are any.
-pub async fn add_solution(
+/// Stores a problem at a path of the API, with the model solution in the files `solution`.
+pub async fn store_problem(
     client: &Client,
-    problem: &mut Value,
-    paths: &[PathBuf],
-    entrypoint: Option<&Path>,
-) -> anyhow::Result<()> {
-    if paths.is_empty() {
-        return Ok(());
-    }
-    let list: LanguageList = client.ask(Method::GET, job::LANGUAGES, None).await?;
-    let language_of = |name: &str| {
-        job::find(&list.languages, None, Path::new(name))
-            .ok()
-            .flatten()
+    path: &str,
+    problem: &Value,
+    tests: &TestArgs,
+    solution: &[PathBuf],
+) -> anyhow::Result<Value> {
+    let mut args = RunArgs {
+        tests: tests.clone(),
+        solution: solution.to_vec(),
+        is_library: !problem["unit_tests"].is_null(),
+        ..RunArgs::default()
     };
-    let mut files = job::beside(paths)?;
-    if let ([path], [(name, _)]) = (paths, &mut files[..])
-        && let Some(place) = job::place_in_project(path, problem)
-    {
-        *name = place;
+    if let Some([only]) = problem["languages"].as_array().map(Vec::as_slice) {
+        args.lang = only.as_str().map(str::to_owned);
     }
-    // The first file is the one that is run.
-    files.sort_by_cached_key(|(name, _)| {
-        let path = Path::new(name);
-        let is_main = path
-            .file_stem()
-            .is_some_and(|stem| stem.eq_ignore_ascii_case("main"));
-        let is_given = entrypoint.is_some_and(|own| path.ends_with(own));
-        (
-            !is_given,
-            language_of(name).is_none(),
-            is_test_file(name),
-            !is_main,
-        )
-    });
-    let own = files.first().and_then(|(name, _)| language_of(name));
-    let language = match problem["languages"].as_array().map(Vec::as_slice) {
-        Some([only]) => only.clone(),
-        _ => json!(
-            own.ok_or_else(|| usage(&anyhow!(
-                "no file of the solution has the extension of a language; say it with --lang"
-            )))?
-            .name
-        ),
-    };
-    let files = files.iter().map(|(name, content)| {
-        job::file(
-            name,
-            content,
-            quorun_text::decode(content, None).ok().as_deref(),
-        )
-    });
-    problem["solution"] = json!({ "language": language, "files": Value::from_iter(files) });
-    Ok(())
+    let grader = Grader::new(client, &args, problem).await?;
+    store(&grader, path, grader.sent.clone()).await
 }
 
-/// Lets the cluster try a problem, shows the result, and removes the problem.
-pub async fn without_storing(client: &Client, problem: &Value) -> anyhow::Result<()> {
+/// Stores a problem. Its model solution is read and placed as a hand-in is.
+async fn store(grader: &Grader<'_>, path: &str, problem: Value) -> anyhow::Result<Value> {
+    let Grader { client, args, .. } = grader;
+    if args.solution.is_empty() {
+        return client.ask(Method::PUT, path, Some(&problem)).await;
+    }
+
+    let mut notes = Vec::new();
+    let project = grader
+        .project(grader.read(&args.solution), &mut notes)
+        .context("--solution")?;
+    if !args.target.json {
+        for note in notes {
+            eprintln!("quorun: solution: {}", printable::line(&note));
+        }
+    }
+
+    let store_from = async |root: &Path| -> anyhow::Result<Value> {
+        let request = grader.request(&project, root, &mut Vec::new()).await?;
+        let mut problem = problem.clone();
+        for member in ["language", "source", "files"] {
+            if let Some(value) = request.get(member) {
+                problem["solution"][member] = value.clone();
+            }
+        }
+        if !args.compile_arg.is_empty() {
+            problem["languages"] = json!([request["language"]]);
+        }
+        client.ask(Method::PUT, path, Some(&problem)).await
+    };
+    let first = store_from(&project.root).await;
+    if is_refused(&first, "solution") {
+        for root in &project.other_roots {
+            let next = store_from(root).await;
+            if !is_refused(&next, "solution") {
+                return next;
+            }
+        }
+    }
+    first
+}
+
+fn is_refused(result: &anyhow::Result<Value>, field: &str) -> bool {
+    let response = result.as_ref().err().and_then(|error| error.downcast_ref());
+    response
+        .and_then(ErrorResponse::field)
+        .is_some_and(|name| name.starts_with(field))
+}
+
+/// Tries the tests before a class is judged. Returns the job of the empty submission, if one ran.
+pub async fn before_class(
+    grader: &Grader<'_>,
+    class: &[&Project],
+    unfinished: &UnfinishedJobs,
+) -> anyhow::Result<Option<Job>> {
+    let Grader { client, args, .. } = grader;
+    let mut problem = grader.sent.clone();
+    problem["limits"] = job::limits(&args.limit)?.into();
+    problem["requires"] = json!(args.require);
+    if !args.compile_arg.is_empty() {
+        problem["compile_args"] = json!(args.compile_arg);
+    }
+    let with = job::beside(&args.with)?;
+    problem["included"]["default"] = with
+        .iter()
+        .map(|(name, content)| job::file(name, content, None))
+        .collect();
+
+    if args.solution.is_empty() {
+        let Some(language) = language_of_class(grader, class) else {
+            return Ok(None);
+        };
+        if grader.judging["unit_tests"].is_null() {
+            return Ok(None);
+        }
+        problem["languages"] = json!([language]);
+    }
+    if !(args.env.is_empty() && args.args.is_empty() && args.network.is_empty()) {
+        return try_with_jobs(grader, class, unfinished).await;
+    }
+    grader.uploads.replace_large(&mut problem).await?;
+
     let path = format!("/v1/problems/temporary-{}", uuid::Uuid::now_v7());
-    let stored: Problem = client.ask(Method::PUT, &path, Some(problem)).await?;
-    if !client
-        .send(Method::DELETE, &path, None)
-        .await?
-        .status()
-        .is_success()
+    let mut declared = problem.clone();
+    if args.solution.is_empty()
+        && args.is_library
+        && problem["unit_tests"]["submitted_files"].is_null()
     {
+        declared["unit_tests"]["submitted_files"] = json!(paths_of_class(class));
+    }
+    let mut stored = store(grader, &path, declared).await;
+    if is_refused(&stored, "unit_tests.submitted_files") {
+        // The nodes are older than this field, or it cannot hold the paths of this class.
+        stored = store(grader, &path, problem).await;
+    }
+    let stored: Problem = parse(&stored?)?;
+
+    let removed = client.send(Method::DELETE, &path, None).await?;
+    if !removed.status().is_success() {
         eprintln!("quorun: the problem {} could not be removed", stored.name);
     }
     show(client, stored.trial).await
 }
 
-/// Prints the tests that a trial has found, and what an empty submission gets.
-pub async fn show(client: &Client, trial: Option<Trial>) -> anyhow::Result<()> {
+/// Tries tests that need variables, arguments or hosts, which a problem cannot have.
+async fn try_with_jobs(
+    grader: &Grader<'_>,
+    class: &[&Project],
+    unfinished: &UnfinishedJobs,
+) -> anyhow::Result<Option<Job>> {
+    let refusal = |mistake: &str, job: &Job| {
+        usage(&anyhow!(
+            "{mistake}: {}",
+            cases::first_failure(job, grader.judging)
+        ))
+    };
+    let language = language_of_class(grader, class);
+    let Ok(Some(language)) = job::find(grader.languages(), language, Path::new("")) else {
+        return Ok(None);
+    };
+
+    // No test loads a file with this name.
+    let name = PathBuf::from(format!("_empty_{}", language.source));
+    let project = Project::new(vec![(name, b";\n".to_vec())], &[], false);
+    let empty = grader.judge(&project, None, unfinished).await?.job;
+    if outcome::score(&empty).is_none() {
+        return Err(refusal("the tests cannot judge a submission", &empty));
+    }
+    if outcome::code(&empty) == 0 {
+        return Err(usage(&anyhow!(
+            "an empty submission passes, so the tests check nothing"
+        )));
+    }
+
+    if !grader.args.solution.is_empty() {
+        let project = grader.project(grader.read(&grader.args.solution), &mut Vec::new());
+        let solution = grader
+            .judge(&project.context("--solution")?, Some(&empty), unfinished)
+            .await?
+            .job;
+        if outcome::code(&solution) != 0 {
+            return Err(refusal("the solution does not pass", &solution));
+        }
+    }
+    Ok(Some(empty))
+}
+
+/// Returns the language of most hand-ins.
+fn language_of_class<'a>(grader: &'a Grader<'_>, class: &[&Project]) -> Option<&'a str> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for (path, _) in class.iter().filter_map(|project| project.files.first()) {
+        if let Ok(Some(language)) = job::find(grader.languages(), None, path) {
+            *counts.entry(&language.name).or_default() += 1;
+        }
+    }
+    let most = counts.into_iter().max_by_key(|(_, count)| *count);
+    grader.args.lang.as_deref().or(most.map(|(name, _)| name))
+}
+
+/// Returns the paths that files of the hand-ins can have in their jobs.
+fn paths_of_class(class: &[&Project]) -> BTreeSet<String> {
+    let mut paths = BTreeSet::new();
+    for project in class {
+        for root in project.other_roots.iter().chain([&project.root]) {
+            let inside = project
+                .files
+                .iter()
+                .filter_map(|(path, _)| path.strip_prefix(root).ok());
+            paths.extend(inside.filter_map(|path| job::name_of(path).ok()));
+        }
+    }
+    paths
+}
+
+/// Prints the tests that a trial has found, and what an empty submission gets. Returns the job of
+/// that submission.
+pub async fn show(client: &Client, trial: Option<Trial>) -> anyhow::Result<Option<Job>> {
     let Some(trial) = trial else {
-        return Ok(());
+        return Ok(None);
     };
     let read = async |id: &str| {
         client
@@ -118,7 +244,7 @@ pub async fn show(client: &Client, trial: Option<Trial>) -> anyhow::Result<()> {
         "quorun: an empty submission gets the score {}",
         score(empty.score)
     );
-    Ok(())
+    Ok(Some(empty))
 }
 
 /// Lists the tests that a solution has passed, with their points, and those that are skipped.

@@ -1,5 +1,6 @@
 //! Files of unit tests: their places in the project, and the marks by which they skip tests.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use quorun_text::pattern::fixed;
@@ -7,6 +8,10 @@ use quorun_text::report::is_test_file;
 use quorun_text::test_sources::inline_tests;
 
 use super::job;
+
+/// Ends of the names of the hidden files that a command gets. Others, such as `.env` and `.netrc`,
+/// can hold secrets, which a submission could print.
+const SETTINGS: [&str; 3] = [".rspec", ".yaml", ".yml"];
 
 /// Marks that skip a test whatever the submission does, by the extensions of their sources. Each has
 /// two groups, which stay.
@@ -39,11 +44,16 @@ const MARKS: [(&[&str], &str); 8] = [
     (&["rs"], r"(?m)^([ \t]*)#\[ignore\b.*\](\r?)$"),
 ];
 
-/// Returns the files at these paths, with their names in the job's folder.
-pub fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
+/// Returns the files at these paths, with their names in the job's folder. `command` is the line
+/// that runs them, if no framework does.
+pub fn read(paths: &[PathBuf], command: Option<&str>) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
     let mut all = Vec::new();
     for path in paths {
-        let files = job::beside(std::slice::from_ref(path))?;
+        let mut files = job::beside(std::slice::from_ref(path))?;
+        if command.is_some() && path.is_dir() {
+            files.extend(settings(path, &files)?);
+        }
+
         let whole = std::path::absolute(path)?;
         let folder = if path.is_dir() {
             Some(&*whole)
@@ -54,9 +64,13 @@ pub fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
             .and_then(Path::file_name)
             .unwrap_or_default()
             .to_string_lossy();
-        let prefix = place(&folder, &files)
-            .map(|name| format!("{name}/"))
-            .unwrap_or_default();
+        let is_named = command.is_some_and(|line| names_folder(line, &folder));
+        let place = if is_named && !has_folder(&files, &folder) {
+            Some(&*folder)
+        } else {
+            place(&folder, &files)
+        };
+        let prefix = place.map(|name| format!("{name}/")).unwrap_or_default();
         all.extend(
             files
                 .into_iter()
@@ -64,6 +78,48 @@ pub fn read(paths: &[PathBuf]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
         );
     }
     Ok(all)
+}
+
+/// Returns the hidden files beside the `files` of a folder, in which test tools keep their settings.
+fn settings(folder: &Path, files: &[(String, Vec<u8>)]) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
+    let mut prefixes = BTreeSet::from([""]);
+    prefixes.extend(
+        files
+            .iter()
+            .filter_map(|(name, _)| Some(&name[..=name.rfind('/')?])),
+    );
+
+    let mut settings = Vec::new();
+    for prefix in prefixes {
+        for entry in std::fs::read_dir(folder.join(prefix))? {
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let is_setting = name.starts_with('.')
+                && !name.starts_with("._")
+                && SETTINGS.iter().any(|end| name.ends_with(end));
+            if is_setting && entry.file_type()?.is_file() {
+                settings.push((format!("{prefix}{name}"), job::read(&entry.path())?));
+            }
+        }
+    }
+    settings.sort();
+    Ok(settings)
+}
+
+/// Returns whether a path in a command begins with this folder.
+fn names_folder(command: &str, folder: &str) -> bool {
+    let mut words = command.split(|sign: char| sign.is_whitespace() || "\"'=:<;&|(".contains(sign));
+    !folder.is_empty()
+        && words.any(|word| {
+            word.trim_start_matches("./")
+                .starts_with(&format!("{folder}/"))
+        })
+}
+
+fn has_folder(files: &[(String, Vec<u8>)], folder: &str) -> bool {
+    files
+        .iter()
+        .any(|(name, _)| name.starts_with(&format!("{folder}/")))
 }
 
 /// Returns the folder in which the files of this one must be, or nothing if they belong beside the
@@ -82,9 +138,7 @@ fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
     {
         return Some("tests");
     }
-    let is_project = files
-        .iter()
-        .any(|(name, _)| name.starts_with(&format!("{folder}/")));
+    let is_library = has("__init__.py") && !files.iter().any(|(name, _)| is_test_file(name));
     let names_itself = || {
         has("__init__.py")
             || [
@@ -104,8 +158,12 @@ fn place<'a>(folder: &'a str, files: &[(String, Vec<u8>)]) -> Option<&'a str> {
             let text = String::from_utf8_lossy(content);
             text.contains("\"../") || text.contains("'../")
         });
-    (!folder.is_empty() && !is_project && (looks_up || is_test_file(folder) && names_itself()))
-        .then_some(folder)
+    let needs_name = looks_up || is_library || is_test_file(folder) && names_itself();
+    if needs_name && !folder.is_empty() && !has_folder(files, folder) {
+        Some(folder)
+    } else {
+        None
+    }
 }
 
 /// Removes the marks by which a source skips its tests. All lines keep their numbers.
@@ -129,6 +187,7 @@ mod tests {
         for (folder, name, text, expected) in [
             ("hidden", "add.rs", "", Some("tests")),
             ("test", "a.test.js", "require('../calc')", Some("test")),
+            ("helpers", "__init__.py", "", Some("helpers")),
             ("tests", "__init__.py", "", Some("tests")),
             (
                 "tests",

@@ -6,7 +6,7 @@ mod export;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 pub use self::export::Export;
 use self::export::{Origin, first_upload, is_of_student};
@@ -200,6 +200,12 @@ impl Reader<'_> {
     }
 }
 
+/// Returns the files of the one hand-in at a path. A file that is no archive gets the path `name`.
+#[must_use]
+pub fn read_one(path: &Path, name: &str) -> Tree {
+    tree::unpack_all(named(tree::read(path), name).collect())
+}
+
 fn names(entries: &[Entry]) -> Vec<&str> {
     entries.iter().map(|entry| entry.name.as_str()).collect()
 }
@@ -237,8 +243,13 @@ fn entries(files: Tree) -> Vec<Entry> {
             .insert(rest.to_owned(), content);
     }
     let is_alone = parts.len() == 1;
+    // A file is a hand-in, and so is a folder with a project's sources.
+    let is_handin = |files: &Tree| {
+        let mut paths = files.keys();
+        paths.any(|path| path.is_empty() || path.starts_with("src/") || path.starts_with("lib/"))
+    };
     match parts.first_entry() {
-        Some(top) if is_alone && !is_of_student(top.key()) && !top.get().contains_key("") => {
+        Some(top) if is_alone && !is_of_student(top.key()) && !is_handin(top.get()) => {
             entries(top.remove())
         }
         _ => parts
@@ -274,6 +285,12 @@ mod tests {
             )
         };
         Ok(class.handins.into_iter().map(describe).collect())
+    }
+
+    #[test]
+    fn only_student_keeps_the_project() {
+        let handins = read(&Reader::default(), &["ada/src/area.py"]).unwrap();
+        assert_eq!(handins, ["ada: src/area.py"]);
     }
 
     #[test]
