@@ -513,10 +513,15 @@ impl Gated for SessionSettings {
             requires: _,
             root: _,
             no_sudo,
+            is_build,
             until_ms: _,
             data: _,
         } = self;
-        limits.rules().max(if_used(*no_sudo, RULES_RECORDS))
+        newest([
+            limits.rules(),
+            if_used(*no_sudo, RULES_RECORDS),
+            if_used(*is_build, RULES_HEALTH),
+        ])
     }
 }
 

@@ -179,6 +179,9 @@ pub struct SessionSettings {
     /// True if its programs may not call `sudo`, although it has `root`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub no_sudo: bool,
+    /// True if its runs are the steps of an environment's build.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_build: bool,
     /// Time at which it is parked, whatever runs in it, in [steady time](crate::time).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_ms: Option<u64>,
