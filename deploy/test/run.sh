@@ -87,7 +87,7 @@ run_long_steps() { # PROGRAM
     fi
     # both must find the bugs that a build with the feature `bugs` can switch on
     step "chaos finds the planted bugs" linting_cargo run --locked -p quorun-tests --bin chaos -- --validate
-    step "the simulation finds the planted bugs" linting_cargo test --locked -p quorun-engine --features bugs --lib simulation::planted
+    step "the simulation finds the planted bugs" linting_cargo test --locked -p quorun-sessions --features bugs --lib simulation::planted
 }
 
 run_all_tests() {

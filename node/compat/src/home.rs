@@ -1,6 +1,6 @@
 //! Paths of a session, as clients and models write them.
 
-pub use quorun_engine::sessions::HOME;
+pub use quorun_sessions::HOME;
 
 /// Returns a path from the root, without `.` and `..`. A relative one is below the home folder.
 pub fn absolute(path: &str) -> String {

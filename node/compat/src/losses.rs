@@ -2,9 +2,9 @@
 
 use quorun_engine::jobs::Details;
 use quorun_engine::languages::images::wording;
-use quorun_engine::sessions::{Error, RunReport, Sessions};
 use quorun_executor::Stream;
 use quorun_http::render;
+use quorun_sessions::{Error, RunReport, Sessions};
 
 /// Returns what was lost before a run, cut from its output, or not saved after it.
 pub fn of(report: &RunReport, details: &Details) -> Vec<String> {

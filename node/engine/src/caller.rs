@@ -59,11 +59,13 @@ impl Principal {
         self
     }
 
-    pub(crate) fn requires(&self) -> &[String] {
+    /// Returns the requirements on the nodes that run the caller's jobs.
+    pub fn requires(&self) -> &[String] {
         &self.requires
     }
 
-    pub(crate) const fn may_be_root(&self) -> bool {
+    /// Returns whether the caller's token lets its sessions be root.
+    pub const fn may_be_root(&self) -> bool {
         self.may_be_root
     }
 

@@ -19,7 +19,7 @@ pub fn now_ms() -> u64 {
 }
 
 /// Returns the ID for a new record. Lists are in the order of IDs, so a wrong clock must not set them.
-pub(crate) fn new_id(consensus: &Handle) -> Uuid {
+pub fn new_id(consensus: &Handle) -> Uuid {
     /// The time of the last ID, and the counter that orders the IDs of a millisecond.
     static LAST: Mutex<(u64, ContextV7)> = Mutex::new((0, ContextV7::new()));
 
@@ -47,7 +47,7 @@ pub(crate) fn new_id(consensus: &Handle) -> Uuid {
 }
 
 /// Returns a new ID that sorts after `earlier`, even if that is from a date that was ahead.
-pub(crate) fn id_after(consensus: &Handle, earlier: Option<Uuid>) -> Uuid {
+pub fn id_after(consensus: &Handle, earlier: Option<Uuid>) -> Uuid {
     let id = new_id(consensus);
     let Some(earlier) = earlier.filter(|earlier| id < *earlier) else {
         return id;

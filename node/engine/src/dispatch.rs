@@ -55,7 +55,8 @@ impl Dispatcher {
         })
     }
 
-    pub(crate) async fn notice(&self, notice: Notice) -> Result<(), ReadFailed> {
+    /// Passes one notice on.
+    pub async fn notice(&self, notice: Notice) -> Result<(), ReadFailed> {
         match notice {
             Notice::Events(events, at) => {
                 let mut result = Ok(());

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::files::{Content, Error, Files, StorageWatch};
 use crate::network::{JobNetwork, Proxy};
 use crate::problems::Problems;
-use crate::sessions::{Host, decode_released_run};
+use crate::session_host::SessionHost;
 use crate::worker::{JobExecutor, NotRun};
 
 /// Executor whose jobs can refer to stored files and have a network.
@@ -31,7 +31,7 @@ pub struct ExecutorWithFiles {
     /// Network of jobs that have one.
     pub proxy: Proxy,
     /// Machines of sessions.
-    pub host: Host,
+    pub host: Arc<dyn SessionHost>,
 }
 
 impl JobExecutor for ExecutorWithFiles {
@@ -44,7 +44,7 @@ impl JobExecutor for ExecutorWithFiles {
             {
                 return Err(error);
             }
-            decode_released_run(&self.files, spec).await?;
+            self.host.convert_released(spec).await?;
             self.problems.complete(spec).await
         })
     }
@@ -101,7 +101,7 @@ impl JobExecutor for ExecutorWithFiles {
             }
             task.files = JobFiles::new(stored, outputs);
             if task.spec.session.is_some() {
-                return Box::pin(self.host.execute(task, streams, cancel)).await;
+                return self.host.execute(task, streams, cancel).await;
             }
             let network = self.proxy.of_job(&task.spec);
             for (name, value) in network.iter().flat_map(JobNetwork::variables) {

@@ -6,7 +6,7 @@ mod details;
 mod error;
 pub mod follow;
 mod purge;
-pub(crate) mod rules;
+pub mod rules;
 mod submit;
 pub mod throughput;
 mod waiting_for;
@@ -46,7 +46,7 @@ use follow::{FollowUntil, StreamEvent};
 pub use bulk::{WaitUntil, key_of_item, wait_estimate};
 pub use details::{Details, QueueWait, Submitted, stream_of};
 pub use error::{Error, OwnerBusy};
-pub(crate) use submit::NewSession;
+pub use submit::NewSession;
 pub use submit::{Accepted, SubmissionPermit};
 
 pub use crate::ledger::DEADLINE;
@@ -394,15 +394,12 @@ impl Jobs {
     }
 
     /// Proposes a command that concerns `job`, and returns the ledger's reply.
-    pub(crate) fn propose(
-        &self,
-        command: Command,
-        job: JobId,
-    ) -> BoxFuture<'_, Result<Reply, Error>> {
+    pub fn propose(&self, command: Command, job: JobId) -> BoxFuture<'_, Result<Reply, Error>> {
         Box::pin(self.inner.propose(command, job))
     }
 
-    pub(crate) fn watch(&self, job: JobId) -> Watch {
+    /// Subscribes to the changes of a job.
+    pub fn watch(&self, job: JobId) -> Watch {
         self.inner.watchers.watch(job)
     }
 

@@ -62,7 +62,7 @@ where
     T: Send + 'static,
 {
     let view = consensus.view();
-    #[cfg(test)]
+    #[cfg(feature = "simulation")]
     if turmoil::in_simulation() {
         // The simulation has no other threads.
         return Ok(question(&view)?);
@@ -80,7 +80,7 @@ pub(crate) async fn propose(consensus: &Handle, command: Command) -> Result<Repl
 }
 
 /// Waits until this node's ledger includes all changes that any node has confirmed before now.
-pub(crate) async fn catch_up(consensus: &Handle) -> Result<(), Unavailable> {
+pub async fn catch_up(consensus: &Handle) -> Result<(), Unavailable> {
     let deadline = Instant::now() + DEADLINE;
     let caught_up = consensus.linearize(deadline).await;
     caught_up.map_err(|_| Unavailable::NoLeader)

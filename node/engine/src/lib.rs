@@ -4,7 +4,6 @@
 //!
 //! - `submission` validates the draft of a job, whichever API has built it.
 //! - `jobs` submits, finds, follows and cancels jobs.
-//! - `sessions` creates, continues and removes sessions.
 //! - `files` stores files, and keeps copies of them on the nodes.
 //! - `problems` keeps the problems that submissions are judged by.
 //! - `rejudgings` judges finished jobs again.
@@ -16,6 +15,7 @@
 //!
 //! - `dispatch` passes the ledger's events to the services.
 //! - `worker` executes the attempts that are assigned to this node.
+//! - `session_host` is the interface through which runs and requests reach the machines of sessions.
 //! - `network` is the proxy through which jobs reach allowed hosts.
 //! - `callbacks` delivers the results of jobs to the URLs that they name.
 //! - `peer_service` answers the requests of other nodes outside the Raft log.
@@ -31,8 +31,6 @@
 //! - `metrics` counts events, and `traces` records spans.
 //! - `wording` has phrases that errors share.
 //! - `clock` reads the time, and `keyed_semaphore` limits concurrent work by key.
-//!
-//! The tests in `simulation` run clusters on a simulated network.
 
 pub mod admission;
 pub mod callbacks;
@@ -45,7 +43,7 @@ pub mod files;
 pub mod hosts;
 pub mod job_executor;
 pub mod jobs;
-mod keyed_semaphore;
+pub mod keyed_semaphore;
 pub mod languages;
 pub mod ledger;
 pub mod limits;
@@ -55,9 +53,7 @@ pub mod network;
 pub mod peer_service;
 pub mod problems;
 pub mod rejudgings;
-pub mod sessions;
-#[cfg(test)]
-mod simulation;
+pub mod session_host;
 pub mod streams;
 pub mod submission;
 pub mod traces;

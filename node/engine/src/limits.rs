@@ -19,7 +19,7 @@ pub const MIN_RETENTION: Duration = Duration::from_secs(30);
 
 /// Maximum number of runs that one command removes with their session, so that no batch takes long to
 /// apply.
-pub(crate) const RUNS_REMOVED_AT_ONCE: u32 = 100;
+pub const RUNS_REMOVED_AT_ONCE: u32 = 100;
 /// Maximum length of a DNS host name, in bytes.
 const MAX_HOST: usize = 253;
 

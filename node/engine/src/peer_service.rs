@@ -24,7 +24,7 @@ use crate::files::FilesService;
 use crate::jobs::watchers::Watchers;
 use crate::languages::images::ImageManager;
 use crate::ledger;
-use crate::sessions::Host;
+use crate::session_host::SessionHost;
 use crate::streams::cursor::Position;
 use crate::streams::input_channel::InputChannels;
 use crate::streams::input_connection;
@@ -53,7 +53,7 @@ pub struct PeerService {
     /// Image manager. Not set while the node starts.
     pub images: Arc<OnceLock<ImageManager>>,
     /// Machines of sessions. Not set while the node starts.
-    pub host: Arc<OnceLock<Host>>,
+    pub host: Arc<OnceLock<Arc<dyn SessionHost>>>,
     /// Service for copies of files.
     pub files: FilesService,
 }

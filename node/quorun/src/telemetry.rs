@@ -40,6 +40,39 @@ fn with_current_targets(filter: &str) -> String {
     directives.collect::<Vec<_>>().join(",")
 }
 
+/// Modules that have left the engine, with their present targets. The first match counts.
+const SESSIONS: [(&str, &str); 3] = [
+    (
+        "quorun_engine::sessions::released::chains",
+        "quorun_sessions::service::chains",
+    ),
+    (
+        "quorun_engine::sessions::released",
+        "quorun_sessions::service::chains",
+    ),
+    ("quorun_engine::sessions", "quorun_sessions"),
+];
+
+/// Lets filters select sessions as a part of `quorun_engine`, which they are in version 0.2.
+fn with_sessions(filter: &str) -> String {
+    let mut inherited = Vec::new();
+    let mut directives = Vec::new();
+    for directive in filter.split(',').map(str::trim) {
+        if let Some(rest) = directive.strip_prefix("quorun_engine")
+            && !rest.starts_with("::")
+        {
+            inherited.push(format!("quorun_sessions{rest}"));
+        }
+        match SESSIONS.iter().find(|(old, _)| directive.starts_with(old)) {
+            Some((old, new)) => directives.push(directive.replacen(old, new, 1)),
+            None => directives.push(directive.to_owned()),
+        }
+    }
+
+    // The last directive for a target wins.
+    [inherited, directives].concat().join(",")
+}
+
 /// Starts logging to stderr.
 ///
 /// # Errors
@@ -51,7 +84,7 @@ pub fn init(text: &str, json: bool) -> anyhow::Result<()> {
     } else {
         with_current_targets(text)
     };
-    let filter = EnvFilter::try_new(full).with_context(|| {
+    let filter = EnvFilter::try_new(with_sessions(&full)).with_context(|| {
         format!("--log \"{text}\" is not a filter; for example info, or info,quorun_executor=debug")
     })?;
     let builder = tracing_subscriber::fmt()
@@ -71,6 +104,26 @@ mod tests {
     use tracing_subscriber::layer::SubscriberExt as _;
 
     use super::*;
+
+    #[test]
+    fn filters_of_the_engine_select_sessions() {
+        for (filter, expected) in [
+            ("info,quorun_server=debug", true),
+            ("info,quorun_engine=debug", true),
+            ("info,quorun_engine::jobs=debug", false),
+            ("info,quorun_engine::sessions::host=debug", true),
+            ("info,quorun_engine::sessions::environments=debug", false),
+            ("quorun_engine::sessions=debug,quorun_engine=warn", true),
+            ("quorun_sessions=warn,quorun_engine=debug", false),
+        ] {
+            let current = EnvFilter::new(with_sessions(&with_current_targets(filter)));
+            let _guard =
+                tracing::subscriber::set_default(tracing_subscriber::registry().with(current));
+            let is_enabled =
+                tracing::enabled!(target: "quorun_sessions::host::keeper", tracing::Level::DEBUG);
+            assert_eq!(is_enabled, expected, "{filter}");
+        }
+    }
 
     #[test]
     fn filters_of_the_first_release_select_the_same_code() {

@@ -11,11 +11,11 @@ use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode, header};
 use quorun_engine::jobs::Details;
 use quorun_engine::languages::registry::LanguageRegistry;
-use quorun_engine::sessions::{self, LANGUAGES, Sessions, Step};
 use quorun_executor::Stream as Std;
 use quorun_ledger::Verdict;
 use quorun_ledger::action::{self, Action, Code, RunSpec};
 use quorun_ledger::session::SessionSettings;
+use quorun_sessions::{LANGUAGES, Sessions, Step};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -130,7 +130,7 @@ pub async fn execute(
     let waits = client.requester.waiting_slot()?;
     let run = client
         .sessions
-        .run(&client.user, &found.id(), step, sessions::deadline())
+        .run(&client.user, &found.id(), step, quorun_sessions::deadline())
         .await?;
     let running = Running {
         followed: Followed::new(&runs, client, run, Kind::Code, waits),
@@ -309,7 +309,7 @@ pub async fn create_context(
         language: Context::language(&languages, request.language.as_deref()),
         cwd: request.cwd.unwrap_or_else(|| HOME.to_owned()),
     };
-    sessions::check_language(&context.language).map_err(sessions::Error::from)?;
+    quorun_sessions::check_language(&context.language).map_err(quorun_sessions::Error::from)?;
     let folder = Disk::new(&client, &found.session, Account(None))
         .describe(&absolute(&context.cwd))
         .await;

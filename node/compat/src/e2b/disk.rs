@@ -7,10 +7,10 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use http::StatusCode;
-use quorun_engine::sessions::{Error, FileInfo, FileStream, Place, Step, USER};
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::action::{Action, Command, FileAction, FileCall};
 use quorun_ledger::session::Session;
+use quorun_sessions::{Error, FileInfo, FileStream, Place, Step, USER};
 
 use super::Failure;
 use super::account::Account;

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
 use quorun_engine::jobs::Details;
-use quorun_engine::sessions::Sessions;
 use quorun_executor::Stream as Std;
 use quorun_ledger::Verdict;
+use quorun_sessions::Sessions;
 use serde_json::{Value, json};
 
 use super::connect;

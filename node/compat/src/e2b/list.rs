@@ -7,7 +7,6 @@ use axum::extract::RawQuery;
 use axum::response::IntoResponse;
 use futures::{Stream, TryStreamExt as _, stream};
 use http::{HeaderName, HeaderValue};
-use quorun_engine::sessions;
 use quorun_ledger::session::Session;
 use serde_json::Value;
 use url::form_urlencoded::parse;
@@ -128,7 +127,7 @@ impl Paging {
 pub fn newest(
     client: &SessionClient,
     behind: Option<Uuid>,
-) -> impl Stream<Item = Result<Session, sessions::Error>> {
+) -> impl Stream<Item = Result<Session, quorun_sessions::Error>> {
     let pages = stream::try_unfold(behind, move |behind| async move {
         let page = client
             .sessions
@@ -136,7 +135,7 @@ pub fn newest(
             .await?;
         let last = page.last().map(|session| session.id);
         let page = stream::iter(page.into_iter().map(Ok));
-        Ok::<_, sessions::Error>(last.map(|last| (page, Some(last))))
+        Ok::<_, quorun_sessions::Error>(last.map(|last| (page, Some(last))))
     });
     pages.try_flatten()
 }

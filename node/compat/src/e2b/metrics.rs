@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use axum::extract::{Path, Query};
 use axum::response::IntoResponse;
-use quorun_engine::sessions::{Error, Status};
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::action::Action;
+use quorun_sessions::{Error, Status};
 use serde::Deserialize;
 use serde_json::json;
 

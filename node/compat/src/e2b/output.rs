@@ -10,10 +10,10 @@ use futures::{FutureExt as _, Stream, StreamExt as _};
 use quorun_engine::admission::Permit;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent, StreamEvent};
 use quorun_engine::jobs::{Details, Error, Jobs};
-use quorun_engine::sessions::{Run, Sessions};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_executor::Stream as Std;
 use quorun_ledger::{JobState, Verdict};
+use quorun_sessions::{Run, Sessions};
 
 use super::state;
 use crate::losses;

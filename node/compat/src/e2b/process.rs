@@ -13,11 +13,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use http::{HeaderMap, StatusCode};
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::limits::LEAST;
-use quorun_engine::sessions::{self, Place, RunningCommand, Sessions, Source, Step};
 use quorun_engine::streams::input_channel::InputEvent;
 use quorun_ledger::Terminal;
 use quorun_ledger::action::{self, Action, Command, Mode, Program, RunSpec};
 use quorun_ledger::session::Session;
+use quorun_sessions::{Place, RunningCommand, Sessions, Source, Step};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -273,7 +273,7 @@ async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step
             &client.user,
             &session.id.to_string(),
             step,
-            sessions::deadline(),
+            quorun_sessions::deadline(),
         )
         .await?;
     let pid = sessions.pid(session, run).await?;
@@ -285,7 +285,7 @@ async fn start(runs: &Runs, client: SessionClient, session: &Session, step: Step
             account: account.as_deref(),
             path,
         };
-        if let Err(sessions::Error::Path { reason, .. }) = sessions.stat(place).await {
+        if let Err(quorun_sessions::Error::Path { reason, .. }) = sessions.stat(place).await {
             return Err(ApiError::invalid("process.cwd", format!("cwd: {reason}")).into());
         }
     }

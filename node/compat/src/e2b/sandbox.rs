@@ -7,8 +7,8 @@ use axum::extract::Path;
 use axum::response::IntoResponse;
 use futures::{StreamExt as _, stream};
 use http::{HeaderMap, StatusCode};
-use quorun_engine::sessions::Step;
 use quorun_ledger::session::{Session, SessionLimits, SessionSettings};
+use quorun_sessions::Step;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

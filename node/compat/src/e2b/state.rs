@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use http::{HeaderMap, StatusCode, header};
-use quorun_engine::sessions;
 use quorun_http::access::Caller;
 use quorun_http::error::{ApiError, quoted};
 use quorun_http::render::values;
@@ -195,7 +194,7 @@ impl Found {
 pub async fn find(client: &SessionClient, id: &str) -> Result<Option<Found>, ApiError> {
     match client.sessions.get(&client.user.principal, id).await {
         Ok(session) => Ok(Found::of(client, session)),
-        Err(sessions::Error::Unknown(_)) => Ok(None),
+        Err(quorun_sessions::Error::Unknown(_)) => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

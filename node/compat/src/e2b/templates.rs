@@ -8,12 +8,12 @@ use axum::extract::Path;
 use axum::response::IntoResponse;
 use axum::routing::{delete, get, post};
 use http::{HeaderMap, StatusCode};
-use quorun_engine::sessions::environments::{Target, build_of, split_tag};
 use quorun_http::app::App;
 use quorun_http::error::{ApiError, quoted};
 use quorun_http::render::json::Json;
 use quorun_http::render::values;
 use quorun_http::v1::sessions::SessionClient;
+use quorun_sessions::environments::{Target, build_of, split_tag};
 use serde::Deserialize;
 use serde_json::json;
 

@@ -11,9 +11,9 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
-use quorun_engine::sessions::{self, Change, Difference, FileInfo};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::SessionSettings;
+use quorun_sessions::{Change, Difference, FileInfo};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -262,7 +262,9 @@ impl Watch {
         while began.elapsed() < QUIET {
             tokio::time::sleep(READ_EVERY).await;
             let session = match sessions.find(&client.user.principal, &self.id).await {
-                Err(sessions::Error::Unknown(_)) => return Err(ended("the sandbox has ended")),
+                Err(quorun_sessions::Error::Unknown(_)) => {
+                    return Err(ended("the sandbox has ended"));
+                }
                 session => session?,
             };
             if self.saved.elapsed() >= SAVE_EVERY {

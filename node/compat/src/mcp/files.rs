@@ -3,10 +3,10 @@
 use std::num::NonZeroUsize;
 
 use futures::TryStreamExt as _;
-use quorun_engine::sessions::Place;
 use quorun_http::error::ApiError;
 use quorun_http::v1::sessions::SessionClient;
 use quorun_ledger::session::Session;
+use quorun_sessions::Place;
 
 use super::results::shortened;
 

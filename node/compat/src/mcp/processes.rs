@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use futures::TryStreamExt as _;
 use quorun_engine::jobs::Jobs;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
-use quorun_engine::sessions::{Run, Sessions};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_http::error::ApiError;
 use quorun_ledger::session::Session;
+use quorun_sessions::{Run, Sessions};
 use serde_json::{Value, json};
 
 use super::results::{of_process, shortened, text};

@@ -5,8 +5,8 @@
 
 use quorun_engine::jobs::Details;
 use quorun_engine::languages::images::wording;
-use quorun_engine::sessions::RunReport;
 use quorun_ledger::Verdict;
+use quorun_sessions::RunReport;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -76,7 +76,7 @@ pub use error::Error;
 pub use objects::Objects;
 pub use outage::StorageWatch;
 pub use outputs::Outputs;
-pub(crate) use segments::Segments;
+pub use segments::Segments;
 pub use service::FilesService;
 
 /// Bounds on the files of clients.
@@ -346,11 +346,7 @@ impl Files {
     }
 
     /// Like [`get`](Self::get), but leaves the retention as it is.
-    pub(crate) async fn peek(
-        &self,
-        only: Option<&str>,
-        hash: FileHash,
-    ) -> Result<OwnedFile, Error> {
+    pub async fn peek(&self, only: Option<&str>, hash: FileHash) -> Result<OwnedFile, Error> {
         let inner = &self.inner;
         let mut found = inner.find(only, hash).await?;
         if found.is_none() {

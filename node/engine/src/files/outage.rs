@@ -57,7 +57,7 @@ impl StorageWatch {
 
     /// Opens a file like [`Files::open`], but gives up as soon as the object storage is known not to
     /// answer.
-    pub(crate) async fn open(&self, hash: FileHash) -> Result<Content, Error> {
+    pub async fn open(&self, hash: FileHash) -> Result<Content, Error> {
         if self.files.inner.store.renew(hash) {
             return self.files.open(hash).await;
         }

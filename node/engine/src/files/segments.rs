@@ -23,7 +23,8 @@ pub struct Segments {
 }
 
 impl Files {
-    pub(crate) fn segments(&self, owner: String) -> Segments {
+    /// Returns the place for the segments of a new machine.
+    pub fn segments(&self, owner: String) -> Segments {
         Segments {
             files: self.clone(),
             owner,
@@ -51,7 +52,7 @@ impl Segments {
     }
 
     /// Protects segments from the removal of files without a record, for the delay of that removal.
-    pub(crate) fn keep(&self, hashes: &[FileHash]) {
+    pub fn keep(&self, hashes: &[FileHash]) {
         let written = self.written();
         for hash in hashes.iter().filter(|hash| written.contains_key(hash)) {
             // A checkpoint reports a segment that is gone.
@@ -61,7 +62,7 @@ impl Segments {
     }
 
     /// Removes the segments without a record, except those that are `needed`.
-    pub(crate) async fn discard(&self, needed: &[FileHash]) -> Result<(), Error> {
+    pub async fn discard(&self, needed: &[FileHash]) -> Result<(), Error> {
         for hash in self.unrecorded().await?.into_keys() {
             if !needed.contains(&hash) {
                 self.files.inner.store.remove(hash, Duration::ZERO).await?;

@@ -7,7 +7,7 @@ use super::Error;
 use crate::ledger::DEADLINE;
 
 /// Waits for rules that something outside a command needs. A proposal waits for its own.
-pub(crate) async fn wait_for_rules(consensus: &Handle, rules: u32) -> Result<(), Error> {
+pub async fn wait_for_rules(consensus: &Handle, rules: u32) -> Result<(), Error> {
     match consensus
         .wait_for_rules(rules, Instant::now() + DEADLINE)
         .await

@@ -33,13 +33,14 @@ pub struct Accepted {
 
 impl Accepted {
     /// Returns whether the submission has joined an earlier job.
-    pub(crate) const fn joined(&self) -> bool {
+    pub const fn joined(&self) -> bool {
         self.watch.is_none()
     }
 }
 
 /// Session that is created together with a job, its first run.
-pub(crate) struct NewSession {
+pub struct NewSession {
+    /// Its settings.
     pub settings: SessionSettings,
     /// Maximum number of the owner's sessions.
     pub max_sessions: u64,
@@ -123,7 +124,7 @@ impl Jobs {
     }
 
     /// Like [`submit`](Self::submit), for a job that may create a session.
-    pub(crate) fn submit_with(
+    pub fn submit_with(
         &self,
         permit: SubmissionPermit,
         mut spec: JobSpec,

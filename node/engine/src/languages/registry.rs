@@ -182,7 +182,7 @@ impl Snapshot {
     }
 
     /// Describes the image of a requirement if no node has it and it is on its way.
-    pub(crate) fn awaited_image(&self, needs: &str) -> Option<String> {
+    pub fn awaited_image(&self, needs: &str) -> Option<String> {
         self.marked(Mark::Coming, needs).next()?;
         let known = self.known.iter().find(|known| known.needs() == needs)?;
         let is_awaited = self.full_runners(needs).next().is_none();

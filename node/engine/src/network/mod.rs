@@ -112,7 +112,7 @@ impl Proxy {
     }
 
     /// Returns a network with these hosts, if there are any.
-    pub(crate) fn of(&self, hosts: &[String], owner: Option<&str>) -> Option<JobNetwork> {
+    pub fn of(&self, hosts: &[String], owner: Option<&str>) -> Option<JobNetwork> {
         if hosts.is_empty() {
             return None;
         }

@@ -144,7 +144,7 @@ impl Data {
     }
 
     /// Returns the content as the ledger keeps it. The size of a stored file is not known yet.
-    pub(crate) fn into_content(self) -> Content {
+    pub fn into_content(self) -> Content {
         match self {
             Self::Text(text) => Content::Inline(text.into()),
             Self::Bytes(bytes) | Self::Spill(bytes) => Content::Inline(bytes),

@@ -148,7 +148,7 @@ impl Invalid {
     }
 
     /// Adds the name of the setting that defines the limit.
-    pub(crate) fn set_by(mut self, setting: &str) -> Self {
+    pub fn set_by(mut self, setting: &str) -> Self {
         self.detail = format!("{} ({setting})", self.detail);
         self
     }

@@ -54,7 +54,7 @@ pub fn adding(files: Vec<DraftFile>) -> Result<Vec<FileCall>, Invalid> {
 
 impl Rules<'_> {
     /// Validates a run and turns it into a job, which has no place in its session yet.
-    pub(crate) fn run(&self, draft: RunDraft<'_>) -> Result<JobSpec, Invalid> {
+    pub fn run(&self, draft: RunDraft<'_>) -> Result<JobSpec, Invalid> {
         let RunDraft { run, settings, .. } = &draft;
         let known = self.known(&run.provider.language)?;
         let provider = &known.language;

@@ -223,11 +223,7 @@ impl Submissions {
 
     /// Stores the contents of a run's job that are too large for the Raft log, and
     /// [resolves](Self::resolve) it.
-    pub(crate) async fn complete_run(
-        &self,
-        caller: &Principal,
-        spec: &mut JobSpec,
-    ) -> Result<(), Error> {
+    pub async fn complete_run(&self, caller: &Principal, spec: &mut JobSpec) -> Result<(), Error> {
         let limit = self.ceilings().source_bytes as u64;
         // The other half is for paths and variables.
         let mut room = limit / 2;

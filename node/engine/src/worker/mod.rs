@@ -59,7 +59,7 @@ pub enum NotRun {
 
 impl NotRun {
     /// Describes the failure to read `what`.
-    pub(crate) fn reading(what: &str, error: &files::Error) -> Self {
+    pub fn reading(what: &str, error: &files::Error) -> Self {
         let reason = format!("{what}: {error}");
         match error.is_outage() {
             true => Self::Storage(reason),

@@ -23,9 +23,9 @@ use quorun_engine::monitoring::Exporter;
 use quorun_engine::monitoring::history::History;
 use quorun_engine::problems::Problems;
 use quorun_engine::rejudgings::Rejudgings;
-use quorun_engine::sessions::Sessions;
 use quorun_engine::submission::Submissions;
 use quorun_ledger::NodeId;
+use quorun_sessions::Sessions;
 use tokio_util::sync::CancellationToken;
 
 use crate::access::config::Access;

@@ -31,7 +31,7 @@ parts! {
     problems: quorun_engine::problems::Problems,
     rejudgings: quorun_engine::rejudgings::Rejudgings,
     requests: super::request_metrics::RequestMetrics,
-    sessions: quorun_engine::sessions::Sessions,
+    sessions: quorun_sessions::Sessions,
     settings: quorun_engine::cluster::settings::ClusterSettings,
     submissions: quorun_engine::submission::Submissions,
 }

@@ -15,7 +15,7 @@ use http::{HeaderName, HeaderValue, StatusCode, Uri, header};
 use quorun_engine::admission::{LimitExceeded, Resource, Scope};
 use quorun_engine::submission::{self, Invalid, InvalidKind};
 use quorun_engine::wording::QUOTED;
-use quorun_engine::{files, jobs, sessions};
+use quorun_engine::{files, jobs};
 use serde_json::{Map, Value};
 
 use types::PAGES;
@@ -440,11 +440,11 @@ impl From<jobs::Error> for ApiError {
     }
 }
 
-impl From<sessions::Error> for ApiError {
-    fn from(error: sessions::Error) -> Self {
+impl From<quorun_sessions::Error> for ApiError {
+    fn from(error: quorun_sessions::Error) -> Self {
         use std::io::ErrorKind as Io;
 
-        use sessions::Error;
+        use quorun_sessions::Error;
 
         let detail = error.to_string();
         match error {
@@ -604,7 +604,7 @@ mod tests {
     #[test]
     fn failed_machine_asks_for_a_retry() {
         let broken = std::io::Error::from(std::io::ErrorKind::BrokenPipe);
-        let error = ApiError::from(sessions::Error::from(broken));
+        let error = ApiError::from(quorun_sessions::Error::from(broken));
         assert!(error.is(ErrorType::MachineFailed));
         assert_eq!(error.into_response().headers()[header::RETRY_AFTER], "1");
     }

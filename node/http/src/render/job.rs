@@ -5,7 +5,6 @@ use quorun_api::session::{Restored, RestoredState};
 use quorun_api::words;
 use quorun_engine::jobs::Details;
 use quorun_engine::problems::results::has_score;
-use quorun_engine::sessions;
 use quorun_ledger::{self as ledger, Compile, Output};
 use uuid::{Uuid, uuid};
 
@@ -188,13 +187,13 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
 }
 
 /// Returns what a run has learned of its session's restore.
-pub fn restored(restored: sessions::Restored) -> Restored {
+pub fn restored(restored: quorun_sessions::Restored) -> Restored {
     Restored {
         from_run: restored.from_run,
         files: restored.files,
         state: match restored.state {
-            sessions::Completeness::Full => RestoredState::Full,
-            sessions::Completeness::Partial => RestoredState::Partial,
+            quorun_sessions::Completeness::Full => RestoredState::Full,
+            quorun_sessions::Completeness::Partial => RestoredState::Partial,
         },
         lost: restored.lost,
         changed: restored.changed,

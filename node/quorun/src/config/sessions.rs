@@ -1,6 +1,6 @@
 //! Sizes of sessions. Those that the operator has not set follow the size of this machine.
 
-use quorun_engine::sessions::Sizes;
+use quorun_sessions::Sizes;
 
 use super::limits::MAX_MEMORY_MB;
 use crate::settings::Settings;

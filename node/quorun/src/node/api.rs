@@ -7,9 +7,9 @@ use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
 use quorun_engine::monitoring::Exporter;
-use quorun_engine::sessions::{self, Sessions};
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
+use quorun_sessions::Sessions;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -44,7 +44,7 @@ pub fn state(
         languages: services.registry.clone(),
         catalogue: services.catalogue.clone(),
         submissions: services.submissions.clone(),
-        sessions: Sessions::new(sessions::Parts {
+        sessions: Sessions::new(quorun_sessions::Parts {
             consensus: base.consensus.clone(),
             jobs: services.jobs.clone(),
             submissions: services.submissions.clone(),
@@ -53,7 +53,7 @@ pub fn state(
             settings: services.settings.clone(),
             admission: admission.clone(),
             host: services.host.clone(),
-            policy: sessions::Policy {
+            policy: quorun_sessions::Policy {
                 per_owner: config.settings.sessions_per_owner,
                 images: config.settings.session_images.clone(),
                 root: (config.settings.session_root != SessionRoot::Tokens)

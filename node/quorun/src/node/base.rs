@@ -15,7 +15,7 @@ use quorun_engine::files::FilesService;
 use quorun_engine::jobs::watchers::Watchers;
 use quorun_engine::languages::images::ImageManager;
 use quorun_engine::peer_service::PeerService;
-use quorun_engine::sessions::Host;
+use quorun_engine::session_host::SessionHost;
 use quorun_engine::streams::input_channel::InputChannels;
 use quorun_engine::streams::output_log::OutputLogs;
 use quorun_executor::{Executor, Kind, Labels, Options};
@@ -59,7 +59,7 @@ pub struct PeerState {
     pub inputs: InputChannels,
     pub watchers: Watchers,
     pub images: Arc<OnceLock<ImageManager>>,
-    pub host: Arc<OnceLock<Host>>,
+    pub host: Arc<OnceLock<Arc<dyn SessionHost>>>,
     pub files: FilesService,
 }
 

@@ -24,9 +24,9 @@ use quorun_engine::monitoring::history::History;
 use quorun_engine::network::Proxy;
 use quorun_engine::problems::Problems;
 use quorun_engine::rejudgings::Rejudgings;
-use quorun_engine::sessions::{Host, HostParts};
 use quorun_engine::submission::{self, Submissions};
 use quorun_engine::worker::{self, Worker};
+use quorun_sessions::{Host, HostParts};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -80,7 +80,7 @@ impl Services {
         let (history, sampling) = History::new(consensus.clone());
         tasks.spawn(sampling);
 
-        let executor = job_executor(
+        let (executor, host) = job_executor(
             config,
             base,
             &files,
@@ -89,7 +89,6 @@ impl Services {
             &metrics,
             tasks,
         );
-        let host = executor.host.clone();
         let worker = Worker::new(worker::Parts {
             max_prompts: config.settings.max_prompts,
             node: config.id,
@@ -103,7 +102,7 @@ impl Services {
             images: images.clone(),
             metrics: metrics.clone(),
         });
-        let _ = peers.host.set(host.clone());
+        let _ = peers.host.set(Arc::new(host.clone()));
         tasks.spawn(worker.clone().audit());
         let jobs = Jobs::new(jobs::Parts {
             node: config.id,
@@ -321,7 +320,7 @@ fn default_settings(config: &Config) -> Effective {
     }
 }
 
-/// Returns the executor with access to stored files, problems and the network.
+/// Returns the executor with access to stored files, problems and the network, and its host of sessions.
 fn job_executor(
     config: &Config,
     base: &Base,
@@ -330,7 +329,7 @@ fn job_executor(
     membership: &Membership,
     metrics: &Metrics,
     tasks: &mut Tasks,
-) -> ExecutorWithFiles {
+) -> (ExecutorWithFiles, Host) {
     let storage = StorageWatch::new(files.clone());
     tasks.spawn(storage.clone().run());
     let (proxy, settings) = (
@@ -356,12 +355,13 @@ fn job_executor(
         may_pull: config.pulls.of_ledger,
     });
     tasks.spawn(host.clone().run());
-    ExecutorWithFiles {
+    let executor = ExecutorWithFiles {
         executor: base.executor.clone(),
         files: files.clone(),
         storage,
         problems: problems.clone(),
         proxy,
-        host,
-    }
+        host: Arc::new(host.clone()),
+    };
+    (executor, host)
 }

@@ -159,7 +159,7 @@ impl Membership {
     }
 
     /// Returns the other nodes that take work.
-    pub(crate) async fn ready_peers(&self) -> BTreeSet<NodeId> {
+    pub async fn ready_peers(&self) -> BTreeSet<NodeId> {
         let alive = self.peers().await.into_iter().filter(|peer| peer.alive);
         let reports = alive.filter_map(|peer| peer.report);
         reports

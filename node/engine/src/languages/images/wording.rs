@@ -17,7 +17,7 @@ pub(crate) fn on_its_way(image: &str) -> String {
 }
 
 /// Describes the memory for which a run waits.
-pub(crate) fn room(node: NodeId) -> String {
+pub fn room(node: NodeId) -> String {
     format!("{ROOM}on node {node}, whose memory for sessions is used up (--session-memory-mb)")
 }
 

@@ -13,9 +13,9 @@ use http::{HeaderMap, StatusCode, header};
 use quorun_api::environment::{
     Build, BuildState, Environment, EnvironmentList, EnvironmentRequest, LogEntry, LogKind,
 };
-use quorun_engine::sessions::environments::{Environments, Target, name_for};
-use quorun_engine::{jobs, sessions};
+use quorun_engine::jobs;
 use quorun_ledger::environment as record;
+use quorun_sessions::environments::{Environments, Target, name_for};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -140,13 +140,13 @@ pub async fn put(
         let reading = tokio::task::spawn_blocking(|| recipe::read(request));
         let recipe = reading
             .await
-            .map_err(|_| sessions::Error::from(jobs::Error::Stopped))??;
+            .map_err(|_| quorun_sessions::Error::from(jobs::Error::Stopped))??;
         environments.build(user, &target, recipe).await?
     };
     let build = environments
         .wait(
             &place,
-            wait.map_or_else(sessions::deadline, |wait| Instant::now() + wait),
+            wait.map_or_else(quorun_sessions::deadline, |wait| Instant::now() + wait),
         )
         .await?;
     let location = format!("/v1/environments/{}/builds/{}", place.name, place.id);
@@ -206,14 +206,14 @@ pub async fn get(
     name: Result<Path<String>, PathRejection>,
 ) -> Result<Json<Environment>, ApiError> {
     let reference = path(name)?;
-    let (name, tag) = sessions::environments::split_tag(&reference);
+    let (name, tag) = quorun_sessions::environments::split_tag(&reference);
     let environment = client
         .sessions
         .environments()
         .get(&client.user.principal, name)
         .await?;
     if name != reference {
-        sessions::environments::build_of(&environment, tag)?;
+        quorun_sessions::environments::build_of(&environment, tag)?;
     }
     Ok(Json(render_environment(&client, environment)))
 }

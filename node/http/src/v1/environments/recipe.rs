@@ -2,8 +2,8 @@
 
 use quorun_api::environment::{EnvironmentRequest, StepRequest};
 use quorun_api::submission::LimitsRequest;
-use quorun_engine::sessions::environments::{Base, CopyFiles, Instruction, Recipe};
-use quorun_engine::sessions::session_limits;
+use quorun_sessions::environments::{Base, CopyFiles, Instruction, Recipe};
+use quorun_sessions::session_limits;
 
 use crate::error::ApiError;
 use crate::request::draft;

@@ -4,8 +4,8 @@ use axum::body::Body;
 use axum::extract::FromRequestParts;
 use http::HeaderMap;
 use http::request::Parts;
-use quorun_engine::sessions::{Sessions, User};
 use quorun_ledger::session::Session;
+use quorun_sessions::{Sessions, User};
 use serde::de::DeserializeOwned;
 
 use crate::app::App;

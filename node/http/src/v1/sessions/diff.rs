@@ -3,7 +3,7 @@
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use quorun_api::session::{ChangedPath, PathChange, PathType, SessionDiff};
-use quorun_engine::sessions::{Change, Diff, Difference};
+use quorun_sessions::{Change, Diff, Difference};
 
 use super::SessionClient;
 use crate::error::ApiError;

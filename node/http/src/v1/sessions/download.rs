@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::stream;
 use http::header;
 use quorun_engine::admission::{Permit, Resource};
-use quorun_engine::sessions::{Archive, Entry, PIECE};
+use quorun_sessions::{Archive, Entry, PIECE};
 use tar::{Builder, EntryType, Header};
 
 use super::SessionClient;

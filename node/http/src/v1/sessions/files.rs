@@ -6,7 +6,7 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use http::{HeaderMap, StatusCode};
 use quorun_api::session::{PathEntries, SessionFile, SessionFiles};
-use quorun_engine::sessions::Entry;
+use quorun_sessions::Entry;
 
 use super::paths::{self, Base, PathCall};
 use super::{Parts, SessionClient, parts};

@@ -21,8 +21,8 @@ use quorun_api::session::{
     ChangeRequest, PointRequest, RewindRequest, Session, SessionList, SessionRequest, SessionState,
 };
 use quorun_engine::limits::MIN_RETENTION;
-use quorun_engine::sessions::{self, Sessions, Step, session_limits};
 use quorun_ledger::session::{self as record, SessionSettings};
+use quorun_sessions::{Sessions, Step, session_limits};
 use serde_json::json;
 use uuid::uuid;
 
@@ -74,7 +74,7 @@ async fn render_session(
         user: session
             .settings
             .user
-            .unwrap_or_else(|| sessions::USER.to_owned()),
+            .unwrap_or_else(|| quorun_sessions::USER.to_owned()),
     })
 }
 
@@ -97,7 +97,7 @@ fn example() -> Session {
         sudo: false,
         cpus: 1.0,
         state: SessionState::Live,
-        user: sessions::USER.to_owned(),
+        user: quorun_sessions::USER.to_owned(),
     }
 }
 

@@ -10,10 +10,10 @@ use futures::{TryStreamExt as _, stream};
 use quorun_engine::admission::{Permit, Resource};
 use quorun_engine::jobs::Jobs;
 use quorun_engine::jobs::follow::{FollowUntil, JobEvent};
-use quorun_engine::sessions::{self, Run};
 use quorun_engine::streams::cursor::StreamCursor;
 use quorun_executor::Stream;
 use quorun_executor::machines::WHOLE_OUTPUT;
+use quorun_sessions::Run;
 
 use super::runs::named_run;
 use super::{Parts, SessionClient, content};
@@ -71,8 +71,9 @@ async fn send(
     let _waits = client.requester.waiting_slot()?;
     let run = named_run(client, of).await?;
     let read = tokio::time::timeout(TIMEOUT, read(client, jobs, run, wanted)).await;
-    let (bytes, memory) = read
-        .map_err(|_| sessions::Error::Machine("the output has not arrived in time".to_owned()))??;
+    let (bytes, memory) = read.map_err(|_| {
+        quorun_sessions::Error::Machine("the output has not arrived in time".to_owned())
+    })??;
     let size = bytes.len();
     let pieces = (0..size)
         .step_by(PIECE)

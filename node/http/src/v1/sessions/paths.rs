@@ -8,10 +8,10 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use quorun_api::session::{PathEntries, PathEntry, PathType};
 use quorun_engine::admission::Permit;
-use quorun_engine::sessions::{Error, FileInfo, Place, Step};
 use quorun_ledger::Content;
 use quorun_ledger::action::{FileAction, FileCall};
 use quorun_ledger::session::Session;
+use quorun_sessions::{Error, FileInfo, Place, Step};
 
 use super::{SessionClient, content};
 use crate::app::App;

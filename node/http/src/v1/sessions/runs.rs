@@ -9,12 +9,12 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use quorun_api::session::{CodeError, RunRequest, SessionRun};
 use quorun_engine::jobs::Details;
-use quorun_engine::sessions::{self, Run, Sessions, Source, Step};
 use quorun_engine::submission::terminal_size;
 use quorun_ledger::JobState;
 use quorun_ledger::action::{
     Action, Code, Command, Context, Input, Mode, Program, Repeat, RunSpec,
 };
+use quorun_sessions::{Run, Sessions, Source, Step};
 use serde_json::json;
 use uuid::uuid;
 
@@ -65,7 +65,7 @@ fn example_of_run() -> SessionRun {
 /// Translates a request into what the run does.
 fn translate(request: RunRequest) -> Result<RunSpec, ApiError> {
     if let Some(language) = &request.language {
-        sessions::check_language(language)?;
+        quorun_sessions::check_language(language)?;
     }
     let for_commands = [
         ("background", request.background),
@@ -184,7 +184,7 @@ pub async fn run_code(
         key,
         ..translate(request)?.into()
     };
-    let mut deadline = wait.map_or_else(sessions::deadline, |wait| Instant::now() + wait);
+    let mut deadline = wait.map_or_else(quorun_sessions::deadline, |wait| Instant::now() + wait);
     let run = sessions.run(&client.user, &id, step, deadline).await?;
     let mut pid = None;
     // With `wait`, a run that is still queued then has no process to wait for.

@@ -1,0 +1,38 @@
+//! What the engine needs from the crate `quorun-sessions`, which is above it.
+
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use quorun_executor::{JobStreams, Task};
+use quorun_ledger::{JobResult, JobSpec};
+use quorun_proto::v1::MachineBytes;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+use crate::files;
+use crate::worker::NotRun;
+
+/// The machines of the sessions that are live on this node.
+pub trait SessionHost: Send + Sync {
+    /// Gives a run that a released version has stored today's form. Other jobs stay as they are.
+    fn convert_released<'a>(
+        &'a self,
+        spec: &'a mut JobSpec,
+    ) -> BoxFuture<'a, Result<(), files::Error>>;
+
+    /// Returns the name of the image of a session's machine.
+    fn image_of(&self, session: Uuid) -> Option<String>;
+
+    /// Carries out a run in the machine of its session.
+    fn execute(
+        &self,
+        task: Task,
+        streams: JobStreams,
+        cancel: CancellationToken,
+    ) -> BoxFuture<'_, Result<JobResult, NotRun>>;
+
+    /// Answers another node's request to a machine.
+    fn serve_peer(
+        &self,
+        request: tonic::Streaming<MachineBytes>,
+    ) -> BoxStream<'static, MachineBytes>;
+}

@@ -1,0 +1,233 @@
+//! An attempt at a run, as the worker hands it to the host.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use quorun_engine::network::JobNetwork;
+use quorun_engine::session_host::SessionHost;
+use quorun_engine::worker::NotRun;
+use quorun_engine::{files, ledger};
+use quorun_executor::deadline::{self, Step};
+use quorun_executor::kernel::RESULT;
+use quorun_executor::machines::{Ran, Work};
+use quorun_executor::{DOWNLOAD_LIMIT, JobStreams, Task};
+use quorun_ledger::action::{Action, Mode, RunSpec};
+use quorun_ledger::session::Session;
+use quorun_ledger::{Job, JobResult, JobSpec, Outcome, Output, RULES_RECORDS, Verdict};
+use quorun_proto::v1::MachineBytes;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+use super::hosted::{Hosted, InUse, Losses};
+use super::requests::{incoming, outgoing};
+use super::{Host, not_run};
+use crate::released::request;
+
+/// Time for which a client is taken to wait for a command, if its API does not say. That is how long
+/// clients of E2B wait by default.
+const PROBABLY_AWAITED: Duration = Duration::from_secs(60);
+
+/// Place of an attempt in its session.
+struct Place {
+    session: Session,
+    number: u32,
+    /// See [`Work::is_partly_saved`].
+    is_partly_saved: bool,
+}
+
+impl SessionHost for Host {
+    fn convert_released<'a>(
+        &'a self,
+        spec: &'a mut JobSpec,
+    ) -> BoxFuture<'a, Result<(), files::Error>> {
+        Box::pin(request::decode(&self.0.node.files, spec))
+    }
+
+    fn image_of(&self, session: Uuid) -> Option<String> {
+        Some(self.find(session)?.image.clone())
+    }
+
+    fn execute(
+        &self,
+        task: Task,
+        streams: JobStreams,
+        cancel: CancellationToken,
+    ) -> BoxFuture<'_, Result<JobResult, NotRun>> {
+        Box::pin(self.run_attempt(task, streams, cancel))
+    }
+
+    fn serve_peer(
+        &self,
+        request: tonic::Streaming<MachineBytes>,
+    ) -> BoxStream<'static, MachineBytes> {
+        Box::pin(outgoing(self.serve(incoming(request))))
+    }
+}
+
+impl Host {
+    /// Carries out a run in the machine of its session, whose image is that of the task's language.
+    async fn run_attempt(
+        &self,
+        mut task: Task,
+        streams: JobStreams,
+        cancel: CancellationToken,
+    ) -> Result<JobResult, NotRun> {
+        let cancelled = JobResult {
+            outcome: Outcome::without_run(Verdict::Cancelled, "cancelled"),
+            output: Output::default(),
+        };
+        let is_in_machine = task.spec.session.iter().all(|run| run.machine.is_some());
+        let Some(spec) = task.spec.run.take().filter(|_| is_in_machine) else {
+            let reason =
+                "the run is from a release before the previous one, or damaged; send it again";
+            return Ok(match cancel.is_cancelled() {
+                true => cancelled,
+                false => JobResult::internal_error(reason),
+            });
+        };
+        let place = self.place_of(&task).await?;
+        let session = &place.session;
+        let in_use = tokio::select! {
+            biased;
+            () = cancel.cancelled() => return Ok(cancelled),
+            in_use = self.enter(session, &task) => in_use?,
+            failure = self.engine_failure(session) => return Err(failure),
+        };
+
+        deadline::note_begun();
+        // The run notices by itself when this ends its machine.
+        let watching = async {
+            self.engine_failure(session).await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            result = self.run_in(&in_use.0, (&place, &spec), task, streams, &cancel) => result,
+            never = watching => never,
+        }
+    }
+
+    /// Returns the machine of a session, which is started if necessary.
+    async fn enter(&self, session: &Session, task: &Task) -> Result<InUse, NotRun> {
+        if let Some(hosted) = self.find(session.id)
+            && hosted.machine.has_stopped().await
+        {
+            // The next machine begins with the last checkpoint of that one.
+            ledger::catch_up(&self.0.node.consensus)
+                .await
+                .map_err(not_run)?;
+        }
+        if !self.0.node.membership.health().is_well() {
+            let _step = Step::begin(DOWNLOAD_LIMIT);
+            let host = self.clone();
+            let session = session.clone();
+            // In a task, because a machine whose processes are stopped must also be ended.
+            let leaving = tokio::spawn(async move { host.leave_if_sick(&session).await });
+            leaving.await.map_err(not_run)??;
+        }
+        self.wait_for_room(session.id, task).await?;
+        let _step = Step::begin(DOWNLOAD_LIMIT);
+        let host = self.clone();
+        let session = session.clone();
+        let task = task.clone();
+        // In a task, because the ledger counts on the machine even if the run is cancelled.
+        let starting = tokio::spawn(async move { host.machine_of(&session, &task).await });
+        starting.await.map_err(not_run)?
+    }
+
+    async fn run_in(
+        &self,
+        hosted: &Hosted,
+        (place, spec): (&Place, &RunSpec),
+        mut task: Task,
+        streams: JobStreams,
+        cancel: &CancellationToken,
+    ) -> Result<JobResult, NotRun> {
+        let node = &self.0.node;
+        let machine = &hosted.machine;
+        let settings = &place.session.settings;
+        let _running = hosted.runs.read().await;
+        let has_other_hosts = !machine.reaches(&settings.network);
+        let network = node.proxy.of(&settings.network, hosted.owner.as_deref());
+        machine.set_network(
+            &settings.network,
+            network.as_ref().map(JobNetwork::for_executor),
+        );
+        if has_other_hosts {
+            // A client may have changed them since they were read.
+            hosted.news.notify_one();
+        }
+        // The variables of a language with a placeholder describe the limits of a job.
+        let is_of_language = settings.image.is_none() || spec.provider.is_named;
+        let env = &mut task.language.env;
+        env.retain(|_, value| is_of_language && !value.contains('{'));
+        env.extend(network.iter().flat_map(JobNetwork::variables));
+        if task.spec.max_attempts == 1 {
+            hosted.activity().only_once.insert(task.job);
+        } else if spec.mode() == Mode::Unknown {
+            let until = Instant::now() + PROBABLY_AWAITED;
+            hosted.activity().may_be_awaited = Some((task.job, until));
+        }
+        let work = Work {
+            task: &task,
+            spec,
+            settings,
+            version: place.session.version,
+            number: place.number,
+            is_partly_saved: place.is_partly_saved,
+        };
+        let ran = machine.run(work, (streams.output, streams.interaction), cancel);
+        let ran = ran.await;
+        hosted.activity().only_once.remove(&task.job);
+        let Ran {
+            mut result,
+            report,
+            checkpoint,
+        } = ran
+            .map_err(not_run)
+            .inspect_err(|_| machine.ended().cancel())?;
+        let output = &mut result.output;
+        output.network = network.map(|own| own.connections()).unwrap_or_default();
+        let loses = checkpoint.as_ref().map(Losses::of).unwrap_or_default();
+        hosted.activity().loses = loses;
+        let is_unwanted = settings.idle_s == 0 || node.max_machines == 0;
+        let parks = machine.ended().is_cancelled()
+            || is_unwanted && !loses.processes && spec.action != Action::Wake;
+        let prepared = self.to_commit(hosted, checkpoint, parks).await;
+        let (saved, new) = prepared.map_err(not_run)?;
+        output.files.extend(new);
+        output.saved = Some(Box::new(saved));
+        let report = serde_json::to_vec(&report).map_err(not_run)?;
+        output
+            .files
+            .push(task.files.output(RESULT, report.into()).await);
+        Ok(result)
+    }
+
+    async fn place_of(&self, task: &Task) -> Result<Place, NotRun> {
+        let id = task.job;
+        let read = ledger::read_few(&self.0.node.consensus, move |view| {
+            let job = view.job(id)?;
+            let is_repeated = job.as_ref().is_some_and(Job::is_repeated);
+            let Some((run, machine)) = job.and_then(|job| job.run_id().zip(job.in_machine()))
+            else {
+                return Ok(None);
+            };
+            let takes_notes = view.counters()?.rules >= RULES_RECORDS;
+            let is_current =
+                |session: &Session| session.epoch == machine.epoch && session.live.is_some();
+            Ok(view
+                .session(run.session)?
+                .filter(is_current)
+                .map(|session| Place {
+                    number: run.number,
+                    is_partly_saved: is_repeated
+                        && (!takes_notes || session.partly_saved.contains(&id)),
+                    session,
+                }))
+        });
+        let moved = || not_run("its session was removed, rewound or moved");
+        read.await.map_err(not_run)?.ok_or_else(moved)
+    }
+}

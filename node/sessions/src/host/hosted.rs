@@ -1,0 +1,113 @@
+//! A live session on this node: its machine, and how that is used.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anyhow::Result;
+use quorun_engine::files::Segments;
+use quorun_executor::machines::Machine;
+use quorun_executor::machines::protocol::Status;
+use quorun_ledger::JobId;
+use quorun_ledger::checkpoint::Checkpoint;
+use tokio::sync::{Notify, RwLock, Semaphore};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+pub(super) struct Hosted {
+    pub(super) id: Uuid,
+    pub(super) owner: Option<String>,
+    pub(super) epoch: u64,
+    pub(super) machine: Arc<Machine>,
+    /// Name of the machine's image.
+    pub(super) image: String,
+    /// Shared by the runs that are under way.
+    pub(super) runs: RwLock<()>,
+    pub(super) segments: Segments,
+    /// Set while it gives way to others.
+    pub(super) is_leaving: AtomicBool,
+    pub(super) activity: Mutex<Activity>,
+    /// Makes its keeper look at the ledger.
+    pub(super) news: Notify,
+    /// Bounds the open connections to its ports and the downloads.
+    pub(super) calls: Semaphore,
+}
+
+#[derive(Clone)]
+pub(super) struct Activity {
+    /// Runs and calls that are under way.
+    pub(super) users: usize,
+    pub(super) used: Instant,
+    pub(super) idle: Duration,
+    pub(super) memory_bytes: u64,
+    pub(super) loses: Losses,
+    /// Last command that a client may wait for, and until when.
+    pub(super) may_be_awaited: Option<(JobId, Instant)>,
+    /// Runs under way that get no further attempt.
+    pub(super) only_once: BTreeSet<JobId>,
+}
+
+/// What a session loses if it is parked. The order is that of the harm.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Losses {
+    pub(super) processes: bool,
+    pub(super) variables: bool,
+}
+
+impl Losses {
+    pub(super) const fn of(checkpoint: &Checkpoint) -> Self {
+        Self {
+            processes: !checkpoint.processes.is_empty(),
+            variables: checkpoint.inexact,
+        }
+    }
+}
+
+impl Hosted {
+    pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
+        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) async fn save(&self) -> Result<Checkpoint, String> {
+        self.note(self.machine.save().await)
+    }
+
+    /// Notes what parking would lose after a checkpoint.
+    pub(super) fn note(&self, saved: std::io::Result<Checkpoint>) -> Result<Checkpoint, String> {
+        let checkpoint = saved.map_err(|error| error.to_string())?;
+        self.activity().loses = Losses::of(&checkpoint);
+        Ok(checkpoint)
+    }
+
+    /// Returns whether something can be running in it.
+    pub(super) fn is_active(&self) -> bool {
+        let activity = self.activity();
+        activity.users > 0 || activity.loses.processes
+    }
+
+    /// Returns the state of its machine, and notes the memory.
+    pub(super) async fn status(&self) -> std::io::Result<Status> {
+        let status = self.machine.status().await?;
+        self.activity().memory_bytes = status.memory_bytes;
+        Ok(status)
+    }
+}
+
+/// A machine that is not idle.
+pub(super) struct InUse(pub(super) Arc<Hosted>);
+
+impl InUse {
+    pub(super) fn new(hosted: Arc<Hosted>) -> Self {
+        hosted.activity().users += 1;
+        Self(hosted)
+    }
+}
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        let mut activity = self.0.activity();
+        activity.users -= 1;
+        activity.used = Instant::now();
+    }
+}

@@ -1,0 +1,177 @@
+//! Finds the machine of a session, or restores one from its checkpoint.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorun_engine::ledger;
+use quorun_engine::worker::NotRun;
+use quorun_executor::machines::Order;
+use quorun_executor::{JobFiles, Task, own_images};
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::node::Hosting;
+use quorun_ledger::session::Session;
+use quorun_ledger::{RULES_HEALTH, View};
+use tokio::sync::{Notify, RwLock, Semaphore};
+use tokio::time::Instant;
+
+use super::hosted::{Activity, Hosted, InUse, Losses};
+use super::keeper::GIVEN_UP;
+use super::requests::MAX_CALLS;
+use super::{Host, not_run};
+
+/// Number of images and environments that the node tells the ledger of.
+const CACHED: usize = 48;
+
+impl Host {
+    /// Returns the machine of a session's epoch, or replaces the one that it has here.
+    pub(super) async fn machine_of(&self, session: &Session, task: &Task) -> Result<InUse, NotRun> {
+        let id = session.id;
+        let _turn = self.0.starting.acquire(id, 1).await;
+        let image = &task.language.image;
+        if let Some(hosted) = self.find(id) {
+            if hosted.epoch > session.epoch {
+                return Err(not_run("its session was rewound or moved"));
+            }
+            if hosted.epoch == session.epoch {
+                if own_images::is_base(&hosted.image) && hosted.image != *image {
+                    let checkpoint = self.leave_base(&hosted, image).await?;
+                    return self.start(session, task, checkpoint).await;
+                }
+                let memory_kb = task.spec.limits.memory_kb;
+                if session.active.len() > 1 || !hosted.machine.is_outgrown(memory_kb).await {
+                    return Ok(InUse::new(hosted));
+                }
+            }
+            hosted.machine.end(GIVEN_UP);
+        }
+        let saved = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
+        let saved = saved.await.map_err(not_run)?;
+        self.start(session, task, saved.unwrap_or_default()).await
+    }
+
+    /// Returns whether a session has got its checkpoint from an environment, a fork or a rewind. A build
+    /// goes back only for a step or two.
+    async fn is_starting_point(&self, session: &Session, checkpoint: &Checkpoint) -> bool {
+        let owner = session.owner.clone();
+        let run = session.run(checkpoint.run);
+        let is_rewound = ledger::read_few(&self.0.node.consensus, move |view| {
+            let Some(job) = view.run(owner.as_deref(), run)? else {
+                return Ok(false);
+            };
+            let machine = view.spec(job)?.and_then(|spec| spec.session?.machine);
+            Ok(machine.is_some_and(|machine| machine.rewinds))
+        });
+        !checkpoint.segments.is_empty()
+            && session.settings.labels != ["build"]
+            && is_rewound.await.unwrap_or(false)
+    }
+
+    /// Gives a session a new machine.
+    async fn start(
+        &self,
+        session: &Session,
+        task: &Task,
+        checkpoint: Checkpoint,
+    ) -> Result<InUse, NotRun> {
+        let node = &self.0.node;
+        let Session { id, settings, .. } = session;
+        let image = &task.language.image;
+        if settings.limits.processors() > node.processors {
+            return Err(not_run(format!(
+                "the session needs {} processors, and node {} has {}",
+                settings.limits.processors(),
+                node.node,
+                node.processors
+            )));
+        }
+        let downloads = stream::iter(Vec::from_iter(
+            checkpoint.stored_files().map(|stored| stored.hash),
+        ));
+        let downloads = downloads
+            .map(|hash| async move { node.storage.open(hash).await.map(drop) })
+            .buffer_unordered(4);
+        downloads
+            .try_collect::<()>()
+            .await
+            .map_err(|error| NotRun::reading("the session's checkpoint", &error))?;
+        let segments = node
+            .files
+            .segments(session.owner.clone().unwrap_or_default());
+        let counters = ledger::read_few(&node.consensus, View::counters).await;
+        let order = Order {
+            image: image.clone(),
+            may_pull: node.may_pull,
+            uses_content_id: counters.map_err(not_run)?.rules >= RULES_HEALTH,
+            limits: task.spec.limits,
+            millicpus: settings.limits.given_millicpus(),
+            disk_bytes: settings.limits.disk_mb.unwrap_or(node.disk_mb) << 20,
+            may_be_root: settings.root && node.allows_root,
+            is_starting_point: self.is_starting_point(session, &checkpoint).await,
+            owner: session.owner.clone(),
+            checkpoint,
+            files: JobFiles::new(
+                Some(Arc::new(node.storage.clone())),
+                Some(Arc::new(segments.clone())),
+            ),
+            file_bytes: node.files.limits().file_bytes,
+        };
+        let machine = node.supply.start(order).await.map_err(not_run)?;
+        let build = settings.image.as_ref().map(|_| machine.image().to_owned());
+        let activity = Mutex::new(Activity {
+            users: 0,
+            used: Instant::now(),
+            idle: Duration::from_secs(settings.idle_s.into()),
+            memory_bytes: 0,
+            loses: Losses::default(),
+            may_be_awaited: None,
+            only_once: BTreeSet::new(),
+        });
+        let in_use = InUse::new(Arc::new(Hosted {
+            id: *id,
+            owner: session.owner.clone(),
+            epoch: session.epoch,
+            machine,
+            image: image.clone(),
+            runs: RwLock::default(),
+            segments,
+            is_leaving: AtomicBool::new(false),
+            activity,
+            news: Notify::new(),
+            calls: Semaphore::new(MAX_CALLS),
+        }));
+        self.0
+            .hosted
+            .send_modify(|all| all.extend([(*id, Arc::clone(&in_use.0))]));
+        tokio::spawn(self.clone().keep(Arc::clone(&in_use.0)));
+        let mut cached = self.0.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        for key in settings
+            .image
+            .iter()
+            .chain(&settings.environment)
+            .chain(&build)
+            .map(|name| Hosting::key(name))
+        {
+            cached.retain(|other| *other != key);
+            cached.push_front(key);
+        }
+        cached.truncate(CACHED);
+        Ok(in_use)
+    }
+
+    /// Saves and ends a machine of the base image, so that its session continues in `image`.
+    async fn leave_base(&self, hosted: &Hosted, image: &str) -> Result<Checkpoint, NotRun> {
+        let supply = &self.0.node.supply;
+        supply.provide(image, false).await.map_err(not_run)?;
+        let _alone = hosted.runs.write().await;
+        let saved = hosted.save().await;
+        let committed = self.commit(hosted, saved.clone(), false).await;
+        committed.map_err(not_run)?;
+        hosted
+            .machine
+            .end("the session has moved to the standard image");
+        saved.map_err(not_run)
+    }
+}

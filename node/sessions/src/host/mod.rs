@@ -1,0 +1,168 @@
+//! The machines on this node.
+//!
+//! The ledger says which session is live here, and in which epoch. The `attempt` at a run finds the
+//! machine of its epoch or restores one (`machines`). `keeper` saves, parks and ends machines between
+//! runs, `room` shares the node among the owners, `sickness` moves sessions away, and `requests` serves
+//! the calls that need no entry in the log.
+
+mod attempt;
+mod hosted;
+mod keeper;
+mod machines;
+pub(crate) mod requests;
+mod room;
+mod sickness;
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex};
+
+use quorun_consensus::Handle;
+use quorun_engine::cluster::membership::Membership;
+use quorun_engine::files::{Files, StorageWatch};
+use quorun_engine::keyed_semaphore::KeyedSemaphore;
+use quorun_engine::ledger;
+use quorun_engine::metrics::Metrics;
+use quorun_engine::network::Proxy;
+use quorun_engine::streams::input_channel::InputChannels;
+use quorun_engine::worker::NotRun;
+use quorun_executor::kernel::PARTS;
+use quorun_executor::machines::MachineSupply;
+use quorun_ledger::checkpoint::{Checkpoint, Saved};
+use quorun_ledger::{NodeId, OutputFile};
+use tokio::sync::watch;
+use tracing::warn;
+use uuid::Uuid;
+
+use self::hosted::Hosted;
+
+/// Parts of a node that its machines use.
+pub struct HostParts {
+    /// ID of this node.
+    pub node: NodeId,
+    /// Raft group.
+    pub consensus: Handle,
+    /// Membership of this node.
+    pub membership: Membership,
+    /// Metrics of this node.
+    pub metrics: Metrics,
+    /// Source of machines.
+    pub supply: MachineSupply,
+    /// Stored files, which the segments of checkpoints are.
+    pub files: Files,
+    /// Source of the files that this node lacks.
+    pub storage: StorageWatch,
+    /// Network of the sessions that have one.
+    pub proxy: Proxy,
+    /// Input channels of the runs.
+    pub inputs: InputChannels,
+    /// Number of machines from which idle ones are parked.
+    pub max_machines: usize,
+    /// Memory that all machines together may use, in bytes.
+    pub memory_bytes: u64,
+    /// Part of `memory_bytes` that is not borrowed from other nodes on the same host.
+    pub own_memory_bytes: u64,
+    /// Number of the processors of its host.
+    pub processors: u32,
+    /// Disk of a session that has asked for none, in MiB.
+    pub disk_mb: u64,
+    /// True if the node may pull images.
+    pub may_pull: bool,
+    /// False if no session may be root here, whatever it was allowed before.
+    pub allows_root: bool,
+}
+
+/// The machines on this node. Cheap to clone.
+#[derive(Clone)]
+pub struct Host(Arc<Inner>);
+
+struct Inner {
+    node: HostParts,
+    hosted: watch::Sender<HashMap<Uuid, Arc<Hosted>>>,
+    /// Held while a session gets its machine.
+    starting: KeyedSemaphore<Uuid>,
+    /// Held while sessions are chosen that give way.
+    shedding: Mutex<()>,
+    cached: Mutex<VecDeque<u32>>,
+}
+
+fn not_run(error: impl std::fmt::Display) -> NotRun {
+    NotRun::Node(error.to_string())
+}
+
+impl Host {
+    /// Creates a host without machines.
+    #[must_use]
+    pub fn new(node: HostParts) -> Self {
+        Self(Arc::new(Inner {
+            node,
+            hosted: watch::Sender::default(),
+            starting: KeyedSemaphore::new(1),
+            shedding: Mutex::default(),
+            cached: Mutex::default(),
+        }))
+    }
+
+    /// Returns the ID of this node.
+    pub(crate) fn node_id(&self) -> NodeId {
+        self.0.node.node
+    }
+
+    fn find(&self, id: Uuid) -> Option<Arc<Hosted>> {
+        self.0
+            .hosted
+            .borrow()
+            .get(&id)
+            .filter(|hosted| !hosted.machine.ended().is_cancelled())
+            .cloned()
+    }
+
+    fn live(&self) -> Vec<Arc<Hosted>> {
+        let all = self.0.hosted.borrow();
+        let live = all
+            .values()
+            .filter(|one| !one.machine.ended().is_cancelled());
+        live.cloned().collect()
+    }
+
+    /// Returns a checkpoint as it is proposed, with the segments that have yet to be stored. Those of
+    /// an earlier checkpoint are among them if that is not committed.
+    async fn to_commit(
+        &self,
+        hosted: &Hosted,
+        checkpoint: Result<Checkpoint, String>,
+        parks: bool,
+    ) -> Result<(Saved, Vec<OutputFile>), ledger::ReadFailed> {
+        if checkpoint.is_err() {
+            self.0.node.metrics.checkpoint_failed();
+        }
+        if checkpoint.is_err()
+            && !hosted.machine.ended().is_cancelled()
+            && let Err(error) = hosted.segments.discard(&hosted.machine.last_files()).await
+        {
+            warn!(%error, "the segments of a refused checkpoint were not removed");
+        }
+        let saved = Saved {
+            failure: checkpoint.as_ref().err().cloned(),
+            checkpoint: checkpoint.unwrap_or_default(),
+            parks,
+            ..Saved::default()
+        };
+        let stored = Vec::from_iter(saved.checkpoint.stored_files().copied());
+        let owner = hosted.owner.clone().unwrap_or_default();
+        let new = ledger::read_few(&self.0.node.consensus, move |view| {
+            let mut new = Vec::new();
+            for file in stored {
+                if view.file(&owner, file.hash)?.is_none() {
+                    new.push(OutputFile {
+                        name: format!("{PARTS}{}", file.hash),
+                        size: file.size,
+                        stored: Some(file.hash),
+                        ..OutputFile::default()
+                    });
+                }
+            }
+            Ok(new)
+        });
+        Ok((saved, new.await?))
+    }
+}

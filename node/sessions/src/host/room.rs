@@ -1,0 +1,277 @@
+//! The node's memory and machines, and the shares that owners have of them.
+//!
+//! While there is room, an owner can use all of it. When there is none, sessions that lose nothing by it
+//! are parked first. Then the owner that uses most gives way, and never one that uses less than the owner
+//! who needs the room. A run for which nobody gives way waits.
+//!
+//! Decisions never wait for a checkpoint: a session stops counting as soon as it is told to leave.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join_all;
+use quorun_engine::languages::images::wording;
+use quorun_engine::worker::NotRun;
+use quorun_executor::Task;
+use quorun_executor::deadline::Step;
+use quorun_ledger::Command;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tracing::debug;
+use uuid::Uuid;
+
+use super::Host;
+use super::hosted::{Hosted, Losses};
+
+/// Memory that a container takes outside its own limit, in bytes.
+const OVERHEAD: u64 = 12 << 20;
+/// Time for which a run waits for room on one node.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(300);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Time in which the processes of a session that gives way must end.
+const GRACE: Duration = Duration::from_secs(1);
+const NO_MEMORY: &str = "the node's memory for sessions is used up (--session-memory-mb)";
+const NO_MACHINE: &str = "the node has too many live sessions (--live-sessions)";
+
+/// A session, as far as it competes for one resource.
+#[derive(Clone, Copy, Debug)]
+struct Tenant<'a> {
+    /// Empty without tokens.
+    owner: &'a str,
+    /// Its part of the resource.
+    takes: u64,
+    is_idle: bool,
+    loses: Losses,
+    used: Instant,
+}
+
+/// Returns the index of the session that gives way. `newcomer` is the owner that needs room and how much,
+/// if there is one. Sessions that are not idle give way only if the bound `is_hard`.
+fn choose(tenants: &[Tenant<'_>], newcomer: Option<(&str, u64)>, is_hard: bool) -> Option<usize> {
+    let indexed = || tenants.iter().enumerate();
+    let idlest = |is_candidate: &dyn Fn(&Tenant<'_>) -> bool| {
+        let idle = indexed().filter(|(_, tenant)| tenant.is_idle && is_candidate(tenant));
+        let least = idle.min_by_key(|(_, tenant)| (tenant.loses, tenant.used));
+        least.map(|(n, _)| n)
+    };
+    if let Some(unharmed) = idlest(&|tenant| tenant.loses == Losses::default()) {
+        return Some(unharmed);
+    }
+    let mut usage: BTreeMap<&str, u64> = newcomer.into_iter().collect();
+    for tenant in tenants {
+        *usage.entry(tenant.owner).or_default() += tenant.takes;
+    }
+    let least = match newcomer {
+        Some((owner, _)) => usage[owner],
+        None => *usage.values().max()?,
+    };
+    let mut owners = Vec::from_iter(usage.into_iter().filter(|(_, takes)| *takes >= least));
+    owners.sort_by_key(|(_, takes)| Reverse(*takes));
+    owners.into_iter().find_map(|(owner, takes)| {
+        let own = indexed().filter(|(_, tenant)| tenant.owner == owner);
+        // An owner who then had less than the newcomer would take the room back at once.
+        let busy = own
+            .filter(|(_, tenant)| is_hard && (newcomer.is_none() || takes - tenant.takes >= least))
+            .max_by_key(|(_, tenant)| tenant.takes);
+        idlest(&|tenant| tenant.owner == owner).or(busy.map(|(n, _)| n))
+    })
+}
+
+impl Hosted {
+    fn tenant(&self, takes: u64) -> Tenant<'_> {
+        let activity = self.activity();
+        Tenant {
+            owner: self.owner.as_deref().unwrap_or_default(),
+            takes,
+            is_idle: activity.users == 0,
+            loses: activity.loses,
+            used: activity.used,
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        self.activity().memory_bytes + OVERHEAD
+    }
+}
+
+/// Returns the memory that a node's sessions may use now, from the text of `/proc/meminfo`. They can
+/// borrow from the host's other nodes while an eighth of its memory stays available.
+fn memory_bound(own: u64, most: u64, used: u64, meminfo: &str) -> u64 {
+    let bytes = |name: &str| {
+        let rest = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
+        Some(rest.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+    };
+    let (Some(total), Some(available)) = (bytes("MemTotal:"), bytes("MemAvailable:")) else {
+        return own;
+    };
+    (used + available)
+        .saturating_sub(total / 8)
+        .min(most)
+        .max(own)
+}
+
+impl Host {
+    fn has_memory(&self, staying: &[Arc<Hosted>], more: u64) -> bool {
+        let node = &self.0.node;
+        let bytes_of = |all: &[Arc<Hosted>]| all.iter().map(|hosted| hosted.bytes()).sum::<u64>();
+        let wanted = bytes_of(staying) + more;
+        if wanted <= node.own_memory_bytes {
+            return true;
+        }
+
+        let meminfo = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+        let used = bytes_of(&self.live());
+        wanted <= memory_bound(node.own_memory_bytes, node.memory_bytes, used, &meminfo)
+    }
+
+    /// Tells sessions to leave until the others are within the node's bounds, also with a new session of
+    /// the owner `newcomer`. Returns the tasks that save them.
+    pub(super) fn shed(&self, newcomer: Option<&str>) -> Vec<JoinHandle<()>> {
+        let more = u64::from(newcomer.is_some());
+        let _alone = self.0.shedding.lock();
+        let mut staying = self.live();
+        staying.retain(|hosted| !hosted.is_leaving.load(Ordering::Acquire));
+        let mut leaving = Vec::new();
+        loop {
+            let (chosen, reason) = if !self.has_memory(&staying, more * OVERHEAD) {
+                let tenants = Vec::from_iter(staying.iter().map(|one| one.tenant(one.bytes())));
+                let newcomer = newcomer.map(|owner| (owner, OVERHEAD));
+                (choose(&tenants, newcomer, true), NO_MEMORY)
+            } else if staying.len() + more as usize > self.0.node.max_machines {
+                let tenants = Vec::from_iter(staying.iter().map(|one| one.tenant(1)));
+                let newcomer = newcomer.map(|owner| (owner, 1));
+                (choose(&tenants, newcomer, false), NO_MACHINE)
+            } else {
+                return leaving;
+            };
+            let Some(chosen) = chosen else { return leaving };
+            let hosted = staying.swap_remove(chosen);
+            hosted.is_leaving.store(true, Ordering::Release);
+            leaving.push(tokio::spawn(self.clone().give_way(hosted, reason)));
+        }
+    }
+
+    async fn give_way(self, hosted: Arc<Hosted>, reason: &'static str) {
+        let activity = hosted.activity().clone();
+        let left = match activity.users == 0 && !activity.loses.processes {
+            true => self.park(&hosted).await,
+            false => self.evict(&hosted, reason, GRACE).await,
+        };
+        if let Err(error) = left {
+            debug!(session = %hosted.id, %error, "a session was not parked");
+        }
+        // It stays if it has got a run meanwhile.
+        hosted.is_leaving.store(false, Ordering::Release);
+    }
+
+    /// Returns when a session has a machine, or there is memory for one. The job of its run says why
+    /// it waits.
+    pub(super) async fn wait_for_room(&self, session: Uuid, task: &Task) -> Result<(), NotRun> {
+        let _step = Step::begin(2 * ROOM_TIMEOUT);
+        let owner = task.spec.owner_name().unwrap_or_default();
+        let mut is_announced = false;
+        let waiting = async {
+            while self.find(session).is_none() {
+                let leaving = self.shed(Some(owner));
+                let must_wait = leaving.is_empty();
+                join_all(leaving).await;
+                if self.has_memory(&self.live(), OVERHEAD) {
+                    break;
+                }
+                if must_wait && !std::mem::replace(&mut is_announced, true) {
+                    self.announce(task, Some(wording::room(self.0.node.node)))
+                        .await;
+                }
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
+        };
+        let waited = tokio::time::timeout(ROOM_TIMEOUT, waiting).await;
+        if is_announced {
+            self.announce(task, None).await;
+        }
+        waited.map_err(|_| NotRun::Node(NO_MEMORY.to_owned()))
+    }
+
+    async fn announce(&self, task: &Task, reason: Option<String>) {
+        let command = Command::Vacate {
+            job: task.job,
+            attempt: task.attempt,
+            node: self.0.node.node,
+            reason,
+        };
+        if let Err(error) = self.propose(command).await {
+            debug!(%error, "the reason why a run waits was not recorded");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SERVER: Losses = Losses {
+        processes: true,
+        variables: false,
+    };
+
+    #[test]
+    fn node_borrows_only_free_memory() {
+        let bound_gib = |used: u64, available: u64| {
+            let meminfo = format!(
+                "MemTotal: {} kB\nMemAvailable:  {} kB\n",
+                16 << 20,
+                available << 20
+            );
+            memory_bound(4 << 30, 12 << 30, used << 30, &meminfo) >> 30
+        };
+        assert_eq!(bound_gib(8, 7), 12);
+        assert_eq!(bound_gib(8, 1), 7);
+        assert_eq!(bound_gib(5, 0), 4);
+        assert_eq!(memory_bound(4, 12, 8, ""), 4);
+    }
+
+    fn busy(owner: &str, takes: u64) -> Tenant<'_> {
+        Tenant {
+            owner,
+            takes,
+            is_idle: false,
+            loses: SERVER,
+            used: Instant::now(),
+        }
+    }
+
+    fn idle(owner: &str, takes: u64) -> Tenant<'_> {
+        Tenant {
+            is_idle: true,
+            ..busy(owner, takes)
+        }
+    }
+
+    #[test]
+    fn session_that_loses_nothing_goes_first() {
+        let unharmed = Tenant {
+            loses: Losses::default(),
+            ..idle("bob", 1)
+        };
+        assert_eq!(choose(&[idle("alice", 9), unharmed], None, true), Some(1));
+    }
+
+    #[test]
+    fn owner_that_uses_most_gives_way() {
+        let tenants = [idle("bob", 10), busy("alice", 20), busy("alice", 30)];
+        assert_eq!(choose(&tenants, None, true), Some(2));
+        assert_eq!(choose(&tenants, Some(("carol", 5)), true), Some(2));
+        assert_eq!(choose(&tenants, Some(("bob", 5)), true), Some(2));
+        assert_eq!(choose(&tenants, Some(("alice", 5)), true), None);
+        assert_eq!(choose(&tenants, None, false), None);
+    }
+
+    #[test]
+    fn equal_owners_do_not_displace_each_other() {
+        let tenants = [busy("alice", 20), busy("bob", 20)];
+        assert_eq!(choose(&tenants, Some(("carol", 5)), true), None);
+    }
+}

@@ -1,0 +1,62 @@
+//! Sessions: small machines whose disk is committed with every answer.
+//!
+//! # Life of a session
+//!
+//! **Record.** The ledger has a `Session` with the owner, the settings and the last run. Creating,
+//! changing, pausing and removing it are commands, and the ledger's rules enforce the owner's quotas.
+//!
+//! **Run.** Each run is a job with a typed action, so its output can be followed and read
+//! again. The ledger numbers the runs and gives all of them to the session's node, where they take no
+//! slots. Commands execute side by side. Code follows the code before it.
+//!
+//! **Checkpoint.** A run ends with a checkpoint of the machine's whole disk, which includes the saved
+//! variables. One entry of the log commits both. Forking and rewinding only copy a
+//! checkpoint within the ledger, and files are listed and compared on any node.
+//!
+//! **Live or parked.** A live session has a machine on one node. Calls that change nothing go
+//! there directly. When it is idle or its node is gone, the session is parked: it
+//! is only data, and its next run restores it on any node. The epoch fences the old machine.
+//!
+//! **End.** A session expires with its last run. Removing it takes that run and the record at once.
+//!
+//! # Modules
+//!
+//! Each module imports only those below it in this list:
+//!
+//! - `image_holds` keeps the images of sessions and environments on the container engine.
+//! - `environments` builds and names starting points.
+//! - `service` is what the APIs call, on any node.
+//! - `host` has the machines on this node. The engine reaches it only as a
+//!   [`SessionHost`](quorun_engine::session_host::SessionHost).
+//! - `released` reads the forms of released versions.
+//! - `archive` reads the files in a checkpoint.
+//! - `dockerfile`, `policy`, `step` and `error` need no I/O.
+//!
+//! The tests in `simulation` run the engine and the host on a simulated network.
+
+mod archive;
+mod dockerfile;
+pub mod environments;
+mod error;
+mod host;
+mod image_holds;
+mod policy;
+mod released;
+mod service;
+#[cfg(test)]
+mod simulation;
+mod step;
+
+pub use archive::{Archive, Entry, PIECE};
+pub use dockerfile::Dockerfile;
+pub use error::Error;
+pub use host::{Host, HostParts};
+pub use policy::{Policy, Sizes};
+pub use quorun_executor::machines::protocol::{FileInfo, HOME, Process, Status, USER};
+pub use quorun_executor::machines::{Completeness, Restored, RunReport};
+pub use service::changes::{Change, Diff, Difference};
+pub use service::live::RunningCommand;
+pub use service::reading::{FileStream, Place};
+pub use service::run::{Run, Source};
+pub use service::{BUSY_TIMEOUT, Parts, Sessions, User, deadline};
+pub use step::{LANGUAGES, Step, check_language, session_limits};

@@ -1,0 +1,253 @@
+//! Differences between the files of two checkpoints.
+
+use std::path::Path;
+
+use futures::future::BoxFuture;
+use quorun_executor::machines::checkpoint::{FOLDER, Inode, REGULAR, State, TYPE};
+use quorun_executor::machines::protocol::{FileInfo, HOME, STATE, USER};
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::session::Session;
+
+use super::{Sessions, User, deadline};
+use crate::archive::Entry;
+use crate::error::Error;
+use crate::host::requests::Ask;
+use crate::step::Step;
+
+/// How a path differs between two checkpoints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Difference {
+    /// It is only in the second one.
+    Added,
+    /// It is only in the first one.
+    Removed,
+    /// It is in both, with the same type. If neither field is set, only the time of a file differs.
+    Modified {
+        /// The content of the file, or the target of the link, differs.
+        content: bool,
+        /// The permissions or the owners differ.
+        mode: bool,
+    },
+}
+
+/// A path that differs. One that has changed its type is removed and added.
+#[derive(Debug)]
+pub struct Change {
+    /// How it differs.
+    pub difference: Difference,
+    /// The path in the second checkpoint, or in the first one if it is removed.
+    pub entry: Entry,
+}
+
+impl Change {
+    /// Describes the path. A checkpoint has the numbers of owners, so only the usual ones get names.
+    #[must_use]
+    pub fn described(&self) -> FileInfo {
+        let (entry, inode) = (&self.entry, &self.entry.inode);
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let name = |id: u32| match id {
+            0 => "root".to_owned(),
+            1000 | u32::MAX => USER.to_owned(),
+            id => id.to_string(),
+        };
+        FileInfo {
+            path: Path::new(HOME).join(&entry.path).display().to_string(),
+            mode: entry.mode,
+            size: entry.size,
+            modified_ms: entry.mtime / 1_000_000,
+            owner: name(inode.owner.0),
+            group: name(inode.owner.1),
+            target: entry.is_link().then(|| text(&inode.target)),
+            attributes: inode
+                .attributes
+                .iter()
+                .filter_map(|(name, value)| Some((text(name.strip_prefix(b"user.")?), text(value))))
+                .collect(),
+        }
+    }
+}
+
+/// Differences between the files after two runs.
+#[derive(Debug)]
+pub struct Diff {
+    /// The first run. Without one, all files are added.
+    pub from: Option<u32>,
+    /// The second run.
+    pub to: u32,
+    /// The paths, in the order of a walk through the folders.
+    pub changes: Vec<Change>,
+}
+
+impl Sessions {
+    /// Compares two runs. By default, `to` is the run that has ended last, and `from` the one that has ended
+    /// before `to`. Waits for runs that are not in the background.
+    ///
+    /// # Errors
+    /// Returns an error if one of the runs is gone or does not end, or its checkpoint cannot be read.
+    pub fn diff(
+        &self,
+        mut session: Session,
+        from: Option<u32>,
+        to: Option<u32>,
+    ) -> BoxFuture<'_, Result<Diff, Error>> {
+        Box::pin(async move {
+            if to.is_none() {
+                self.settle(&session).await?;
+                let id = session.id;
+                session = self
+                    .read(move |view| view.session(id))
+                    .await?
+                    .unwrap_or(session);
+            }
+            let to = to.unwrap_or(session.last_ended);
+            let new = self.ended_run(&session, "to", to).await?;
+            let follows = new.output.saved.as_ref().and_then(|saved| saved.follows);
+            let from = from.or(follows).or(to.checked_sub(1));
+            let old = match from {
+                Some(from) => self.state_after(&session, "from", from).await?,
+                None => Checkpoint::default(),
+            };
+            let changes = self.compare(old, self.state_of(&new).await?).await?;
+            Ok(Diff { from, to, changes })
+        })
+    }
+
+    /// Returns what differs between two states, in the order of a walk through the folders.
+    ///
+    /// # Errors
+    /// Returns an error if one of them cannot be read.
+    pub async fn compare(&self, old: Checkpoint, new: Checkpoint) -> Result<Vec<Change>, Error> {
+        if old.segments == new.segments {
+            return Ok(Vec::new());
+        }
+        let old = self.archive(old).states().await?;
+        let new = self.archive(new).states().await?;
+        let (mut changes, own) = (Vec::new(), format!("{STATE}/"));
+        for path in new
+            .keys()
+            .chain(old.keys().filter(|path| !new.contains_key(*path)))
+            .filter(|path| !path.starts_with(own.as_bytes()))
+        {
+            // A path without a record is as in the image, unless it has gone with a folder.
+            let is_covered = |states: &std::collections::BTreeMap<Vec<u8>, State>| {
+                let mut folders = (0..path.len())
+                    .filter(|end| path[*end] == b'/')
+                    .filter_map(|end| states.get(&path[..end]));
+                folders.any(
+                    |state| !matches!(state, State::Present(inode) if inode.mode & TYPE == FOLDER),
+                )
+            };
+            let mut add = |difference, inode: &Inode| {
+                changes.push(Change {
+                    difference,
+                    entry: Entry::new(path, inode.clone()),
+                });
+            };
+            let of_image = |is_folder: &bool| Inode {
+                mode: if *is_folder { FOLDER } else { REGULAR },
+                ..Inode::default()
+            };
+            match (old.get(path), new.get(path)) {
+                (Some(State::Present(was)), Some(State::Present(is)))
+                    if was.mode & TYPE == is.mode & TYPE =>
+                {
+                    let (content, mode) = (
+                        !was.has_content_of(is),
+                        was.mode != is.mode
+                            || was.owner != is.owner && was.owner.0.max(is.owner.0) != u32::MAX,
+                    );
+                    if content || mode || is.mode & TYPE == REGULAR && was.modified != is.modified {
+                        add(Difference::Modified { content, mode }, is);
+                    }
+                }
+                (None, Some(State::Present(inode))) | (Some(State::Present(inode)), None)
+                    if inode.in_image && !is_covered(&old) && !is_covered(&new) =>
+                {
+                    if inode.mode & TYPE != FOLDER {
+                        add(
+                            Difference::Modified {
+                                content: true,
+                                mode: false,
+                            },
+                            inode,
+                        );
+                    }
+                }
+                (None, Some(State::Removed { is_folder })) if !is_covered(&old) => {
+                    add(Difference::Removed, &of_image(is_folder));
+                }
+                (Some(State::Removed { is_folder }), None) if !is_covered(&new) => {
+                    add(Difference::Added, &of_image(is_folder));
+                }
+                (was, is) => {
+                    for (state, difference) in [(was, Difference::Removed), (is, Difference::Added)]
+                    {
+                        if let Some(State::Present(inode)) = state {
+                            add(difference, inode);
+                        }
+                    }
+                }
+            }
+        }
+        changes.sort_by(|a, b| a.entry.walk_order(&b.entry));
+        Ok(changes)
+    }
+
+    /// Commits what processes in the background have written, unless a run that a client waits for is
+    /// about to do that.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be saved.
+    pub fn save_background<'a>(&'a self, session: &'a Session) -> BoxFuture<'a, Result<(), Error>> {
+        Box::pin(async move {
+            let id = session.id;
+            let last = self
+                .read(move |view| view.checkpoint(id))
+                .await?
+                .unwrap_or_default();
+            let is_quiet = last.processes.is_empty() && session.active.is_empty();
+            if !is_quiet
+                && session.active.values().all(Option::is_none)
+                && self.ask_for::<()>(session, &Ask::Save).await?.is_some()
+            {
+                self.node.jobs.linearize().await?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Gives the last state a number, by a run that does nothing. The last run may not have that state,
+    /// because runs end in any order and checkpoints are also made between them.
+    ///
+    /// # Errors
+    /// Like [`apply`](Self::apply).
+    pub async fn mark(&self, user: &User, session: &Session) -> Result<u32, Error> {
+        Ok(self
+            .apply(user, &session.id.to_string(), Step::default())
+            .await?
+            .id
+            .number)
+    }
+
+    /// Returns the state after a run and whether half of its retention is over, or `None` if it is gone.
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be read.
+    pub fn marked<'a>(
+        &'a self,
+        session: &'a Session,
+        run: u32,
+    ) -> BoxFuture<'a, Result<Option<(Checkpoint, bool)>, Error>> {
+        Box::pin(async move {
+            let details = match self.run_of(session, "run", run).await {
+                Err(Error::Invalid(_)) => return Ok(None),
+                run => self.finished(run?.job, deadline()).await?,
+            };
+            if details.job.has_lost_checkpoint() {
+                return Ok(None);
+            }
+            let is_old = self.steady_ms() > details.job.since_ms() + details.job.retention_ms / 2;
+            Ok(Some((self.state_of(&details).await?, is_old)))
+        })
+    }
+}

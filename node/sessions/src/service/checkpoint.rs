@@ -1,0 +1,215 @@
+//! The checkpoint and the report of a run.
+
+use std::time::Instant;
+
+use futures::future::BoxFuture;
+use quorun_engine::jobs::{self, Details};
+use quorun_engine::submission::Invalid;
+use quorun_executor::Stream;
+use quorun_executor::kernel::RESULT;
+use quorun_executor::machines::checkpoint::INLINE;
+use quorun_executor::machines::{RunReport, WHOLE_OUTPUT};
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::session::Session;
+use quorun_ledger::{Content, JobId, JobSpec, StoredContent};
+use serde::de::DeserializeOwned;
+
+use super::{Sessions, deadline};
+use crate::archive::Archive;
+use crate::error::Error;
+use crate::host::requests::Ask;
+use crate::released::state;
+
+/// Maximum size of a report, in bytes.
+const MAX_REPORT: u64 = 10 << 20;
+
+impl Sessions {
+    /// Returns the report of a run. Its `not_saved` includes what the ledger has refused.
+    ///
+    /// # Errors
+    /// Returns an error if the run has expired, or a stored file cannot be read.
+    pub fn report<'a>(&'a self, details: &'a Details) -> BoxFuture<'a, Result<RunReport, Error>> {
+        Box::pin(async move {
+            let mut report: RunReport = self.read_report(details).await?;
+            let mut files = details.output.files.iter();
+            let not_stored = files.find_map(|file| file.not_stored.clone());
+            let saved = details.output.saved.as_deref();
+            let failure = match saved {
+                Some(saved) => saved.failure.clone(),
+                None if details.job.outcome.is_none() || self.has_left_state(details).await? => {
+                    None
+                }
+                None => (report.not_saved.take())
+                    .or_else(|| Some("the run was ended before it could save them".to_owned())),
+            };
+            report.not_saved = match failure {
+                Some(failure) if saved.is_some_and(|saved| saved.partly) => Some(format!(
+                    "{}; what it had written until then may be saved",
+                    not_stored.unwrap_or(failure)
+                )),
+                Some(failure) => not_stored.or(Some(failure)),
+                None => report.not_saved.or(not_stored
+                    .map(|why| format!("its state is saved, but not all of its results: {why}"))),
+            };
+            Ok(report)
+        })
+    }
+
+    /// Reads the report that the executing node has written, or returns an empty one.
+    pub(super) async fn read_report<T: Default + DeserializeOwned>(
+        &self,
+        details: &Details,
+    ) -> Result<T, Error> {
+        // The kernel stays below this size, but a program can write anything.
+        let content = details.output.whole_file(RESULT);
+        let Some(content) = content.filter(|content| content.size() <= MAX_REPORT) else {
+            return Ok(T::default());
+        };
+        let bytes = self.node.files.read(&content).await?;
+        Ok(serde_json::from_slice(&bytes).unwrap_or_default())
+    }
+
+    /// Returns the submission of a run.
+    pub(super) async fn spec(&self, job: JobId) -> Result<JobSpec, Error> {
+        let spec = self.read(move |view| view.spec(job)).await?;
+        Ok(spec.ok_or(jobs::Error::NotFound(job))?)
+    }
+
+    /// Waits for the end of a run, and returns an error if that does not come in time.
+    pub(crate) async fn finished(&self, job: JobId, deadline: Instant) -> Result<Details, Error> {
+        if let Some(details) = self.node.jobs.wait(job, deadline).await? {
+            return Ok(details);
+        }
+        Err(self.late(job).await)
+    }
+
+    /// Returns the error for a run that has not begun or ended in time.
+    pub(super) async fn late(&self, job: JobId) -> Error {
+        match self.node.jobs.awaited_image(job).await {
+            Some(image) => Error::AwaitsImage(job, image),
+            None => Error::Busy(job),
+        }
+    }
+
+    /// Returns all that is kept of a stream of a run that has ended. That can be more than its job has.
+    ///
+    /// # Errors
+    /// Returns an error if a stored file cannot be read.
+    pub async fn output(&self, details: &Details, stream: Stream) -> Result<bytes::Bytes, Error> {
+        match details.output.whole_file(WHOLE_OUTPUT[stream.index()]) {
+            Some(whole) => Ok(self.node.files.read(&whole).await?),
+            None => Ok(jobs::stream_of(&details.output, stream).clone()),
+        }
+    }
+
+    /// Returns the state after a run, for whose end it waits unless it is in the background. `field` names the number in errors.
+    ///
+    /// # Errors
+    /// Returns an error if the run is gone or does not end.
+    pub async fn state_after(
+        &self,
+        session: &Session,
+        field: &str,
+        run: u32,
+    ) -> Result<Checkpoint, Error> {
+        self.state_of(&self.ended_run(session, field, run).await?)
+            .await
+    }
+
+    pub(super) async fn ended_run(
+        &self,
+        session: &Session,
+        field: &str,
+        run: u32,
+    ) -> Result<Details, Error> {
+        let job = self.run_of(session, field, run).await?.job;
+        if session.active.get(&job) == Some(&None) {
+            return Err(Error::Busy(job));
+        }
+
+        let details = self.finished(job, deadline()).await?;
+        if details.job.has_lost_checkpoint() {
+            let text = format!(
+                "{field}: the checkpoint of run {run} was removed, because the owner's quota of files was full; use a later run"
+            );
+            return Err(Invalid::new(field, text).with_value(run).into());
+        }
+        Ok(details)
+    }
+
+    /// Waits for the runs that are not in the background.
+    pub(super) async fn settle(&self, session: &Session) -> Result<(), Error> {
+        let deadline = deadline();
+        for (job, _) in session.active.iter().filter(|(_, until)| until.is_some()) {
+            self.finished(*job, deadline).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the state of a session after the runs that clients wait for, with what processes in the
+    /// background have written until now.
+    ///
+    /// # Errors
+    /// Returns an error if a run does not end, or the state cannot be saved.
+    pub async fn present_state(&self, session: &Session) -> Result<Checkpoint, Error> {
+        self.settle(session).await?;
+        let committed = self.committed_state(session).await?;
+        let is_changing =
+            !committed.processes.is_empty() || session.active.values().any(Option::is_none);
+        if !is_changing || self.ask_for::<()>(session, &Ask::Save).await?.is_none() {
+            return Ok(committed);
+        }
+        self.node.jobs.linearize().await?;
+        self.committed_state(session).await
+    }
+
+    /// Returns the last state of a session that this node's ledger has.
+    ///
+    /// # Errors
+    /// Returns an error if it cannot be read.
+    pub async fn committed_state(&self, session: &Session) -> Result<Checkpoint, Error> {
+        let id = session.id;
+        match self.read(move |view| view.checkpoint(id)).await? {
+            Some(checkpoint) => Ok(checkpoint),
+            None => {
+                self.state_of(&self.finished(session.last_job, deadline()).await?)
+                    .await
+            }
+        }
+    }
+
+    /// Returns the state after a run: its own, or an earlier one if it has left none.
+    pub(super) async fn state_of(&self, details: &Details) -> Result<Checkpoint, Error> {
+        match &details.output.saved {
+            Some(saved) => Ok(saved.checkpoint.clone()),
+            None => state::import(&self.node.files, &self.released_state(details).await?).await,
+        }
+    }
+
+    pub(crate) fn archive(&self, checkpoint: Checkpoint) -> Archive {
+        Archive::new(self.node.files.clone(), checkpoint.segments)
+    }
+
+    /// Returns a checkpoint as it can enter the log. What a conversion adds becomes a file of `owner`.
+    ///
+    /// # Errors
+    /// Returns an error if the state cannot be read or stored.
+    pub async fn stored_checkpoint(
+        &self,
+        owner: &str,
+        mut checkpoint: Checkpoint,
+    ) -> Result<Checkpoint, Error> {
+        for segment in &mut checkpoint.segments {
+            if let Content::Inline(bytes) = &segment.content
+                && bytes.len() as u64 > 8 * INLINE
+            {
+                let hash = self.node.files.write(owner, bytes.clone(), None).await?;
+                segment.content = Content::Stored(StoredContent {
+                    hash,
+                    size: bytes.len() as u64,
+                });
+            }
+        }
+        Ok(checkpoint)
+    }
+}

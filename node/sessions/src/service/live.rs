@@ -1,0 +1,292 @@
+//! Processes and ports of a session, through any node.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use quorun_engine::streams::input_channel::InputEvent;
+use quorun_engine::submission::Invalid;
+use quorun_executor::machines::channels::{Channel, PIECE};
+use quorun_executor::machines::protocol::{Call, Status};
+use quorun_ledger::action::Action;
+use quorun_ledger::session::Session;
+use quorun_ledger::{JobId, JobState, NodeId};
+use serde::de::DeserializeOwned;
+use tokio::io::DuplexStream;
+use tokio::time::{sleep, timeout};
+
+use super::run::Run;
+use super::{BUSY_TIMEOUT, Sessions, User, deadline};
+use crate::error::Error;
+use crate::host::requests::Ask;
+
+/// Time in which a node that does not answer is declared lost.
+const LOST_WITHIN: Duration = Duration::from_secs(30);
+const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// Time that the `start` commands of a restored session have to open a port.
+const LISTEN_WITHIN: Duration = Duration::from_secs(10);
+
+/// A command that is under way.
+#[derive(Clone, Copy, Debug)]
+pub struct RunningCommand {
+    /// Its run.
+    pub run: Run,
+    /// ID of its process.
+    pub pid: i32,
+}
+
+/// Waits for a reply of a machine. The inner error is the one that it has sent.
+async fn reply<T: DeserializeOwned>(channel: &mut Channel) -> Result<Result<T, String>, Error> {
+    let reply = timeout(BUSY_TIMEOUT, channel.receiver.receive()).await;
+    Ok(reply.map_err(|_| Error::Machine("it has not answered in time".to_owned()))??)
+}
+
+impl Sessions {
+    /// Returns the node that has a session's machine, or `None` if it is parked.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub async fn home(&self, session: &Session) -> Result<Option<NodeId>, Error> {
+        let session = session.clone();
+        self.read(move |view| view.home(&session)).await
+    }
+
+    /// Returns whether a session's machine may still be there, although its node is silent.
+    async fn may_return(&self, session: Session) -> Result<bool, Error> {
+        let Some(live) = session.live else {
+            return Ok(false);
+        };
+        let node = self.read(move |view| view.node(live.node)).await?;
+        Ok(node.is_some_and(|node| session.has_machine_on(&node)))
+    }
+
+    /// Makes a call to the machine of a session, or returns `None` if it has none. If the node does not
+    /// answer, it waits until the ledger has given that up.
+    pub(super) async fn ask(&self, session: &Session, ask: &Ask) -> Result<Option<Channel>, Error> {
+        let (id, began) = (session.id, Instant::now());
+        loop {
+            let Some(session) = self.read(move |view| view.session(id)).await? else {
+                return Ok(None);
+            };
+            let Some(node) = self.home(&session).await? else {
+                // A process that is said to be gone must not come back with its node.
+                let is_for_process =
+                    matches!(ask, Ask::Input(..) | Ask::Warden(Call::Signal { .. }));
+                if is_for_process && self.may_return(session).await? {
+                    if began.elapsed() > LOST_WITHIN {
+                        return Err(Error::Machine("its node is silent".to_owned()));
+                    }
+                    sleep(RETRY_AFTER).await;
+                    continue;
+                }
+                return Ok(None);
+            };
+            match self.node.host.ask(node, (id, session.epoch), ask).await {
+                Ok(channel) => return Ok(channel),
+                Err(error) if began.elapsed() > LOST_WITHIN => {
+                    return Err(Error::Machine(format!("node {node}: {error}")));
+                }
+                Err(_) => sleep(RETRY_AFTER).await,
+            }
+        }
+    }
+
+    pub(super) async fn ask_for<T: DeserializeOwned>(
+        &self,
+        session: &Session,
+        ask: &Ask,
+    ) -> Result<Option<T>, Error> {
+        let Some(mut channel) = self.ask(session, ask).await? else {
+            return Ok(None);
+        };
+        reply(&mut channel).await?.map(Some).map_err(Error::Machine)
+    }
+
+    /// Makes a call to a session without a machine. A run restores it first, and keeps it meanwhile.
+    pub(super) async fn wake_for(
+        &self,
+        user: &User,
+        session: &Session,
+        ask: &Ask,
+    ) -> Result<Channel, Error> {
+        self.apply(user, &session.id.to_string(), Action::Wake.into())
+            .await?;
+        self.ask(session, ask)
+            .await?
+            .ok_or_else(|| Error::Machine("it was parked again at once".to_owned()))
+    }
+
+    /// Returns the processes of a session and what it uses, or `None` if it is parked.
+    ///
+    /// # Errors
+    /// Returns an error if its node cannot be reached.
+    pub async fn status(&self, session: &Session) -> Result<Option<Status>, Error> {
+        self.ask_for(session, &Ask::Warden(Call::Status)).await
+    }
+
+    /// Returns the commands of a session that are under way.
+    ///
+    /// # Errors
+    /// Like [`status`](Self::status).
+    pub async fn commands(&self, session: &Session) -> Result<Vec<RunningCommand>, Error> {
+        let pids = self.ask_for(session, &Ask::Pids(None)).await?;
+        let pids: BTreeMap<JobId, i32> = pids.unwrap_or_default();
+        let mut commands = Vec::new();
+        for (job, pid) in pids {
+            let record = self
+                .read(move |view| view.job(job))
+                .await?
+                .filter(|record| record.state != JobState::Finished);
+            commands.extend(
+                record
+                    .and_then(|record| record.run_id())
+                    .map(|id| RunningCommand {
+                        run: Run { id, job },
+                        pid,
+                    }),
+            );
+        }
+        Ok(commands)
+    }
+
+    /// Waits until the command of a run has started, and returns its process. Returns `None` if the run
+    /// has ended without one.
+    ///
+    /// # Errors
+    /// Returns an error if it does not start in time.
+    pub async fn pid(&self, session: &Session, run: Run) -> Result<Option<i32>, Error> {
+        let started = async {
+            loop {
+                let pids = self
+                    .ask_for::<BTreeMap<JobId, i32>>(session, &Ask::Pids(Some(run.job)))
+                    .await;
+                match pids
+                    .ok()
+                    .flatten()
+                    .and_then(|pids| pids.get(&run.job).copied())
+                {
+                    Some(pid) => return pid,
+                    None => sleep(RETRY_AFTER).await,
+                }
+            }
+        };
+        tokio::select! {
+            pid = started => Ok(Some(pid)),
+            ended = self.finished(run.job, deadline()) => Ok(self.report(&ended?).await?.pid),
+        }
+    }
+
+    /// Returns if a run waits for its image or for room, and otherwise never.
+    pub async fn held_up(&self, run: Run) {
+        while self.node.jobs.awaited_image(run.job).await.is_none() {
+            sleep(RETRY_AFTER).await;
+        }
+    }
+
+    /// Sends a signal to a process, and perhaps to all that it has started. Returns whether it exists.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such signal, or the session's node cannot be reached.
+    pub async fn signal(
+        &self,
+        session: &Session,
+        pid: i32,
+        signal: i32,
+        with_children: bool,
+    ) -> Result<bool, Error> {
+        let Some(mut channel) = self
+            .ask(
+                session,
+                &Ask::Warden(Call::Signal {
+                    pid,
+                    signal,
+                    with_children,
+                }),
+            )
+            .await?
+        else {
+            return Ok(false);
+        };
+        Ok(reply(&mut channel)
+            .await?
+            .map_err(|text| Invalid::new("signal", text))?)
+    }
+
+    /// Passes input to a run, and waits until its node has taken it. Returns whether the run is under way.
+    ///
+    /// # Errors
+    /// Returns an error if the session's node cannot be reached, or the program reads nothing for long.
+    pub async fn send(
+        &self,
+        session: &Session,
+        run: Run,
+        event: InputEvent,
+    ) -> Result<bool, Error> {
+        let job = self.details(run).await?.job;
+        if job.state != JobState::Running {
+            return Ok(false);
+        }
+        let events = match event {
+            InputEvent::Stdin(bytes) => bytes
+                .chunks(16 * PIECE)
+                .map(|piece| InputEvent::Stdin(bytes.slice_ref(piece)))
+                .collect(),
+            event => vec![event],
+        };
+        for event in events {
+            if self
+                .ask_for(session, &Ask::Input(job.id, job.attempt, event))
+                .await?
+                != Some(true)
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Connects to a port on the loopback of a session. A parked session with `start` commands is restored.
+    ///
+    /// # Errors
+    /// Returns [`Error::PortClosed`] if nothing listens there.
+    pub async fn connect(
+        &self,
+        user: &User,
+        session: &Session,
+        port: u16,
+    ) -> Result<DuplexStream, Error> {
+        let (ask, mut until, mut can_start) = (
+            Ask::Warden(Call::Connect(port)),
+            Instant::now(),
+            !session.settings.start.is_empty(),
+        );
+        if can_start {
+            // Its last run may have restored it.
+            until += LISTEN_WITHIN.saturating_sub(Duration::from_millis(
+                self.steady_ms().saturating_sub(session.used_ms),
+            ));
+        }
+        loop {
+            let mut channel = match self.ask(session, &ask).await? {
+                Some(channel) => channel,
+                None if !std::mem::take(&mut can_start) => {
+                    return Err(Error::PortClosed(format!(
+                        "nothing listens on port {port}: the session is parked, and has no start command that opens it"
+                    )));
+                }
+                None => self
+                    .wake_for(user, session, &ask)
+                    .await
+                    .inspect(|_| until = Instant::now() + LISTEN_WITHIN)?,
+            };
+            match reply::<()>(&mut channel).await? {
+                Ok(()) => {
+                    let (own, other) = tokio::io::duplex(PIECE);
+                    tokio::spawn(channel.carry(other));
+                    return Ok(own);
+                }
+                Err(_) if Instant::now() < until => sleep(RETRY_AFTER).await,
+                Err(reason) => return Err(Error::PortClosed(reason)),
+            }
+        }
+    }
+}

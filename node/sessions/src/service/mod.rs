@@ -1,0 +1,153 @@
+//! The service that the APIs call, on any node. Each module adds one group of methods to [`Sessions`].
+
+mod chains;
+pub(crate) mod changes;
+mod checkpoint;
+mod files;
+mod folders;
+pub(crate) mod live;
+mod packing;
+pub(crate) mod reading;
+mod records;
+pub(crate) mod run;
+mod validation;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use quorun_consensus::{Handle, Records};
+use quorun_engine::admission::{AdmissionControl, Client};
+use quorun_engine::caller::Principal;
+use quorun_engine::cluster::settings::ClusterSettings;
+use quorun_engine::files::Files;
+use quorun_engine::jobs::Jobs;
+use quorun_engine::languages::registry::LanguageRegistry;
+use quorun_engine::ledger;
+use quorun_engine::submission::Submissions;
+use quorun_ledger::session::SessionSettings;
+use quorun_ledger::{Limits, StoreError, View};
+use tokio_util::sync::CancellationToken;
+
+use crate::error::Error;
+use crate::host::Host;
+use crate::policy::Policy;
+use crate::step::LANGUAGES;
+
+/// Label of all jobs of sessions.
+const LABEL: &str = "session";
+/// Time for which a request waits for a session whose run is under way.
+pub const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
+/// Time for which a machine without processes stays by default, in seconds.
+const IDLE_S: u32 = 600;
+
+/// Returns when a request gives up waiting for a session.
+#[must_use]
+pub fn deadline() -> Instant {
+    Instant::now() + BUSY_TIMEOUT
+}
+
+/// Client on whose behalf runs are submitted.
+#[derive(Clone)]
+pub struct User {
+    /// Rights of the client.
+    pub principal: Principal,
+    /// Address by which admission control counts it.
+    pub client: Client,
+}
+
+/// Parts of a node that sessions use.
+pub struct Parts {
+    /// Raft group.
+    pub consensus: Handle,
+    /// Jobs, which the runs are.
+    pub jobs: Jobs,
+    /// Validation of these jobs.
+    pub submissions: Submissions,
+    /// Stored files, which hold large checkpoints.
+    pub files: Files,
+    /// Languages, which provide the images.
+    pub languages: LanguageRegistry,
+    /// Settings of the cluster, which have the default retention.
+    pub settings: ClusterSettings,
+    /// Admission control.
+    pub admission: AdmissionControl,
+    /// The machines on this node.
+    pub host: Host,
+    /// Bounds on sessions.
+    pub policy: Policy,
+    /// Cancelled when this node begins to shut down.
+    pub closing: CancellationToken,
+}
+
+/// The cluster's sessions, accessed through this node. Cheap to clone.
+#[derive(Clone)]
+pub struct Sessions {
+    pub(crate) node: Arc<Parts>,
+}
+
+impl Sessions {
+    /// Creates the service.
+    #[must_use]
+    pub fn new(parts: Parts) -> Self {
+        Self {
+            node: Arc::new(parts),
+        }
+    }
+
+    /// Returns the settings of a session that asks for nothing.
+    #[must_use]
+    pub fn default_settings(&self) -> SessionSettings {
+        SessionSettings {
+            language: LANGUAGES[0].to_owned(),
+            idle_s: IDLE_S,
+            retention_ms: self.node.settings.current().retention.as_secs() * 1000,
+            ..SessionSettings::default()
+        }
+    }
+
+    /// Returns the maximum time for which a session can be kept, in seconds.
+    #[must_use]
+    pub fn longest_retention_s(&self) -> u64 {
+        self.node.submissions.longest_retention_s()
+    }
+
+    /// Returns the highest limits that a run can have.
+    #[must_use]
+    pub fn most_limits(&self) -> &Limits {
+        &self.node.submissions.ceilings().limits
+    }
+
+    /// Returns the time of the cluster, in Unix milliseconds.
+    #[must_use]
+    pub fn time_ms(&self) -> u64 {
+        self.node.consensus.time_ms()
+    }
+
+    /// Returns the [steady time](quorun_ledger::time), for ages and deadlines, in milliseconds.
+    #[must_use]
+    pub fn steady_ms(&self) -> u64 {
+        self.node.consensus.steady_ms()
+    }
+
+    /// Returns the date at which a steady time is reached, in Unix milliseconds.
+    #[must_use]
+    pub fn date_of(&self, steady_ms: u64) -> u64 {
+        self.node.consensus.date_of(steady_ms)
+    }
+
+    /// Reads a few records of this node's ledger.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        question: impl FnOnce(&View<Records>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Error> {
+        Ok(ledger::read_few(&self.node.consensus, question).await?)
+    }
+}
+
+/// Returns the owners whose sessions the caller reaches, or `None` for all. The empty name stands for
+/// no owner.
+pub(crate) fn owners(principal: &Principal) -> Option<Vec<String>> {
+    let own = principal.only()?.to_owned();
+    let inherited = principal.inherits().then(String::new);
+    Some([own].into_iter().chain(inherited).collect())
+}

@@ -1,0 +1,59 @@
+//! Turns many small writes into one call, so that they need one stored file and one process.
+
+use quorun_engine::caller::Principal;
+use quorun_ledger::action::{FileAction, FileCall};
+use quorun_ledger::{Content, StoredContent};
+
+use super::Sessions;
+use crate::error::Error;
+
+/// Size up to which the content of such a call stays in the log, in bytes.
+const INLINE: usize = 8 << 10;
+
+const fn is_small_write(call: &FileCall) -> bool {
+    matches!(call.action, FileAction::Write { .. }) && matches!(call.content, Content::Inline(_))
+}
+
+impl Sessions {
+    /// Returns calls with the same effect.
+    pub(super) async fn pack(
+        &self,
+        principal: &Principal,
+        calls: &[FileCall],
+    ) -> Result<Vec<FileCall>, Error> {
+        let are_alike = |one: &FileCall, next: &FileCall| {
+            is_small_write(one) && is_small_write(next) && one.action == next.action
+        };
+        let groups: Vec<&[FileCall]> = calls.chunk_by(are_alike).collect();
+        let mut packed = Vec::new();
+        for group in groups {
+            if let [call] = group
+                && (!is_small_write(call) || call.content.inline_size() <= INLINE)
+            {
+                packed.push(call.clone());
+                continue;
+            }
+            let mut bytes = Vec::new();
+            for call in group {
+                let content: &[u8] = call.content.inline().unwrap_or_default();
+                for part in [call.path.as_bytes(), content] {
+                    bytes.extend((part.len() as u32).to_be_bytes());
+                    bytes.extend_from_slice(part);
+                }
+            }
+            let size = bytes.len() as u64;
+            let content = if bytes.len() <= INLINE {
+                Content::Inline(bytes.into())
+            } else {
+                let hash = self.node.submissions.store(principal, bytes.into()).await?;
+                Content::Stored(StoredContent { hash, size })
+            };
+            packed.push(FileCall {
+                path: String::new(),
+                action: FileAction::Each(Box::new(group[0].action.clone())),
+                content,
+            });
+        }
+        Ok(packed)
+    }
+}

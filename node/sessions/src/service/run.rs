@@ -1,0 +1,588 @@
+//! Runs of a session: how they are submitted, repeated and awaited.
+
+use std::time::{Duration, Instant};
+
+use futures::future::{BoxFuture, try_join_all};
+use quorun_engine::admission::Resource;
+use quorun_engine::caller::Principal;
+use quorun_engine::clock::new_id;
+use quorun_engine::jobs::{self, Details, NewSession};
+use quorun_engine::ledger;
+use quorun_engine::streams::input_channel::InputEvent;
+use quorun_engine::submission::Invalid;
+use quorun_executor::machines::RunReport;
+use quorun_ledger::action::{Input, Mode, Repeat, RunSpec};
+use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::session::{
+    InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
+};
+use quorun_ledger::{IdempotencyKey, JobId, JobSpec, JobState, Verdict, requirement};
+use uuid::Uuid;
+
+use super::{Sessions, User, deadline};
+use crate::error::Error;
+use crate::host::requests::Ask;
+use crate::released::request;
+use crate::step::Step;
+
+/// Signal that interrupts a run, and the time that the run then has to end.
+const SIGINT: i32 = 2;
+const INTERRUPT_GRACE: Duration = Duration::from_secs(5);
+
+/// A run that the ledger has accepted.
+#[derive(Clone, Copy, Debug)]
+pub struct Run {
+    /// Its session and its number.
+    pub id: RunId,
+    /// Its job.
+    pub job: JobId,
+}
+
+impl Run {
+    /// Returns the last run of a session.
+    #[must_use]
+    pub const fn last_of(session: &Session) -> Self {
+        Self {
+            id: session.run(session.last_run),
+            job: session.last_job,
+        }
+    }
+}
+
+/// Place of a new run.
+struct Place<'a> {
+    id: RunId,
+    /// The session, unless the run creates it.
+    session: Option<&'a Session>,
+    settings: &'a SessionSettings,
+    /// State to begin with, unless the ledger has it.
+    from: Option<Checkpoint>,
+}
+
+/// What a run was asked to do.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// Language of its code, its command, or else its session.
+    pub language: String,
+    /// Its work.
+    pub spec: RunSpec,
+    /// Content of its [`source`](RunSpec::source), which can be a stored file.
+    pub text: String,
+}
+
+impl Sessions {
+    /// Submits a run of a session. Code waits for the code before it. A request that is repeated
+    /// with its key joins its run.
+    ///
+    /// # Errors
+    /// Returns an error if the step is invalid or refused, or the session is still busy at `deadline`.
+    pub fn run<'a>(
+        &'a self,
+        user: &'a User,
+        id: &'a str,
+        step: Step,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<Run, Error>> {
+        Box::pin(async move {
+            let deadline = deadline.max(Instant::now() + Duration::from_secs(1));
+            loop {
+                let session = self.find(&user.principal, id).await?;
+                // A run with this key that the ledger here lacks has the next number, which is then taken.
+                if let Some(first) = self.repeated_run(&session, step.key.as_ref()).await? {
+                    return Ok(first);
+                }
+                if let Some(run) = self.next_run(user, &session, &step, deadline).await? {
+                    return Ok(run);
+                }
+                self.node.jobs.linearize().await?;
+                if Instant::now() >= deadline + jobs::DEADLINE {
+                    return Err(Error::Busy(session.last_job));
+                }
+            }
+        })
+    }
+
+    /// Carries out a step that only changes files or variables.
+    ///
+    /// # Errors
+    /// Like [`run`](Self::run). Also returns an error if the run fails.
+    pub fn apply<'a>(
+        &'a self,
+        user: &'a User,
+        id: &'a str,
+        step: Step,
+    ) -> BoxFuture<'a, Result<Run, Error>> {
+        Box::pin(async move {
+            self.applied(self.run(user, id, step, deadline()).await?)
+                .await
+        })
+    }
+
+    /// Waits until a run has changed its session.
+    pub(super) async fn applied(&self, run: Run) -> Result<Run, Error> {
+        let error = self
+            .failure(run, "path", "path: the session cannot be changed")
+            .await?;
+        error.map_or(Ok(run), Err)
+    }
+
+    /// Waits for a run without code, and returns an error for the client if it has failed. If the request
+    /// is the reason, the error names `field` and begins with `what`.
+    pub(super) async fn failure(
+        &self,
+        run: Run,
+        field: &str,
+        what: &str,
+    ) -> Result<Option<Error>, Error> {
+        let details = self.finished(run.job, deadline()).await?;
+        let verdict = details.job.outcome.as_ref().map(|outcome| outcome.verdict);
+        let RunReport {
+            not_saved, errno, ..
+        } = self.report(&details).await?;
+        if not_saved.is_none() && verdict == Some(Verdict::Accepted) {
+            return Ok(None);
+        }
+        let printed = String::from_utf8_lossy(&details.output.stderr);
+        if let Some(errno) = errno.filter(|_| run.id.number > 0) {
+            return Ok(Some(Error::of_path("", errno, printed.into_owned())));
+        }
+        let message = details.job.outcome.and_then(|outcome| outcome.message);
+        // An image that the client has chosen may not exist.
+        let id = run.id.session;
+        let has_image = self
+            .read(move |view| view.session(id))
+            .await?
+            .is_some_and(|session| session.settings.image.is_some());
+        if verdict == Some(Verdict::InternalError) && !(has_image && run.id.number == 0) {
+            return Ok(Some(Error::AttemptsLost(message.unwrap_or_default())));
+        }
+        let why = printed.lines().last().map(str::to_owned);
+        let why = why.or(message).or(not_saved).unwrap_or_default();
+        Ok(Some(Invalid::new(field, format!("{what}: {why}")).into()))
+    }
+
+    /// Returns the job of a run as it is at its end, at the deadline, or when this node shuts down.
+    ///
+    /// # Errors
+    /// Returns an error if the run is gone, or the cluster cannot be reached.
+    pub fn wait(&self, run: Run, deadline: Instant) -> BoxFuture<'_, Result<Details, Error>> {
+        Box::pin(async move {
+            let jobs = &self.node.jobs;
+            let details = tokio::select! {
+                details = jobs.wait(run.job, deadline) => details?,
+                () = self.node.closing.cancelled() => None,
+            };
+            if let Some(details) = details {
+                return Ok(details);
+            }
+            // This node may not have applied the submission yet.
+            jobs.linearize().await?;
+            Ok(jobs.get(run.job, true).await?)
+        })
+    }
+
+    /// Returns the job of a run as this node's ledger has it.
+    ///
+    /// # Errors
+    /// Returns an error if the run is gone.
+    pub async fn details(&self, run: Run) -> Result<Details, Error> {
+        Ok(self.node.jobs.get(run.job, true).await?)
+    }
+
+    /// Interrupts the runs of a session that are not in the background, and its last run. Returns the
+    /// job of that one.
+    ///
+    /// # Errors
+    /// Like [`interrupt_run`](Self::interrupt_run).
+    pub async fn interrupt(&self, session: &Session) -> Result<Details, Error> {
+        let awaited = session
+            .active
+            .iter()
+            .filter(|(job, until)| until.is_some() && **job != session.last_job);
+        let others = try_join_all(awaited.map(|(job, _)| self.interrupt_run(*job)));
+        Ok(tokio::try_join!(self.interrupt_run(session.last_job), others)?.0)
+    }
+
+    /// Sends SIGINT to a run, and cancels it if it does not end then. Returns its job, which has ended.
+    ///
+    /// # Errors
+    /// Returns an error if the run does not end, or the cluster cannot be reached.
+    pub fn interrupt_run(&self, job: JobId) -> BoxFuture<'_, Result<Details, Error>> {
+        Box::pin(async move {
+            let jobs = &self.node.jobs;
+            let job = jobs.get(job, true).await?.job;
+            let mut has_ended = job.state == JobState::Finished;
+            if let (JobState::Running, Some(node)) = (job.state, job.node) {
+                let signal = async {
+                    if let Ok(mut input) = jobs.open_input(node, (job.id, job.attempt)).await {
+                        // The run is cancelled if the signal does not reach it.
+                        let _ = input.send(InputEvent::Signal(SIGINT)).await;
+                    }
+                    std::future::pending().await
+                };
+                has_ended = tokio::select! {
+                    never = signal => never,
+                    ended = jobs.wait(job.id, Instant::now() + INTERRUPT_GRACE) => ended?.is_some(),
+                };
+            }
+            if !has_ended {
+                // It may just have finished.
+                let _ = jobs.cancel(job.id).await;
+            }
+            self.finished(job.id, Instant::now() + INTERRUPT_GRACE)
+                .await
+        })
+    }
+
+    /// Returns the run that the field `field` of a request names.
+    ///
+    /// # Errors
+    /// Returns an error if the session has no such run.
+    pub async fn run_of(&self, session: &Session, field: &str, number: u32) -> Result<Run, Error> {
+        let (id, owner) = (session.run(number), session.owner.clone());
+        let job = self
+            .read(move |view| view.run(owner.as_deref(), id))
+            .await?;
+        job.map(|job| Run { id, job }).ok_or_else(|| {
+            let text = format!("{field}: the session has no run {number}, or it has expired");
+            Invalid::new(field, text).with_value(number).into()
+        })
+    }
+
+    /// Returns what a run was asked to do.
+    ///
+    /// # Errors
+    /// Returns an error if the run is gone, or its request cannot be read.
+    pub fn source(&self, run: Run) -> BoxFuture<'_, Result<Source, Error>> {
+        Box::pin(async move {
+            let files = &self.node.files;
+            let mut job = self.spec(run.job).await?;
+            request::decode(files, &mut job).await?;
+            let spec = *job.run.ok_or_else(Error::damaged_request)?;
+            let text = files
+                .read(&spec.source().cloned().unwrap_or_default())
+                .await?;
+            let text = String::from_utf8_lossy(&text).into_owned();
+            Ok(Source {
+                language: job.language,
+                spec,
+                text,
+            })
+        })
+    }
+
+    /// Returns whether a run has a terminal.
+    ///
+    /// # Errors
+    /// Returns an error if the run is gone.
+    pub async fn has_terminal(&self, run: Run) -> Result<bool, Error> {
+        Ok(self.spec(run.job).await?.terminal.is_some())
+    }
+
+    /// Returns the run 0 that a client has submitted with this key.
+    pub(super) async fn repeated_creation(
+        &self,
+        principal: &Principal,
+        key: Option<&IdempotencyKey>,
+    ) -> Result<Option<Run>, Error> {
+        let owner = principal.owner().map(|owner| owner.name);
+        self.repeated(owner, key.map(|key| scoped(Uuid::nil(), key)))
+            .await
+    }
+
+    /// Returns the later run of a session that a client has submitted with this key.
+    pub(super) async fn repeated_run(
+        &self,
+        session: &Session,
+        key: Option<&IdempotencyKey>,
+    ) -> Result<Option<Run>, Error> {
+        self.repeated(
+            session.owner.clone(),
+            key.map(|key| scoped(session.id, key)),
+        )
+        .await
+    }
+
+    /// Returns the run that has a key, or an error if that was another request.
+    async fn repeated(
+        &self,
+        owner: Option<String>,
+        key: Option<IdempotencyKey>,
+    ) -> Result<Option<Run>, Error> {
+        let Some(IdempotencyKey { key, fingerprint }) = key else {
+            return Ok(None);
+        };
+        let Some(first) = self
+            .read(move |view| view.key(owner.as_deref(), &key))
+            .await?
+        else {
+            return Ok(None);
+        };
+        let job = first.job;
+        if first.fingerprint != fingerprint {
+            return Err(jobs::Error::KeyConflict { job }.into());
+        }
+        let record = self.read(move |view| view.job(job)).await?;
+        Ok(record
+            .and_then(|record| record.run_id())
+            .map(|id| Run { id, job }))
+    }
+
+    /// Creates a session with its run 0, or returns the run that the step's key has created.
+    pub(super) async fn first_run(
+        &self,
+        user: &User,
+        settings: &SessionSettings,
+        step: &Step,
+    ) -> Result<Run, Error> {
+        /// After a conflict, the second try finds the request that was accepted meanwhile.
+        const TRIES: usize = 2;
+        let key = step.key.as_ref();
+        if key.is_some() {
+            // This node may still have a session that was removed.
+            self.node.jobs.linearize().await?;
+        }
+        for _ in 0..TRIES {
+            if let Some(first) = self.repeated_creation(&user.principal, key).await? {
+                return Ok(first);
+            }
+            let place = Place {
+                id: RunId {
+                    session: new_id(&self.node.consensus),
+                    number: 0,
+                },
+                session: None,
+                settings,
+                from: Some(step.from.clone().unwrap_or_default()),
+            };
+            if let Some(run) = self.submit(user, place, step).await? {
+                return Ok(run);
+            }
+            self.node.jobs.linearize().await?;
+        }
+        Err(jobs::Error::NoLeader.into())
+    }
+
+    /// Waits for the run that a step must follow, and submits it. Returns `None` if the session
+    /// has moved on meanwhile.
+    pub(super) async fn next_run(
+        &self,
+        user: &User,
+        session: &Session,
+        step: &Step,
+        deadline: Instant,
+    ) -> Result<Option<Run>, Error> {
+        let id = session.id;
+        if let Some((oldest, _)) = session
+            .active
+            .first_key_value()
+            .filter(|_| session.active.len() >= MAX_ACTIVE)
+        {
+            return Err(Error::Busy(*oldest));
+        }
+        let mut from = step.from.clone();
+        // Otherwise an older version has run it last.
+        let has_checkpoint =
+            session.epoch > 0 || self.read(move |view| view.checkpoint(id)).await?.is_some();
+        if !has_checkpoint {
+            let before = self.finished(session.last_job, deadline).await?;
+            if from.is_none() {
+                from = Some(self.state_of(&before).await?);
+            }
+        } else if let Some(before) = session
+            .last_ordered
+            .filter(|job| step.is_ordered() && session.active.contains_key(job))
+        {
+            self.finished(before, deadline).await?;
+        }
+        if step.run.repeat == Repeat::Never || step.run.input() != Input::Closed {
+            // Its only attempt must not go to a node that has just died.
+            self.ask(session, &Ask::Pids(None)).await?;
+        }
+        let place = Place {
+            id: session.run(session.last_run + 1),
+            session: Some(session),
+            settings: &session.settings,
+            from,
+        };
+        self.submit(user, place, step).await
+    }
+
+    /// Submits a run. Returns `None` if another one has its place or its key.
+    async fn submit(
+        &self,
+        user: &User,
+        place: Place<'_>,
+        step: &Step,
+    ) -> Result<Option<Run>, Error> {
+        let node = &self.node;
+        let Place { id, settings, .. } = place;
+        let after = place.session.map(|session| session.last_job);
+        // A session keeps its owner, whoever continues it.
+        let owner = match (user.principal.owner(), place.session) {
+            (own, Some(session)) if session.owner.as_ref() != own.as_ref().map(|own| &own.name) => {
+                self.spec(session.last_job).await?.owner
+            }
+            (own, _) => own,
+        };
+        let name = owner.as_ref().map_or("", |owner| &owner.name);
+        let max_bytes = self.check_quota(name, after).await?;
+        let mut spec = self.job_of(user, id.session, settings, step)?;
+        // A session keeps the requirements of its creator, whoever wakes it.
+        let mut requires = settings.requires.clone();
+        requirement::add(&mut requires, user.principal.requires());
+        if after.is_some() && requires != settings.requires {
+            let text = format!(
+                "this token requires {}, and the session was created without that; fork it, and use the copy",
+                user.principal.requires().join(", ")
+            );
+            return Err(Invalid::new("id", text).into());
+        }
+        requirement::add(&mut spec.requires, &requires);
+        if let Some(run) = &mut spec.run {
+            run.calls = self.pack(&user.principal, &run.calls).await?;
+        }
+        node.submissions
+            .complete_run(&user.principal, &mut spec)
+            .await?;
+        let ordered_after = place.session.and_then(|session| session.last_ordered);
+        let machine = self.in_machine(name, place, step, &spec).await?;
+        // The client's files, or the checkpoint of the original, may be those of another owner.
+        if step.from.is_some() || name != user.principal.owner_name() {
+            let from = machine.from.iter().flat_map(Checkpoint::stored_files);
+            let files = spec.stored_files().chain(from).map(|stored| stored.hash);
+            node.files.share_with(name, files.collect()).await?;
+        }
+        spec.session = Some(Box::new(InSession {
+            id: id.session,
+            after: ordered_after.filter(|_| machine.ordered),
+            interpreter: None,
+            key: None,
+            recorded: Some(Recorded { id, max_bytes }),
+            machine: Some(machine),
+        }));
+        let creates = after.is_none().then(|| NewSession {
+            settings: SessionSettings {
+                retention_ms: spec.retention_ms,
+                network: spec.network.clone(),
+                requires,
+                ..settings.clone()
+            },
+            max_sessions: node.policy.per_owner,
+        });
+        let scope = after.map_or(Uuid::nil(), |_| id.session);
+        let key = step.key.as_ref().map(|key| scoped(scope, key));
+        let body = node.admission.acquire(user.client, Resource::BodyBytes, 0);
+        let body = body.map_err(Error::Overloaded)?;
+        let mut permit = node
+            .jobs
+            .admit(Instant::now(), &user.principal, None, 0, body)
+            .await?;
+        permit.act_for(owner);
+        match node.jobs.submit_with(permit, spec, key, creates).await {
+            Ok(accepted) if accepted.joined() => Ok(None),
+            Ok(accepted) => self.numbered(accepted.job).await.map(Some),
+            Err(jobs::Error::KeyConflict { .. }) => Ok(None),
+            Err(error) => Err(node.submissions.explain(error).await.into()),
+        }
+    }
+
+    /// Returns what the ledger needs to know of a run of `owner`.
+    async fn in_machine(
+        &self,
+        owner: &str,
+        place: Place<'_>,
+        step: &Step,
+        spec: &JobSpec,
+    ) -> Result<InMachine, Error> {
+        let settings = place.settings;
+        let mut from = match place.from {
+            Some(from) => Some(self.stored_checkpoint(owner, from).await?),
+            None => None,
+        };
+        if let (Some(from), Some(_)) = (&mut from, &step.from) {
+            from.run = place.id.number;
+        }
+        // The first machine of a session shows that its image and its user exist.
+        let is_untried = place.session.is_none()
+            && step.from.is_none()
+            && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
+        let longest_ms = spec.limits.wall_ms.min(self.longest_retention_s() * 1000);
+        // The `start` commands begin with a session, and again after a rewind.
+        let starts = step.from.is_some() || place.session.is_none();
+        Ok(InMachine {
+            ordered: step.is_ordered(),
+            awaited_ms: (step.run.mode() == Mode::Foreground).then_some(longest_ms),
+            from,
+            rewinds: step.from.is_some(),
+            instant: step.is_empty()
+                && !is_untried
+                && (!starts || settings.start.is_empty() || settings.paused),
+        })
+    }
+
+    /// Returns a run that was just accepted, with the number that the ledger has given it.
+    async fn numbered(&self, job: JobId) -> Result<Run, Error> {
+        /// Time in which this node usually applies an entry that is committed.
+        const APPLIED_WITHIN: Duration = Duration::from_millis(20);
+        let mut watch = self.node.jobs.watch(job);
+        let read = || self.read(move |view| view.job(job));
+        let mut record = read().await?;
+        if record.is_none()
+            && tokio::time::timeout(APPLIED_WITHIN, watch.changed())
+                .await
+                .is_ok()
+        {
+            record = read().await?;
+        }
+        if record.is_none() {
+            self.node
+                .jobs
+                .linearize()
+                .await
+                .map_err(|_| jobs::Error::Unknown { job })?;
+            record = read().await?;
+        }
+        Ok(Run {
+            id: record
+                .and_then(|record| record.run_id())
+                .ok_or(jobs::Error::NotFound(job))?,
+            job,
+        })
+    }
+
+    /// Checks that an owner may begin a run, which takes the place of the run `after`, and returns the
+    /// quota in bytes. The ledger decides again.
+    async fn check_quota(&self, owner: &str, after: Option<JobId>) -> Result<u64, Error> {
+        let limit = self.node.files.limits().owner_bytes;
+        let read = || {
+            let owner = owner.to_owned();
+            ledger::read_few(&self.node.consensus, move |view| {
+                let bytes = view
+                    .bytes_of(&owner)?
+                    .saturating_sub(view.history_bytes(&owner)?);
+                let last = after.filter(|_| bytes > limit).map(|job| view.job(job));
+                let last = last.transpose()?.flatten();
+                Ok(bytes.saturating_sub(last.map_or(0, |run| run.quota_bytes())))
+            })
+        };
+        if read().await? <= limit {
+            return Ok(limit);
+        }
+        // The client may have just removed something through another node.
+        self.node.jobs.linearize().await?;
+        match read().await? {
+            bytes if bytes > limit => Err(jobs::Error::SessionQuota { bytes, limit }.into()),
+            _ => Ok(limit),
+        }
+    }
+}
+
+/// Returns a client's key as the ledger has it. Each session has keys of its own, and the nil ID has
+/// those that create sessions. Clients cannot send the first character.
+fn scoped(session: Uuid, key: &IdempotencyKey) -> IdempotencyKey {
+    IdempotencyKey {
+        key: format!("\u{1}request:{session}:{}", key.key),
+        fingerprint: key.fingerprint,
+    }
+}

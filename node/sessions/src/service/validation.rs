@@ -1,0 +1,196 @@
+//! Validation of settings and steps against the operator's policy.
+
+use std::collections::BTreeSet;
+
+use quorun_engine::submission::{Invalid, RunDraft};
+use quorun_executor::machines::protocol::USER;
+use quorun_executor::own_images;
+use quorun_ledger::JobSpec;
+use quorun_ledger::action::{Action, Code, Provider, Repeat};
+use quorun_ledger::session::SessionSettings;
+use uuid::Uuid;
+
+use super::{LABEL, Sessions, User};
+use crate::error::Error;
+use crate::policy::{MAX_TEXTS, Policy};
+use crate::step::{LANGUAGES, Step, check_language};
+
+/// Time for which a machine without processes can stay, in seconds.
+const MAX_IDLE_S: u32 = 3600;
+/// Maximum length of a context's name, in bytes.
+const MAX_CONTEXT: usize = 128;
+
+impl Sessions {
+    /// Returns the bounds on sessions.
+    #[must_use]
+    pub fn policy(&self) -> &Policy {
+        &self.node.policy
+    }
+
+    /// Returns whether the sessions that a client creates may be root.
+    #[must_use]
+    pub fn may_be_root(&self, user: &User) -> bool {
+        self.node
+            .policy
+            .root
+            .unwrap_or(user.principal.may_be_root())
+    }
+
+    /// Checks that a client may act as a user of a session. Any other than `user` needs the same
+    /// permission as root, because it can be as powerful.
+    pub(super) fn check_account(
+        &self,
+        user: &User,
+        settings: &SessionSettings,
+        account: Option<&str>,
+    ) -> Result<(), Invalid> {
+        let account = account.or(settings.user.as_deref()).unwrap_or(USER);
+        if account == USER || settings.root && self.may_be_root(user) {
+            return Ok(());
+        }
+        let text = "user: this session can only be `user`; others need a session that was created with the permission to be root (`root = true` in the token, or --session-root)";
+        Err(Invalid::new("user", text).with_value(account))
+    }
+
+    /// Checks the settings of a new session. See [`check_changeable`](Self::check_changeable).
+    pub(crate) fn check_settings(
+        &self,
+        settings: &SessionSettings,
+        data_before: usize,
+    ) -> Result<(), Invalid> {
+        self.node.policy.sizes.check(&settings.limits)?;
+        self.check_changeable(settings, data_before)
+    }
+
+    /// Checks all settings but the size. Another API may keep as much with a session as a program may
+    /// have, or the `data_before` bytes that it had.
+    pub(super) fn check_changeable(
+        &self,
+        settings: &SessionSettings,
+        data_before: usize,
+    ) -> Result<(), Invalid> {
+        // Other users can write what the commands and the code of the session's own user begin with.
+        let user = settings
+            .user
+            .as_deref()
+            .and_then(|user| user.split(':').next());
+        if settings.no_sudo && matches!(user, Some("root" | "0")) {
+            let text = "sudo: false needs a session whose `user` is not root; single runs can still be root";
+            return Err(Invalid::new("sudo", text));
+        }
+        if settings.idle_s > MAX_IDLE_S {
+            return Err(Invalid::over_limit(
+                "idle_s",
+                settings.idle_s.into(),
+                MAX_IDLE_S.into(),
+            ));
+        }
+        let (ttl_s, longest) = (settings.retention_ms / 1000, self.longest_retention_s());
+        if ttl_s > longest {
+            return Err(Invalid::over_limit("ttl_s", ttl_s, longest));
+        }
+        let texts = settings
+            .start
+            .iter()
+            .chain(&settings.user)
+            .chain(&settings.cwd)
+            .map(String::len)
+            .sum();
+        let data = (
+            settings.data.as_ref().map_or(0, String::len),
+            self.node
+                .submissions
+                .ceilings()
+                .source_bytes
+                .max(data_before),
+        );
+        for (field, (size, most)) in [("start", (texts, MAX_TEXTS)), ("metadata", data)] {
+            if size > most {
+                return Err(Invalid::too_long(field, size, most, "bytes"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Validates a step, and returns its job, which has no place in its session yet.
+    pub(crate) fn job_of(
+        &self,
+        user: &User,
+        session: Uuid,
+        settings: &SessionSettings,
+        step: &Step,
+    ) -> Result<JobSpec, Error> {
+        let mut run = step.run.clone();
+        self.check_account(user, settings, run.user.as_deref())?;
+        match &mut run.action {
+            Action::Code(Code { context, .. }) | Action::Reset(context) => {
+                let length = context.name.len();
+                if length > MAX_CONTEXT {
+                    return Err(Invalid::too_long("context", length, MAX_CONTEXT, "bytes").into());
+                }
+                context
+                    .language
+                    .get_or_insert_with(|| settings.language.clone());
+            }
+            // It writes nothing.
+            Action::Wake if run.calls.is_empty() => run.repeat = Repeat::Always,
+            Action::Wake | Action::Files | Action::Command(_) => {}
+        }
+        check_language(run.language(&settings.language))?;
+        check_language(&settings.language)?;
+        run.provider = self.provider(settings.image.as_deref())?;
+        let mut labels = vec![LABEL.to_owned(), format!("{LABEL}:{session}")];
+        labels.extend(settings.labels.iter().cloned());
+        Ok(self.node.submissions.rules().run(RunDraft {
+            run,
+            limits: &step.limits,
+            labels,
+            settings,
+            max_memory_kb: self.node.policy.sizes.max_memory_kb,
+            max_processes: self.node.policy.sizes.max_processes,
+        })?)
+    }
+
+    /// Returns the language whose nodes can host a session with this image.
+    fn provider(&self, image: Option<&str>) -> Result<Provider, Invalid> {
+        let standard = Provider {
+            language: LANGUAGES[0].to_owned(),
+            is_named: false,
+        };
+        let Some(image) = image else {
+            return Ok(standard);
+        };
+        let languages = self.node.languages.current();
+        let offered = || {
+            languages
+                .find(LANGUAGES[0])
+                .into_iter()
+                .chain(languages.all())
+                .filter(|known| !known.disabled && languages.is_offered(known))
+        };
+        // The node of a run decides whether it has the image of an earlier version.
+        let current = own_images::current(image);
+        let exact = offered().find(|known| known.image == image);
+        if let Some(known) =
+            exact.or_else(|| offered().find(|known| own_images::current(&known.image) == current))
+        {
+            return Ok(Provider {
+                language: known.language.name.clone(),
+                is_named: true,
+            });
+        }
+        let is_allowed = |image: &str| self.node.policy.allows_image(image);
+        if is_allowed(image) || is_allowed(&current) {
+            return Ok(standard);
+        }
+        let images: BTreeSet<&str> = offered()
+            .map(|known| known.image.as_str())
+            .chain(self.node.policy.images.iter().map(String::as_str))
+            .collect();
+        let should = format!(
+            "the image of a language, or one that the operator allows with --session-images: {}",
+            Vec::from_iter(images).join(", ")
+        );
+        Err(Invalid::no_such("image", image, &should))
+    }
+}
