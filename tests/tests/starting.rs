@@ -323,7 +323,8 @@ async fn base_image_alone_gives_no_verdict_on_what_it_lacks() {
     assert_eq!(client.lang("bash", "echo 1").await.text(), "1\n");
     let mut judged = job("python", "import numpy");
     judged["tests"] = json!([{ "stdin": "", "expected": "" }]);
-    let runs = new_session(client, &json!({ "language": "python" })).await;
+    // The sessions of builds have this label too, and never get the base image.
+    let runs = new_session(client, &json!({ "labels": ["build"] })).await;
     run(client, &runs, "kept = (n for n in [7])").await;
     for done in [
         client.run(&judged).await,

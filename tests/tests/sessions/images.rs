@@ -134,7 +134,8 @@ async fn equal_content_with_another_id_is_the_same_build() {
 async fn layer_counts_without_its_image() {
     let mut cluster = containers().await;
     let client = cluster.any();
-    let session = create(client, &json!({})).await;
+    // The sessions of builds have this label too, and get no layers.
+    let session = create(client, &json!({ "labels": ["build"] })).await;
     printed(client, &session, "head -c 34M /dev/urandom > data").await;
     printed(client, &fork(client, &session).await, "test -s data").await;
 

@@ -154,9 +154,8 @@ impl<'a> ImageSearch<'a> {
         }
         let saved = ledger::read_few(&worker.consensus, move |view| view.checkpoint(id));
         let saved = saved.await.map_err(failed)?.unwrap_or_default();
-        let is_plain = settings.start.is_empty()
-            && settings.environment.is_none()
-            && !settings.labels.iter().any(|label| label == "build");
+        let is_plain =
+            settings.start.is_empty() && settings.environment.is_none() && !settings.is_build;
         // The files and variables of another image may need what the base image lacks.
         let fits = |absence: &Absence, language: &Language| {
             absence.base.as_ref().is_some_and(|(_, base)| {

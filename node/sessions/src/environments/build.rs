@@ -8,6 +8,7 @@ use quorun_engine::jobs;
 use quorun_engine::submission::Invalid;
 use quorun_ledger::environment::BuildState;
 use quorun_ledger::session::SessionSettings;
+use quorun_ledger::{RULES_HEALTH, View};
 use tracing::debug;
 use uuid::Uuid;
 
@@ -115,6 +116,8 @@ impl Environments {
                 .clone()
                 .unwrap_or_else(|| sessions.policy().network.clone()),
             labels: vec![BUILD_LABEL.to_owned()],
+            // Older nodes lack this field, and builds must go on during an upgrade.
+            is_build: sessions.read(View::counters).await?.rules >= RULES_HEALTH,
             retention_ms: RETENTION_MS.min(sessions.longest_retention_s() * 1000),
             ..sessions.default_settings()
         };

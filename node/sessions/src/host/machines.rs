@@ -65,7 +65,7 @@ impl Host {
             Ok(machine.is_some_and(|machine| machine.rewinds))
         });
         !checkpoint.segments.is_empty()
-            && session.settings.labels != ["build"]
+            && !session.settings.is_build
             && is_rewound.await.unwrap_or(false)
     }
 

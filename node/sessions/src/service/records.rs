@@ -94,6 +94,7 @@ impl Sessions {
                 None => self.present_state(&original).await?,
             });
             original.settings.root = self.may_be_root(user);
+            original.settings.is_build = false;
             let before = data_size(&original.settings);
             edit(&mut original.settings);
             // The size is that of the original, which a larger node may have accepted.
