@@ -14,7 +14,7 @@ use quorun_executor::machines::{Ran, Work};
 use quorun_executor::{DOWNLOAD_LIMIT, JobStreams, Task};
 use quorun_ledger::action::{Action, Mode, RunSpec};
 use quorun_ledger::session::Session;
-use quorun_ledger::{Job, JobResult, JobSpec, Outcome, Output, RULES_RECORDS, Verdict};
+use quorun_ledger::{Job, JobResult, JobSpec, Outcome, Output, Verdict};
 use quorun_proto::v1::MachineBytes;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -214,7 +214,7 @@ impl Host {
             else {
                 return Ok(None);
             };
-            let takes_notes = view.counters()?.rules >= RULES_RECORDS;
+
             let is_current =
                 |session: &Session| session.epoch == machine.epoch && session.live.is_some();
             Ok(view
@@ -222,8 +222,7 @@ impl Host {
                 .filter(is_current)
                 .map(|session| Place {
                     number: run.number,
-                    is_partly_saved: is_repeated
-                        && (!takes_notes || session.partly_saved.contains(&id)),
+                    is_partly_saved: is_repeated && session.partly_saved.contains(&id),
                     session,
                 }))
         });

@@ -412,10 +412,7 @@ impl Host {
             millicpus: 1000 * u64::from(node.processors),
             cached,
         };
-        let counters = ledger::read_few(&node.consensus, View::counters).await?;
-        if counters.rules < offer.needed_rules() {
-            return Ok(false);
-        }
+
         Ok(matches!(self.propose(offer).await?, Reply::Node { .. }))
     }
 }
