@@ -19,8 +19,9 @@ const PAGE: usize = 256;
 /// Least ratio of the pause to the time of reading all sessions. Executor nodes read them from a member.
 const PAUSE_FACTOR: u32 = 100;
 
-/// Builds of images, by the files with the starting points that need them.
-type BuildsByFile = HashMap<FileHash, String>;
+/// Builds of images, by the files with the starting points that need them. A file that cannot be read
+/// has `None`.
+type BuildsByFile = HashMap<FileHash, Option<String>>;
 
 impl Sessions {
     /// Keeps the needed builds on the engine, and releases the others, as long as the node runs.
@@ -41,8 +42,14 @@ impl Sessions {
                     pause = pause.max(PAUSE_FACTOR * began.elapsed());
 
                     of_environments = self.builds_of_environments(&of_environments).await?;
-                    needed.extend(of_environments.values().cloned());
-                    anyhow::Ok(supply.keep_only(needed).await?)
+                    needed.extend(of_environments.values().flatten().cloned());
+                    supply.hold(&needed).await?;
+
+                    // An environment that cannot be read may need any build.
+                    if of_environments.values().all(Option::is_some) {
+                        supply.release_except(needed).await?;
+                    }
+                    anyhow::Ok(())
                 };
                 if let Err(error) = round.await {
                     warn!(%error, "the tags that keep the images of sessions were not updated");
@@ -85,10 +92,16 @@ impl Sessions {
                         continue;
                     };
                     let build = match known.get(&file.hash) {
-                        Some(build) => build.clone(),
-                        None => self.environments().image_of(file).await?,
+                        Some(Some(build)) => Ok(build.clone()),
+                        _ => self.environments().image_of(file).await,
                     };
-                    builds.insert(file.hash, build);
+                    if let Err(error) = &build {
+                        warn!(
+                            owner = environment.owner, environment = environment.name, %error,
+                            "no image is released until this environment is readable or removed"
+                        );
+                    }
+                    builds.insert(file.hash, build.ok());
                 }
                 next = Some((environment.owner, environment.name));
             }

@@ -112,6 +112,32 @@ async fn rebuilt_image_stays_while_it_is_needed() {
 }
 
 #[test]
+async fn unreadable_environment_keeps_its_hold_and_prevents_no_other() {
+    let image = &format!("quorun-test-unreadable:{}", std::process::id());
+    let mut cluster = start(image).await;
+    let client = &cluster.any().clone();
+    build(image, "ENV EDITION=environment").await;
+    let request = client.request(Method::PUT, "/v1/environments/lost");
+    client
+        .send(request.json(&json!({ "image": image })))
+        .await
+        .expect(200);
+    let of_session = build(image, "ENV EDITION=session").await;
+    create(client, &json!({ "image": image })).await;
+
+    cluster.node(1).stop().await;
+    std::fs::remove_dir_all(cluster.node(1).data().join("files")).expect("the stored files");
+    remove_image(&of_session).await;
+    build(image, "ENV EDITION=session").await;
+    cluster.node(1).restart().await;
+    has_holds(&cluster, 2).await;
+    assert!(cluster.node(1).log().contains("no image is released"));
+
+    cluster.stop().await;
+    remove_image(image).await;
+}
+
+#[test]
 async fn equal_content_with_another_id_is_the_same_build() {
     let image = &format!("quorun-test-equal:{}", std::process::id());
     let first = build(image, "ENV EDITION=same\nLABEL build=1").await;

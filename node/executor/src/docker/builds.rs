@@ -201,14 +201,21 @@ impl Docker {
         }
     }
 
-    /// Holds the builds with these references, and removes all other holds. The last tag of an image that a
-    /// container uses stays until a later call.
-    pub(crate) async fn hold_only(&self, references: &BTreeSet<String>) -> io::Result<()> {
-        let wanted = BTreeSet::from_iter(references.iter().map(|one| self.hold_name(one)));
+    /// Holds the builds with these references.
+    pub(crate) async fn hold_all(&self, references: &BTreeSet<String>) -> io::Result<()> {
         for build in self.builds().await? {
             for reference in references.iter().filter(|reference| build.is(reference)) {
                 self.hold(&build, reference).await;
             }
+        }
+        Ok(())
+    }
+
+    /// Removes all holds but those for these references. The last tag of an image that a container uses
+    /// stays until a later call.
+    pub(crate) async fn release_except(&self, references: &BTreeSet<String>) -> io::Result<()> {
+        let wanted = BTreeSet::from_iter(references.iter().map(|one| self.hold_name(one)));
+        for build in self.builds().await? {
             for hold in self.holds(&build) {
                 if !wanted.contains(hold) {
                     self.remove_image(hold).await;

@@ -117,7 +117,7 @@ impl Kind {
     /// Returns the reason if the engine does not list its images.
     pub async fn release_images(cluster: String) -> Result<(), String> {
         let docker = without_node(cluster)?;
-        let released = docker.hold_only(&BTreeSet::new()).await;
+        let released = docker.release_except(&BTreeSet::new()).await;
         released.map_err(|error| error.to_string())
     }
 

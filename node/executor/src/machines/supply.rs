@@ -101,7 +101,7 @@ struct Inner {
     health: HealthState,
     images: ImageCache,
     layers: Layers,
-    /// Builds that machines have begun with since the last [`MachineSupply::keep_only`]. The ledger may
+    /// Builds that machines have begun with since the last [`MachineSupply::release_except`]. The ledger may
     /// not name them yet.
     recent_builds: tokio::sync::Mutex<BTreeSet<String>>,
     spares: Mutex<VecDeque<Spare>>,
@@ -207,15 +207,28 @@ impl MachineSupply {
         Ok(build)
     }
 
-    /// Keeps the builds that checkpoints name by these IDs on the engine, and releases all others.
+    /// Keeps the builds that checkpoints name by these IDs on the engine.
     ///
     /// # Errors
     /// Returns an error if the engine does not list its images.
-    pub fn keep_only(&self, mut needed: BTreeSet<String>) -> BoxFuture<'_, io::Result<()>> {
+    pub fn hold<'a>(&'a self, needed: &'a BTreeSet<String>) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            match self.0.pool.backend() {
+                Backend::Docker(docker) => docker.hold_all(needed).await,
+                _ => Ok(()),
+            }
+        })
+    }
+
+    /// Releases all builds but those that checkpoints name by these IDs.
+    ///
+    /// # Errors
+    /// Returns an error if the engine does not list its images.
+    pub fn release_except(&self, mut needed: BTreeSet<String>) -> BoxFuture<'_, io::Result<()>> {
         Box::pin(async move {
             needed.append(&mut *self.0.recent_builds.lock().await);
             match self.0.pool.backend() {
-                Backend::Docker(docker) => docker.hold_only(&needed).await,
+                Backend::Docker(docker) => docker.release_except(&needed).await,
                 _ => Ok(()),
             }
         })
