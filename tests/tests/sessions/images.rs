@@ -57,7 +57,7 @@ async fn start(images: &str) -> Cluster {
     cluster
 }
 
-async fn has_holds(cluster: &Cluster, count: usize) {
+pub async fn has_holds(cluster: &Cluster, count: usize) {
     let pattern = format!("quorun.invalid/kept:{}-*", cluster.id().await);
     eventually("only the needed builds have a tag", async || {
         let holds = try_docker(&["images", "--format={{.Tag}}", &pattern]).await?;

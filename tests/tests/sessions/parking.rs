@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use super::create;
 use super::disk::{command, printed};
-use super::images::{docker, id_of, remove_image};
+use super::images::{docker, has_holds, id_of, remove_image};
 use super::restores::fork;
 
 const SERVER: &str = "sleep 1000 > /dev/null 2>&1 &";
@@ -209,6 +209,7 @@ async fn pulled_images_are_a_bounded_cache() {
             .ok_or("it is there")
     })
     .await;
+    has_holds(&cluster, IMAGES - 1).await;
     for image in &images[1..] {
         remove_image(image).await;
     }

@@ -13,10 +13,10 @@ use std::io;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bollard::models::ImageInspect;
-use bollard::query_parameters::TagImageOptionsBuilder;
+use bollard::query_parameters::{ListContainersOptionsBuilder, TagImageOptionsBuilder};
 use serde_json::json;
 
-use super::{Docker, describe};
+use super::{Docker, NotShown, describe};
 use crate::own_images;
 
 const CONTENT_PREFIX: &str = "content:";
@@ -191,14 +191,46 @@ impl Docker {
         }
     }
 
-    /// Removes the holds of an image.
-    pub(crate) async fn release(&self, name: &str) {
-        let Some(build) = self.build(name).await else {
-            return;
+    /// Returns the engine's IDs of the images of the containers that have all these labels.
+    async fn images_in_use(&self, labels: Vec<String>) -> io::Result<BTreeSet<String>> {
+        let mut options = ListContainersOptionsBuilder::default().all(true);
+        if !labels.is_empty() {
+            options = options.filters(&HashMap::from([("label", labels)]));
+        }
+        let listing = async {
+            self.client()
+                .await?
+                .list_containers(Some(options.build()))
+                .await
         };
+        let containers = listing
+            .await
+            .map_err(|error| io::Error::other(describe(&error)))?;
+        Ok(containers
+            .into_iter()
+            .filter_map(|container| container.image_id)
+            .collect())
+    }
+
+    /// Removes an image and then its holds, unless a container uses it. Returns whether it is gone.
+    pub(crate) async fn remove_with_holds(&self, name: &str) -> bool {
+        let build = match self.look_up(name).await {
+            Ok(image) => Build::of(&image),
+            Err(NotShown::Missing(_)) => return true,
+            Err(NotShown::Unknown(_)) => return false,
+        };
+
+        // The engine protects only the last tag of an image that is in use.
+        let in_use = self.images_in_use(Vec::new()).await;
+        let is_unused = in_use.is_ok_and(|ids| !ids.contains(&build.id));
+        if !is_unused || !self.remove_image(name).await {
+            return false;
+        }
+
         for hold in self.holds(&build) {
             self.remove_image(hold).await;
         }
+        true
     }
 
     /// Holds the builds with these references.

@@ -109,9 +109,7 @@ impl ImageCache {
             if self.bytes() <= self.max_bytes {
                 break;
             }
-            // A hold would keep its files on the disk.
-            docker.release(&name).await;
-            if docker.remove_image(&name).await {
+            if docker.remove_with_holds(&name).await {
                 self.forget(&name);
             }
         }
