@@ -138,6 +138,46 @@ async fn unreadable_environment_keeps_its_hold_and_prevents_no_other() {
 }
 
 #[test]
+async fn hold_stays_for_the_machine_of_another_node() {
+    let [used, unused] =
+        ["used", "unused"].map(|name| format!("quorun-test-{name}:{}", std::process::id()));
+    build(&used, "").await;
+    build(&unused, "").await;
+    let plan = Plan::new(Executor::Docker).nodes(1).slots(1);
+    let mut cluster = Cluster::start(plan.arg("--file-sweep-s=1")).await;
+    let id = cluster.id().await;
+
+    // This is what a node leaves on the engine before a session's first checkpoint.
+    let machine = docker(&[
+        "create",
+        &format!("--label=quorun.cluster={id}"),
+        &used,
+        "true",
+    ])
+    .await;
+    docker(&["tag", &used, &format!("quorun.invalid/kept:{id}-used")]).await;
+    // When the second tag is gone, the sweep that has removed the first one is over.
+    for _ in 0..2 {
+        let hold = format!("quorun.invalid/kept:{id}-unused");
+        docker(&["tag", &unused, &hold]).await;
+        eventually("the unused build is released", async || {
+            try_docker(&["image", "inspect", &hold])
+                .await
+                .err()
+                .ok_or("it is held")
+        })
+        .await;
+    }
+    has_holds(&cluster, 1).await;
+
+    docker(&["rm", &machine]).await;
+    has_holds(&cluster, 0).await;
+    cluster.stop().await;
+    remove_image(&used).await;
+    remove_image(&unused).await;
+}
+
+#[test]
 async fn equal_content_with_another_id_is_the_same_build() {
     let image = &format!("quorun-test-equal:{}", std::process::id());
     let first = build(image, "ENV EDITION=same\nLABEL build=1").await;

@@ -16,7 +16,7 @@ use bollard::models::ImageInspect;
 use bollard::query_parameters::{ListContainersOptionsBuilder, TagImageOptionsBuilder};
 use serde_json::json;
 
-use super::{Docker, NotShown, describe};
+use super::{Docker, LABEL_CLUSTER, NotShown, describe};
 use crate::own_images;
 
 const CONTENT_PREFIX: &str = "content:";
@@ -169,7 +169,7 @@ impl Docker {
     pub(crate) async fn hold(&self, build: &Build, reference: &str) {
         let name = self.hold_name(reference);
         // If the hold moved from an equal build, that would stay behind without a name.
-        if !build.needs_hold() || build.tags.contains(&name) || self.build(&name).await.is_some() {
+        if !build.needs_hold() || self.build(&name).await.is_some() {
             return;
         }
 
@@ -243,12 +243,16 @@ impl Docker {
         Ok(())
     }
 
-    /// Removes all holds but those for these references. The last tag of an image that a container uses
-    /// stays until a later call.
+    /// Removes all holds but those for these references. Those of images that the cluster's containers
+    /// use stay, because the ledger names a machine's build only from its first checkpoint on.
     pub(crate) async fn release_except(&self, references: &BTreeSet<String>) -> io::Result<()> {
         let wanted = BTreeSet::from_iter(references.iter().map(|one| self.hold_name(one)));
-        for build in self.builds().await? {
-            for hold in self.holds(&build) {
+        let builds = self.builds().await?;
+        let of_cluster = format!("{LABEL_CLUSTER}={}", self.labels.cluster);
+        let in_use = self.images_in_use(vec![of_cluster]).await?;
+
+        for build in builds.iter().filter(|build| !in_use.contains(&build.id)) {
+            for hold in self.holds(build) {
                 if !wanted.contains(hold) {
                     self.remove_image(hold).await;
                 }

@@ -327,6 +327,11 @@ impl MachineSupply {
             (order.disk_bytes, order.file_bytes),
         );
         machine.restore(order.may_be_root).await?;
+
+        // Until the container existed, another node on this engine could remove the hold.
+        if let Backend::Docker(docker) = self.0.pool.backend() {
+            docker.hold(&kind.image, machine.image()).await;
+        }
         self.stock(kind, wanted);
         Ok(machine)
     }
