@@ -122,8 +122,18 @@ pub struct Absence {
 pub struct Image {
     /// Identifier of the image's content, which is the same on all engines.
     pub id: String,
+    /// The container engine's own ID, if it is known.
+    pub engine_id: Option<String>,
     /// Name of the image with its digest, if the engine has one. Some engines also assign a digest
     /// to images built on the machine. Only a registry can confirm that every other node would get
     /// the same image.
     pub digest: Option<String>,
+}
+
+impl Image {
+    /// Returns whether a checkpoint names this image. Those from before the rules 8 have the engine's ID.
+    #[must_use]
+    pub fn is(&self, reference: &str) -> bool {
+        self.id == reference || self.engine_id.as_deref() == Some(reference)
+    }
 }

@@ -30,7 +30,7 @@ impl Executor {
                 Backend::Process(processes) => match missing_command(language) {
                     None => Presence::Present(Image {
                         id: processes.image_id(),
-                        digest: None,
+                        ..Image::default()
                     }),
                     Some(command) => Presence::Missing(format!(
                         "{command} is not among this machine's commands (PATH); the process executor uses those"
@@ -38,7 +38,7 @@ impl Executor {
                 },
                 Backend::Noop => Presence::Present(Image {
                     id: "noop".to_owned(),
-                    digest: None,
+                    ..Image::default()
                 }),
                 #[cfg(feature = "simulation")]
                 Backend::Simulated(_) => Presence::Present(Image::default()),

@@ -160,7 +160,7 @@ impl<'a> ImageSearch<'a> {
         let fits = |absence: &Absence, language: &Language| {
             absence.base.as_ref().is_some_and(|(_, base)| {
                 let is_new = saved.image.is_empty() && saved.segments.is_empty();
-                let is_of_base = live.is_some() || is_new || saved.image == base.id;
+                let is_of_base = live.is_some() || is_new || base.is(&saved.image);
                 is_plain && is_of_base && base::fits(spec, language)
             })
         };

@@ -79,6 +79,7 @@ impl Docker {
         match self.look_up(name).await {
             Ok(found) => Presence::Present(Image {
                 id: Build::of(&found).content_id,
+                engine_id: found.id,
                 digest: digest_of(name, &found.repo_digests.unwrap_or_default()),
             }),
             Err(NotShown::Missing(reason)) => Presence::Missing(reason),

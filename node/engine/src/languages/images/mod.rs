@@ -267,7 +267,10 @@ impl ImageManager {
         Some(match known.id {
             Some(id) => Location::Here {
                 name: known.substitute.unwrap_or_else(|| language.image.clone()),
-                image: Image { id, digest: None },
+                image: Image {
+                    id,
+                    ..Image::default()
+                },
             },
             None if known.is_coming => Location::Missing(Absence {
                 reason: known.missing.unwrap_or_default(),
