@@ -26,7 +26,10 @@ impl Dev {
     }
 
     async fn start_with(more: &[&str]) -> Self {
-        let http = ports::free(3, &[PEERS_ABOVE]);
+        Self::start_at(ports::free(3, &[PEERS_ABOVE]), more).await
+    }
+
+    async fn start_at(http: u16, more: &[&str]) -> Self {
         // The program creates its own temporary folder there.
         let folder = tempfile::tempdir().expect("a folder");
         let mut command = program::command();
@@ -115,6 +118,24 @@ fn send(pid: i32, signal: Signal) {
 
 fn lives(pid: i32) -> bool {
     test_kill_process(Pid::from_raw(pid).expect("a pid")).is_ok()
+}
+
+/// Otherwise it would remove the tags that keep the images of the other one's sessions.
+#[test]
+async fn temporary_cluster_has_another_id_than_a_kept_one() {
+    let http = ports::free(3, &[PEERS_ABOVE]);
+    let data = tempfile::tempdir().expect("a folder");
+    let id_with = async |options: &[&str]| {
+        let mut dev = Dev::start_at(http, options).await;
+        let pids = dev.all_pids().await;
+        let cluster = dev.client(1).get("/v1/cluster").await.expect(200);
+        dev.signal(Signal::TERM);
+        dev.all_end(&pids).await;
+        cluster["cluster_id"].clone()
+    };
+
+    let kept = id_with(&["--data", &data.path().to_string_lossy()]).await;
+    assert_ne!(id_with(&[]).await, kept);
 }
 
 #[test]

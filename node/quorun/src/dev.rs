@@ -106,7 +106,13 @@ pub async fn dev(args: DevArgs) -> anyhow::Result<ExitCode> {
         folder.path().clone_into(&mut config.data);
     }
     // Report a mistake once, instead of once for each node.
-    let settings = serve::check(&config.arguments(1))?;
+    let mut settings = serve::check(&config.arguments(1))?;
+    // Name and ports identify a cluster on the container engine. A stopped one with `--data` may have
+    // the same ports, and needs the tags that keep its images. A federation relies on the usual name.
+    if temporary.is_some() && settings.federation.is_none() {
+        "dev-temporary".clone_into(&mut config.cluster);
+        settings = serve::check(&config.arguments(1))?;
+    }
     if settings.tls_cert.is_some() {
         return Err(UsageError(
             "--tls-cert: quorun dev talks to its nodes without TLS; leave it out".to_owned(),
