@@ -87,6 +87,7 @@ impl JobExecutor for ExecutorWithFiles {
                     Err((field, error)) => return Err(NotRun::reading(&field, &error)),
                 }
             }
+
             let opened = refers_to_files.then(|| {
                 Arc::new(OpenedFiles {
                     storage: self.storage.clone(),
@@ -100,14 +101,17 @@ impl JobExecutor for ExecutorWithFiles {
                 outputs = Some(Arc::new(self.files.outputs(owner)) as Arc<dyn OutputStore>);
             }
             task.files = JobFiles::new(stored, outputs);
+
             if task.spec.session.is_some() {
                 return self.host.execute(task, streams, cancel).await;
             }
+
             let network = self.proxy.of_job(&task.spec);
             for (name, value) in network.iter().flat_map(JobNetwork::variables) {
                 task.language.env.entry(name).or_insert(value);
             }
             task.network = network.as_ref().map(JobNetwork::for_executor);
+
             let is_repeatable = task.spec.max_attempts > 1;
             let result = self.executor.execute(task, streams, cancel).await;
             let has_failed = |result: &JobResult| result.outcome.verdict == Verdict::InternalError;
@@ -118,6 +122,7 @@ impl JobExecutor for ExecutorWithFiles {
             {
                 return Err(NotRun::Storage(reason.clone()));
             }
+
             let mut result = result?;
             if let Some(network) = network {
                 result.output.network = network.connections();

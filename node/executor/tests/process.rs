@@ -1,6 +1,6 @@
 //! Runs jobs as child processes without isolation.
 
-use quorun_executor::machines::{Order, Work};
+use quorun_executor::machines::{MachineSpec, Work};
 use quorun_executor::{Executor, Kind, OutputLog};
 use quorun_ledger::action::{Action, Command, RunSpec};
 use quorun_ledger::checkpoint::Checkpoint;
@@ -44,7 +44,7 @@ mod suite {
 fn run_of_a_session_names_the_shutdown_that_ends_it() {
     with(|executor| async move {
         let task = common::task(common::bash(), "");
-        let order = Order {
+        let machine_spec = MachineSpec {
             image: task.language.image.clone(),
             uses_content_id: true,
             may_pull: false,
@@ -58,7 +58,11 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
             files: task.files.clone(),
             file_bytes: 1 << 20,
         };
-        let machine = executor.machines().start(order).await.expect("a machine");
+        let machine = executor
+            .machines()
+            .start(machine_spec)
+            .await
+            .expect("a machine");
         let work = Work {
             task: &task,
             spec: &RunSpec::from(Action::Command(Command::shell("sleep 600".to_owned()))),

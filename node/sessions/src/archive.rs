@@ -150,6 +150,7 @@ impl Archive {
                 return Ok(());
             }
         };
+
         let mut last = self.last.lock().await;
         let mut block = match last.take().filter(|block| block.hash == hash) {
             Some(block) => block,
@@ -160,9 +161,11 @@ impl Archive {
                 bytes: Bytes::new(),
             },
         };
+
         while !buffer.is_empty() {
             if !(block.offset..block.offset + block.bytes.len() as u64).contains(&from) {
-                (block.offset, block.bytes) = (from, block.file.read(from).await?);
+                block.bytes = block.file.read(from).await?;
+                block.offset = from;
             }
             match std::io::Write::write(&mut buffer, &block.bytes[(from - block.offset) as usize..])
             {
@@ -189,22 +192,19 @@ impl Archive {
                 .take(size as usize)
                 .collect());
         }
-        let (mut bytes, end, extents) = (
-            vec![0; size as usize],
-            from.saturating_add(size),
-            &file.inode.extents,
-        );
+
+        let mut bytes = vec![0; size as usize];
+        let end = from.saturating_add(size);
+        let extents = &file.inode.extents;
         let first = extents
             .partition_point(|extent| extent.at <= from)
             .saturating_sub(1);
         for extent in extents[first..].iter().take_while(|extent| extent.at < end) {
-            let (start, stop) = (
-                extent.at.max(from),
-                extent
-                    .at
-                    .saturating_add(extent.place.length.into())
-                    .min(end),
-            );
+            let start = extent.at.max(from);
+            let stop = extent
+                .at
+                .saturating_add(extent.place.length.into())
+                .min(end);
             if start < stop {
                 let offset = extent.place.offset.saturating_add(start - extent.at);
                 self.read(
@@ -233,7 +233,8 @@ impl Archive {
     /// Returns how each path differs from the image.
     pub(crate) async fn states(&self) -> Result<BTreeMap<Vec<u8>, State>, Error> {
         let _turn = READERS.acquire().await;
-        let (mut states, mut room) = (BTreeMap::new(), MAX_RECORDS);
+        let mut states = BTreeMap::new();
+        let mut room = MAX_RECORDS;
         for segment in &self.segments {
             let size = segment.content.size().saturating_sub(segment.records_at);
             room = room
@@ -244,6 +245,7 @@ impl Archive {
                 self.read(segment.id, segment.records_at, &mut bytes)
                     .await?;
             }
+
             let mut rest = &bytes[..];
             while !rest.is_empty() {
                 tokio::task::consume_budget().await;
@@ -279,6 +281,7 @@ impl Archive {
             .into_iter()
             .filter_map(present)
             .collect();
+
         fn folder(entry: &Entry) -> Option<&Path> {
             Path::new(OsStr::from_bytes(&entry.name)).parent()
         }

@@ -36,6 +36,7 @@ impl Sizes {
                 return Err(error.with_value(cpus).with_limit(cpus.clamp(least, most)));
             }
         }
+
         limit("disk_mb", asked.disk_mb, 0, 1, u64::MAX)?;
         let max_processes = u64::from(self.max_processes);
         for (name, value, most, setting) in [

@@ -62,34 +62,46 @@ impl Files {
         limit: Duration,
     ) -> BoxFuture<'a, Result<u64, Error>> {
         Box::pin(async move {
-            let files = &mut result.output.files;
-            let hashes: BTreeSet<FileHash> = files.iter().filter_map(|file| file.stored).collect();
-            let is_rescued = hashes.iter().any(|hash| self.inner.store.is_rescued(*hash));
-            let limit = if is_rescued {
-                limit.min(RESCUE_TIMEOUT)
-            } else {
-                limit
-            };
-            let stored = self.store_until(&hashes, Instant::now() + limit).await?;
-            for (hash, stored) in stored {
-                let Err(error) = stored else { continue };
-                let reason = error.to_string();
-                warn!(%hash, reason, "an output file was not stored");
-                if let Some(saved) = &mut result.output.saved
-                    && saved
-                        .checkpoint
-                        .stored_files()
-                        .any(|file| file.hash == hash)
-                {
-                    saved.failure = Some(reason.clone());
-                }
-                let has_it = |file: &&mut OutputFile| file.stored == Some(hash);
-                for file in files.iter_mut().filter(has_it) {
-                    file.stored = None;
-                    file.not_stored = Some(reason.clone());
+            let failures = self.store_files(&mut result.output.files, limit).await?;
+            if let Some(saved) = &mut result.output.saved {
+                for segment in saved.checkpoint.stored_files() {
+                    if let Some(reason) = failures.get(&segment.hash) {
+                        saved.failure = Some(reason.clone());
+                    }
                 }
             }
             Ok(self.inner.limits.owner_bytes)
+        })
+    }
+
+    /// Like [`Self::store_outputs`], for files without a result. Marks those that cannot be stored,
+    /// and returns the reasons.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster cannot be reached.
+    pub fn store_files<'a>(
+        &'a self,
+        files: &'a mut [OutputFile],
+        mut limit: Duration,
+    ) -> BoxFuture<'a, Result<BTreeMap<FileHash, String>, Error>> {
+        Box::pin(async move {
+            let hashes: BTreeSet<FileHash> = files.iter().filter_map(|file| file.stored).collect();
+            if hashes.iter().any(|hash| self.inner.store.is_rescued(*hash)) {
+                limit = limit.min(RESCUE_TIMEOUT);
+            }
+
+            let mut failures = BTreeMap::new();
+            for (hash, stored) in self.store_until(&hashes, Instant::now() + limit).await? {
+                let Err(error) = stored else { continue };
+                let reason = error.to_string();
+                warn!(%hash, reason, "an output file was not stored");
+                for file in files.iter_mut().filter(|file| file.stored == Some(hash)) {
+                    file.stored = None;
+                    file.not_stored = Some(reason.clone());
+                }
+                failures.insert(hash, reason);
+            }
+            Ok(failures)
         })
     }
 

@@ -140,18 +140,20 @@ impl<'a> ImageSearch<'a> {
         let settings = session.map(|session| session.settings).unwrap_or_default();
         // A run in the image of a language has that language, whose image can have another name here.
         let is_of_provider = spec.run.as_ref().is_some_and(|run| run.provider.is_named);
-        let own_image = settings
+        let session_image = settings
             .image
             .filter(|image| !is_of_provider || own_images::successor(image).is_some());
-        let may_pull = own_image.is_some();
-        if let Some(image) = own_image {
+        let may_pull = session_image.is_some();
+        if let Some(image) = session_image {
             language.image = image;
         }
+
         let live = worker.executor.image_of_machine(id);
         if let Some(image) = live.as_ref().filter(|image| !own_images::is_base(image)) {
             language.image.clone_from(image);
             return Ok(());
         }
+
         let saved = ledger::read_few(&worker.consensus, move |view| view.checkpoint(id));
         let saved = saved.await.map_err(failed)?.unwrap_or_default();
         let is_plain =
@@ -164,6 +166,7 @@ impl<'a> ImageSearch<'a> {
                 is_plain && is_of_base && base::fits(spec, language)
             })
         };
+
         match self.find(language, fits).await {
             Some(absence) if fits(&absence, language) => self.use_base(language, absence),
             _ if self.cancel.is_cancelled() => {}

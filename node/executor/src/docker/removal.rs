@@ -57,8 +57,8 @@ impl Docker {
     }
 
     pub(crate) async fn remove_orphans(&self) {
-        let own = self.labels.incarnation;
-        self.remove_where(self.labels.node, |incarnation| incarnation < own)
+        let current = self.labels.incarnation;
+        self.remove_where(self.labels.node, |incarnation| incarnation < current)
             .await;
     }
 
@@ -72,8 +72,8 @@ impl Docker {
     }
 
     pub(crate) async fn remove_all(&self) {
-        let own = self.labels.incarnation;
-        self.remove_where(self.labels.node, |incarnation| incarnation <= own)
+        let current = self.labels.incarnation;
+        self.remove_where(self.labels.node, |incarnation| incarnation <= current)
             .await;
     }
 

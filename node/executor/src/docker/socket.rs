@@ -149,10 +149,10 @@ impl WardenSocket {
             match tokio::time::timeout(TOKEN_TIMEOUT, read).await {
                 Ok(Ok(_)) if token == self.token.as_bytes() => {
                     // The warden's end blocks, like the streams that it replaces.
-                    let (own, wardens) = std::os::unix::net::UnixStream::pair()?;
+                    let (node_end, wardens) = std::os::unix::net::UnixStream::pair()?;
                     handover::send(&caller, &wardens)?;
-                    own.set_nonblocking(true)?;
-                    return UnixStream::from_std(own);
+                    node_end.set_nonblocking(true)?;
+                    return UnixStream::from_std(node_end);
                 }
                 _ => tracing::warn!(path = %self.path.display(), "a connection without the token"),
             }

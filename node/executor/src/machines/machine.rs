@@ -218,13 +218,13 @@ impl Machine {
                     self.state().refused_connections += 1;
                     return Ok(());
                 };
-                let (own, proxy) = tokio::io::duplex(PIECE);
+                let (machine_end, proxy) = tokio::io::duplex(PIECE);
                 let serving = async {
                     network.serve(proxy).await;
                     std::future::pending().await
                 };
                 tokio::select! {
-                    ended = channel.carry(own) => ended,
+                    ended = channel.carry(machine_end) => ended,
                     never = serving => never,
                     () = connections.cancelled() => Ok(()),
                 }

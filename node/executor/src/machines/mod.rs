@@ -25,5 +25,5 @@ pub use quorun_warden::protocol::{Decoder, build, channels};
 pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
 pub use self::report::{CodeError, Completeness, Restored, RunReport};
-pub use self::run::{Ran, Work};
-pub use self::supply::{CacheSizes, MachineSupply, Order};
+pub use self::run::{RunOutcome, Work};
+pub use self::supply::{CacheSizes, MachineSpec, MachineSupply};

@@ -79,7 +79,7 @@ pub(super) fn exited(code: i32) -> Outcome {
 
 /// Times of a run, and the limits that they have reached.
 struct Clock {
-    own: Times,
+    allowed: Times,
     /// Times of the program and of the upkeep.
     spent: [Times; 2],
     /// For each of the two: CPU time that the session could have had while the run wanted a processor, and
@@ -120,7 +120,7 @@ impl Clock {
         let (most, what) = if self.is_upkeep {
             (UPKEEP, "restoring and saving took ")
         } else {
-            (self.own, "")
+            (self.allowed, "")
         };
         for (n, (reason, name)) in [(Reason::CpuTime, "CPU"), (Reason::WallTime, "wall-clock")]
             .into_iter()
@@ -189,11 +189,11 @@ impl Process {
         run: &mut Supervision<'_>,
     ) -> io::Result<(Outcome, Option<Map<String, Value>>)> {
         let (limits, before) = (run.limits, self.used);
-        let own = [limits.cpu_ms, limits.wall_ms].map(Duration::from_millis);
-        let most_delay = Duration::from_micros(most_delay_us(own[1].as_micros() as u64));
-        let _step = Step::begin(own[1] + UPKEEP[1] + GRACE[1] + 2 * most_delay + TIMEOUT);
+        let allowed = [limits.cpu_ms, limits.wall_ms].map(Duration::from_millis);
+        let most_delay = Duration::from_micros(most_delay_us(allowed[1].as_micros() as u64));
+        let _step = Step::begin(allowed[1] + UPKEEP[1] + GRACE[1] + 2 * most_delay + TIMEOUT);
         let mut clock = Clock {
-            own,
+            allowed,
             spent: Default::default(),
             demand: Default::default(),
             share: f64::from(run.millicpus.clamp(1, 1000)) / 1000.0,
@@ -210,8 +210,8 @@ impl Process {
             clock.is_asleep = self.used.is_asleep;
             if left.is_err() && self.is_kernel && !clock.is_upkeep && verdict.is_none() {
                 verdict = left.err();
-                clock.own = [0, 1].map(|n| clock.spent[0][n] + GRACE[n]);
-                clock.own[1] = clock.own[1].saturating_sub(clock.delay(false));
+                clock.allowed = [0, 1].map(|n| clock.spent[0][n] + GRACE[n]);
+                clock.allowed[1] = clock.allowed[1].saturating_sub(clock.delay(false));
                 clock.most_delay += GRACE[1];
                 self.signal(SIGXCPU).await?;
                 continue;
@@ -317,7 +317,7 @@ impl Process {
                 None => exited(exit.code.unwrap_or(1)),
             },
         };
-        if clock.spent[0][1] > own[1] {
+        if clock.spent[0][1] > allowed[1] {
             clock.spent[0][1] = clock.spent[0][1].saturating_sub(clock.delay(false));
         }
         let [cpu_us, wall_us] =

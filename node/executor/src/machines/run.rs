@@ -62,7 +62,7 @@ pub struct Work<'a> {
 
 /// End of a run.
 #[derive(Debug)]
-pub struct Ran {
+pub struct RunOutcome {
     /// Result of its job.
     pub result: JobResult,
     /// What else clients learn of it.
@@ -102,7 +102,7 @@ impl Machine {
         work: Work<'a>,
         (log, interaction): (OutputLog, Option<Interaction>),
         cancel: &'a CancellationToken,
-    ) -> BoxFuture<'a, io::Result<Ran>> {
+    ) -> BoxFuture<'a, io::Result<RunOutcome>> {
         Box::pin(async move {
             if self.has_stopped().await {
                 return Err(io::Error::other("the session's machine was being stopped"));
@@ -153,7 +153,7 @@ impl Machine {
                 (Err(error), None) => return Err(cause(error, &self.container.closing)),
             };
             let output = run.supervision.printed.finish(&work.task.files).await;
-            Ok(Ran {
+            Ok(RunOutcome {
                 result: JobResult { outcome, output },
                 report: run.report,
                 checkpoint,

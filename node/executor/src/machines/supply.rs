@@ -40,7 +40,7 @@ const OUTPUT_BYTES: usize = 512 << 20;
 
 /// Description of the machine that a session needs.
 #[derive(Debug)]
-pub struct Order {
+pub struct MachineSpec {
     /// Name of its image. The build that the checkpoint names takes its place if the node has that.
     pub image: String,
     /// True if the node may pull that image.
@@ -67,7 +67,7 @@ pub struct Order {
     pub file_bytes: u64,
 }
 
-impl Order {
+impl MachineSpec {
     /// Returns the ID by which the machine's checkpoints name this build.
     fn reference_to<'a>(&'a self, build: &'a Build) -> &'a str {
         if build.is(&self.checkpoint.image) {
@@ -176,28 +176,28 @@ impl MachineSupply {
         Ok(())
     }
 
-    /// Returns the build of an order's checkpoint if the engine has that, and else the current one.
-    async fn build_for(&self, order: &Order) -> Result<Build, String> {
+    /// Returns the build of a machine's checkpoint if the engine has that, and else the current one.
+    async fn build_for(&self, spec: &MachineSpec) -> Result<Build, String> {
         let Backend::Docker(docker) = self.0.pool.backend() else {
             return Ok(Build::default());
         };
         let current = self
             .0
             .images
-            .provide(docker, &order.image, order.may_pull)
+            .provide(docker, &spec.image, spec.may_pull)
             .await;
-        let saved = &order.checkpoint.image;
+        let saved = &spec.checkpoint.image;
         let build = if !saved.is_empty()
             && !current.as_ref().is_ok_and(|build| build.is(saved))
             && let Some(earlier) = docker.find_build(saved).await
-            && may_stay_with(&earlier, &order.image)
+            && may_stay_with(&earlier, &spec.image)
         {
             earlier
         } else {
             current?
         };
 
-        let reference = order.reference_to(&build);
+        let reference = spec.reference_to(&build);
         self.0
             .recent_builds
             .lock()
@@ -254,35 +254,35 @@ impl MachineSupply {
     ///
     /// # Errors
     /// Returns an error if there is no such image, no container can be made, or the restore fails.
-    pub fn start(&self, order: Order) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
+    pub fn start(&self, spec: MachineSpec) -> BoxFuture<'_, io::Result<Arc<Machine>>> {
         let starting = async move {
             let kind = Kind {
-                image: self.build_for(&order).await.map_err(io::Error::other)?,
+                image: self.build_for(&spec).await.map_err(io::Error::other)?,
                 layer: None,
-                size: MachineSize::of(&order.limits, order.millicpus),
+                size: MachineSize::of(&spec.limits, spec.millicpus),
             };
-            if let Some(layer) = self.layer_for(&order, &kind).await? {
+            if let Some(layer) = self.layer_for(&spec, &kind).await? {
                 let layered = Kind {
                     layer: Some(Arc::clone(&layer)),
                     ..kind.clone()
                 };
                 // Forks come in numbers.
                 self.stock(&layered, 2);
-                let error = match self.start_as(&layered, &order).await {
+                let error = match self.start_as(&layered, &spec).await {
                     Ok(machine) => return Ok(machine),
                     Err(error) => error,
                 };
                 // If this fails too, the layer is not the cause.
-                let machine = self.start_as(&kind, &order).await?;
+                let machine = self.start_as(&kind, &spec).await?;
                 layer.fail(&error);
                 return Ok(machine);
             }
-            self.start_as(&kind, &order).await
+            self.start_as(&kind, &spec).await
         };
         Box::pin(starting.map_err(|error| cause(error, &self.0.closing)))
     }
 
-    async fn layer_for(&self, order: &Order, kind: &Kind) -> io::Result<Option<Arc<Layer>>> {
+    async fn layer_for(&self, spec: &MachineSpec, kind: &Kind) -> io::Result<Option<Arc<Layer>>> {
         let backend = self.0.pool.backend();
         let (Backend::Docker(docker), false) = (backend, backend.is_gvisor()) else {
             return Ok(None);
@@ -294,10 +294,10 @@ impl MachineSupply {
             }
         };
         let layers = &self.0.layers;
-        layers.provide(docker, order, &kind.image.id, listing).await
+        layers.provide(docker, spec, &kind.image.id, listing).await
     }
 
-    async fn start_as(&self, kind: &Kind, order: &Order) -> io::Result<Arc<Machine>> {
+    async fn start_as(&self, kind: &Kind, spec: &MachineSpec) -> io::Result<Arc<Machine>> {
         let spare = {
             let mut spares = self.spares();
             spares
@@ -320,13 +320,13 @@ impl MachineSupply {
         };
         let machine = Machine::new(
             container,
-            order.reference_to(&kind.image).to_owned(),
-            &order.checkpoint,
-            order.files.clone(),
+            spec.reference_to(&kind.image).to_owned(),
+            &spec.checkpoint,
+            spec.files.clone(),
             Arc::clone(&self.0.output_room),
-            (order.disk_bytes, order.file_bytes),
+            (spec.disk_bytes, spec.file_bytes),
         );
-        machine.restore(order.may_be_root).await?;
+        machine.restore(spec.may_be_root).await?;
 
         // Until the container existed, another node on this engine could remove the hold.
         if let Backend::Docker(docker) = self.0.pool.backend() {

@@ -115,13 +115,15 @@ impl Reading<'_> {
             }
             "EXPOSE" | "HEALTHCHECK" | "LABEL" | "MAINTAINER" | "ONBUILD" | "STOPSIGNAL" => {
                 self.warnings.push(format!("{keyword} has no effect"));
-                return Ok(match keyword == "ONBUILD" {
-                    true => Instruction::OnBuild,
-                    false => Instruction::Ignored,
+                return Ok(if keyword == "ONBUILD" {
+                    Instruction::OnBuild
+                } else {
+                    Instruction::Ignored
                 });
             }
             _ => return Err(format!("{keyword} is not an instruction")),
         };
+
         match line.options.first() {
             Some((name, _)) => Err(unsupported(line, name)),
             None => Ok(instruction),
@@ -157,6 +159,7 @@ impl Reading<'_> {
                 _ => return Err(unsupported(line, name)),
             }
         }
+
         let command = match &line.documents[..] {
             [] => line
                 .list()
@@ -186,6 +189,7 @@ impl Reading<'_> {
             };
             fields.insert(name.to_ascii_lowercase(), value.to_owned());
         }
+
         let from = fields
             .get("from")
             .map(|name| (self.source)(name))
@@ -225,6 +229,7 @@ impl Reading<'_> {
                 _ => return Err(unsupported(line, name)),
             }
         }
+
         copy.sources = line.list().unwrap_or_else(|| {
             let text = line.rest.replace("<< ", "<<").replace("<<- ", "<<-");
             let paths = words::split(&text, self.escape).filter(|word| !word.starts_with("<<"));

@@ -44,9 +44,10 @@ impl Document {
 }
 
 fn without_tabs(is_indented: bool, line: &str) -> &str {
-    match is_indented {
-        true => line.trim_start_matches('\t'),
-        false => line,
+    if is_indented {
+        line.trim_start_matches('\t')
+    } else {
+        line
     }
 }
 

@@ -79,6 +79,7 @@ impl Dockerfile {
                 "bytes",
             ));
         }
+
         let at_line = |(number, why): Mistake| {
             Invalid::new(
                 "dockerfile",
@@ -90,6 +91,7 @@ impl Dockerfile {
         if parser.stages.is_empty() {
             return Err(Invalid::new("dockerfile", "dockerfile: FROM is missing"));
         }
+
         if let Some(target) = target {
             let names = Vec::from_iter(parser.stages.iter().map(|stage| stage.name.as_str()));
             let no_such = || Invalid::no_such("target", target, &names.join(", "));
@@ -154,11 +156,12 @@ impl Parser {
         };
         for (line, count) in lines::read(text, escape).zip(1..) {
             let line = line?;
-            let added = match count > MAX_INSTRUCTIONS {
-                true => Err(format!(
+            let added = if count > MAX_INSTRUCTIONS {
+                Err(format!(
                     "there are more than {MAX_INSTRUCTIONS} instructions"
-                )),
-                false => parser.add(&line),
+                ))
+            } else {
+                parser.add(&line)
             };
             added.map_err(|why| (line.number, why))?;
         }
@@ -190,6 +193,7 @@ impl Parser {
         };
         let instruction = reading.instruction(line)?;
         let warnings = reading.warnings;
+
         let parts = match &instruction {
             Instruction::Arg(all) => all.len(),
             Instruction::Env(all) => all.len(),
@@ -206,6 +210,7 @@ impl Parser {
                 line.keyword
             ));
         }
+
         if let Instruction::Arg(arguments) = &instruction {
             self.declared
                 .extend(arguments.iter().map(|(name, _)| name.clone()));
@@ -245,6 +250,7 @@ impl Parser {
         if self.stages.len() == MAX_STAGES {
             return Err(format!("there are more than {MAX_STAGES} stages"));
         }
+
         let mut warnings = Vec::new();
         for (option, value) in &line.options {
             if option != "platform" {
@@ -263,6 +269,7 @@ impl Parser {
                 ));
             }
         }
+
         let image = self.expander.word(words[0], &self.global)?;
         self.stages.push(Stage {
             name,
@@ -280,11 +287,10 @@ impl Parser {
     fn finish(self) -> Result<Dockerfile, Mistake> {
         let mut needed = BTreeSet::from([self.stages.len() - 1]);
         for (index, stage) in self.stages.iter().enumerate().rev() {
-            for source in stage
-                .sources()
-                .filter(|_| needed.contains(&index))
-                .collect::<Vec<_>>()
-            {
+            if !needed.contains(&index) {
+                continue;
+            }
+            for source in stage.sources() {
                 match source {
                     Source::Stage(earlier) => drop(needed.insert(*earlier)),
                     Source::Image(image) if image == "scratch" => {
@@ -295,18 +301,21 @@ impl Parser {
                 }
             }
         }
+
         let mut warnings = Vec::new();
         let mut stages = Vec::new();
         for (index, mut stage) in self.stages.into_iter().enumerate() {
-            match needed.contains(&index) {
-                true => warnings.append(&mut stage.warnings),
-                false => warnings.push(format!(
+            if needed.contains(&index) {
+                warnings.append(&mut stage.warnings);
+            } else {
+                warnings.push(format!(
                     "line {}: the result does not need the stage {:.100}, so it is not built",
                     stage.line, stage.name
-                )),
+                ));
             }
             stages.push(needed.contains(&index).then_some(stage));
         }
+
         let unused = self
             .given
             .keys()

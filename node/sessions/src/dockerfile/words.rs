@@ -147,9 +147,12 @@ impl<'a> Reader<'a> {
             return special.into();
         }
         let is_number = self.rest.peek().is_some_and(char::is_ascii_digit);
-        let belongs = |next: &char| match is_number {
-            true => next.is_ascii_digit(),
-            false => next.is_alphanumeric() || *next == '_',
+        let belongs = |next: &char| {
+            if is_number {
+                next.is_ascii_digit()
+            } else {
+                next.is_alphanumeric() || *next == '_'
+            }
         };
         std::iter::from_fn(|| self.rest.next_if(belongs)).collect()
     }

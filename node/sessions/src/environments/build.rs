@@ -62,6 +62,7 @@ impl Environments {
                     Invalid::new("name", "name: only its owner can build an environment").into(),
                 );
             }
+
             let id = self.sessions.node.host.node_id();
             let node = self
                 .sessions
@@ -87,7 +88,8 @@ impl Environments {
         recipe: &Recipe,
     ) -> Result<(StartingPoint, SessionSettings), Error> {
         recipe.check()?;
-        let (sessions, mut point) = (&self.sessions, StartingPoint::default());
+        let sessions = &self.sessions;
+        let mut point = StartingPoint::default();
         let mut images = BTreeSet::new();
         match &recipe.base {
             Base::Standard => {}
@@ -97,17 +99,20 @@ impl Environments {
             Base::Image(image) => point.settings.image = Some(image.clone()),
             Base::Environment(name) => point = self.starting_point(&user.principal, name).await?,
         }
+
         let mut limits = recipe.limits;
         limits.memory_kb = limits.memory_kb.or(point.settings.limits.memory_kb);
         limits.disk_mb = limits.disk_mb.or(point.settings.limits.disk_mb);
         limits.millicpus = limits.millicpus.or(point.settings.limits.millicpus);
         point.settings.limits = limits;
-        point.ready = recipe
-            .ready
-            .clone()
-            .or(point.ready.filter(|_| recipe.start.is_none()));
+
+        // The `ready` command of the base belongs to its `start` commands.
+        if recipe.ready.is_some() || recipe.start.is_some() {
+            point.ready.clone_from(&recipe.ready);
+        }
         point.settings.start = recipe.start.clone().unwrap_or(point.settings.start);
         sessions.check_settings(&point.settings, usize::MAX)?;
+
         let settings = SessionSettings {
             image: point.settings.image.clone(),
             limits,
@@ -147,6 +152,7 @@ impl Builder {
                 reason: format!("{place}{:.2000}", error.to_string()),
             };
             ended = self.record(state.clone()).await;
+
             // The quota may have no room for the rest of the log, and the cluster no leader.
             let until = deadline();
             while ended
@@ -161,6 +167,7 @@ impl Builder {
                     .await;
             }
         }
+
         if let Err(error) = ended {
             debug!(%error, environment = self.place.name, "the end of a build was not recorded");
         }
@@ -178,12 +185,14 @@ impl Builder {
         if has_steps {
             Box::pin(steps::build(self, &mut point)).await?;
         }
+
         let segments = point.checkpoint.stored_files();
         self.files.extend(segments.map(|stored| stored.hash));
         // The build must hold its files, or they would go with the session that tries them.
         self.record(self.building(None)).await?;
         let environments = &self.environments;
         let result = environments.store(&self.place.owner, &point, None).await?;
+
         if point.ready.is_some() {
             let settings = SessionSettings {
                 image: None,

@@ -99,7 +99,9 @@ impl Builder {
     }
 
     pub(super) fn can_be_root(&self) -> bool {
-        self.machine.as_ref().is_some_and(|own| own.can_be_root)
+        self.machine
+            .as_ref()
+            .is_some_and(|machine| machine.can_be_root)
     }
 
     pub(super) fn note(&mut self, kind: LogKind, text: String) {
@@ -129,7 +131,7 @@ impl Builder {
     pub(super) fn building(&self, job: Option<JobId>) -> BuildState {
         BuildState::Building {
             node: self.node,
-            session: self.machine.as_ref().map(|own| own.session),
+            session: self.machine.as_ref().map(|machine| machine.session),
             job,
         }
     }

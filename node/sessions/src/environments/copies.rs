@@ -30,6 +30,7 @@ impl Stages<'_> {
             owner: self.expand_all(copy.owner)?.pop(),
             mode: self.expand_all(copy.mode)?.pop(),
         };
+
         let is_remote = |source: &String| source.contains("://") || source.starts_with("git@");
         let (urls, sources): (Vec<_>, _) = self
             .expand_all(copy.sources)?
@@ -41,6 +42,7 @@ impl Stages<'_> {
                 "only ADD takes URLs, and --checksum needs exactly one",
             ));
         }
+
         let mut works = Vec::new();
         if !sources.is_empty() {
             let selection = Selection {
@@ -57,13 +59,15 @@ impl Stages<'_> {
             works.push(self.download(url, checksum.clone(), to.clone()).await?);
         }
         for document in copy.documents {
-            let text = match document.has_variables() {
-                true => self.expand_document(&document.text())?,
-                false => document.text(),
+            let text = if document.has_variables() {
+                self.expand_document(&document.text())?
+            } else {
+                document.text()
             };
             let operation = Operation::Copy(Origin::Document(document.name, text), to.clone());
             works.push(self.tool(&operation).into());
         }
+
         for (number, mut work) in works.into_iter().enumerate() {
             work.is_logged = number == 0;
             self.builder.apply(&mut self.state.point, work).await?;
@@ -97,6 +101,7 @@ impl Stages<'_> {
             .absolute(&mount.fields["target"])?
             .display()
             .to_string();
+
         let mounted = build::Mount {
             number,
             content: match kind.as_str() {
@@ -111,6 +116,7 @@ impl Stages<'_> {
             },
         };
         self.operate(&Operation::Mount(mounted.clone())).await?;
+
         if kind == "bind" {
             let selection = Selection {
                 sources: vec![source],
@@ -182,6 +188,7 @@ impl Stages<'_> {
         let path = path.replace('\0', "");
         let name = path.rsplit('/').find(|name| !name.is_empty());
         let name = name.unwrap_or("__unnamed__");
+
         let checksum = checksum.unwrap_or_default();
         let words = [
             "/bin/sh",
@@ -198,6 +205,7 @@ impl Stages<'_> {
             run.env
                 .insert("BUILD".to_owned(), self.builder.place.id.to_string());
         }
+
         let mut point = StartingPoint::default();
         self.builder.open(&mut point, Command::shell(":")).await?;
         self.builder.apply(&mut point, Work::hidden(run)).await?;

@@ -94,9 +94,10 @@ pub fn split_tag(reference: &str) -> (&str, &str) {
 /// Returns the name by which a caller finds an environment: `OWNER/NAME` unless it is its own.
 #[must_use]
 pub fn name_for(principal: &Principal, environment: &Environment) -> String {
-    match environment.owner == principal.owner_name() {
-        true => environment.name.clone(),
-        false => format!("{}/{}", environment.owner, environment.name),
+    if environment.owner == principal.owner_name() {
+        environment.name.clone()
+    } else {
+        format!("{}/{}", environment.owner, environment.name)
     }
 }
 
@@ -158,6 +159,7 @@ fn tidy(environment: &mut Environment) -> Result<(), Invalid> {
         );
         return Err(Invalid::new("tag", text).with_limit(MAX_TAGS));
     }
+
     let spare = builds.iter().filter(|(id, build)| {
         build.state.has_ended() && !tags.values().any(|tagged| tagged == *id)
     });
@@ -219,9 +221,12 @@ impl Environments {
             let owners: BTreeSet<_> = owners(principal).map_or([None].into(), |owners| {
                 owners.into_iter().map(Some).collect()
             });
+
             let mut all = Vec::new();
             for only in owners {
-                let (owner, name, limit) = (owner.to_owned(), name.to_owned(), limit - all.len());
+                let owner = owner.to_owned();
+                let name = name.to_owned();
+                let limit = limit - all.len();
                 let page = ledger::read(&self.sessions.node.consensus, move |view| {
                     view.environments(only.as_deref(), (&owner, &name), limit)
                 });
@@ -343,7 +348,8 @@ impl Environments {
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
             let (name, tag) = split_tag(reference);
-            let (found, is_whole) = (self.get(principal, name).await?, name == reference);
+            let found = self.get(principal, name).await?;
+            let is_whole = name == reference;
             if !is_whole && !found.tags.contains_key(tag) {
                 return Err(unknown(reference, ""));
             }
@@ -491,14 +497,14 @@ impl Environments {
                 )));
             }
         }
-        Ok(
-            (self.sessions.steady_ms() > last_change_ms(build) + STALLED_MS).then(|| {
-                format!(
-                    "the build has made no progress for {} minutes",
-                    STALLED_MS / 60_000
-                )
-            }),
-        )
+
+        if self.sessions.steady_ms() <= last_change_ms(build) + STALLED_MS {
+            return Ok(None);
+        }
+        let minutes = STALLED_MS / 60_000;
+        Ok(Some(format!(
+            "the build has made no progress for {minutes} minutes"
+        )))
     }
 
     /// Returns an environment as this node's ledger has it, or one without builds.
@@ -525,12 +531,14 @@ impl Environments {
         edit: &'a (dyn Fn(&mut Environment) -> Result<(), Error> + Sync),
     ) -> BoxFuture<'a, Result<Environment, Error>> {
         Box::pin(async move {
-            let (node, deadline) = (&self.sessions.node, deadline());
+            let node = &self.sessions.node;
+            let deadline = deadline();
             while Instant::now() < deadline {
                 node.jobs.linearize().await?;
                 let mut environment = self.local(owner, name).await?;
                 edit(&mut environment)?;
                 tidy(&mut environment)?;
+
                 let expected = std::mem::replace(&mut environment.revision, Uuid::now_v7());
                 let command = Command::SetEnvironment {
                     environment: Box::new(environment.clone()),

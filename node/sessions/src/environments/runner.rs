@@ -37,6 +37,13 @@ const QUOTED: usize = 600;
 /// Size of the stored files in which an export goes to another stage, in bytes.
 const PIECE: u64 = 32 << 20;
 
+/// End of a run that does not fail its build.
+enum StepOutcome {
+    Saved(Checkpoint),
+    /// Its node has failed for this reason, so it must be repeated.
+    Lost(String),
+}
+
 /// A run whose result is cached.
 pub(super) struct Work {
     pub(super) run: RunSpec,
@@ -104,11 +111,12 @@ impl Builder {
             state: None,
             can_be_root: false,
         });
+
         let details = sessions.finished(session.last_job, deadline()).await?;
         let saved = details.output.saved.as_ref();
         let unchanged = Checkpoint {
             image: saved
-                .map(|it| it.checkpoint.image.clone())
+                .map(|saved| saved.checkpoint.image.clone())
                 .unwrap_or_default(),
             ..Checkpoint::default()
         };
@@ -165,6 +173,7 @@ impl Builder {
                 .store(&self.place.owner, &checkpoint, Some(name));
             (stored.await?.hash, checkpoint)
         };
+
         let segments = checkpoint.stored_files().map(|stored| stored.hash);
         self.files.extend(segments.chain([hash]));
         point.checkpoint = checkpoint;
@@ -195,6 +204,7 @@ impl Builder {
         else {
             return Err(failed("the files of the other stage were not saved"));
         };
+
         let exported = Entry::new(EXPORTED.as_bytes(), inode);
         let most = PIECE.min(files.limits().file_bytes).max(1);
         for from in (0..exported.size).step_by(most as usize) {
@@ -218,11 +228,12 @@ impl Builder {
         if self
             .machine
             .as_ref()
-            .is_none_or(|own| own.image != point.settings.image)
+            .is_none_or(|machine| machine.image != point.settings.image)
         {
             let nothing = Command::argv(&[DESCRIBE_IMAGE.to_owned()]);
             self.open(point, nothing).await?;
         }
+
         let wall_ms = self.recipe.limits.wall_ms.unwrap_or(STEP_MS);
         let mut step = Step::from(run);
         step.limits.wall_ms = Some(wall_ms);
@@ -232,14 +243,18 @@ impl Builder {
         if let Action::Command(command) = &mut step.run.action {
             command.mode = Mode::Background;
         }
+
         let id = self
             .machine
             .as_ref()
-            .map(|own| own.session)
+            .map(|machine| machine.session)
             .unwrap_or_default();
         let mut reason = String::new();
         for _ in 0..ATTEMPTS {
-            let state = self.machine.as_mut().and_then(|own| own.state.take());
+            let state = self
+                .machine
+                .as_mut()
+                .and_then(|machine| machine.state.take());
             step.from =
                 (state.as_ref() != Some(&point.checkpoint)).then(|| point.checkpoint.clone());
             let run = sessions
@@ -251,16 +266,16 @@ impl Builder {
                 .conclude(sessions.finished(run.job, until).await?)
                 .await?
             {
-                Ok(checkpoint) => return Ok(self.without_processes(checkpoint)),
-                Err(lost) => reason = lost,
+                StepOutcome::Saved(checkpoint) => return Ok(self.without_processes(checkpoint)),
+                StepOutcome::Lost(lost) => reason = lost,
             }
             self.warn(format!("the step was lost and is undone: {reason}"));
         }
         Err(failed(format!("it was lost {ATTEMPTS} times: {reason}")))
     }
 
-    /// Notes what a run has printed. Returns its checkpoint, or the reason why it must be repeated.
-    async fn conclude(&mut self, details: Details) -> Result<Result<Checkpoint, String>, Error> {
+    /// Notes what a run has printed, and returns how it has ended.
+    async fn conclude(&mut self, details: Details) -> Result<StepOutcome, Error> {
         let sessions = self.environments.sessions.clone();
         let mut last = String::new();
         for (stream, kind) in [
@@ -273,8 +288,13 @@ impl Builder {
                 last = format!(": {}", tail(&output, QUOTED));
             }
         }
+
         let report = sessions.report(&details).await?;
-        for change in report.restored.into_iter().flat_map(|it| it.changed) {
+        for change in report
+            .restored
+            .into_iter()
+            .flat_map(|restored| restored.changed)
+        {
             self.warn_once(format!(
                 "the build begins with a state in which this can differ: {change}"
             ));
@@ -282,9 +302,6 @@ impl Builder {
         let (outcome, saved) = (details.job.outcome)
             .zip(details.output.saved)
             .ok_or_else(|| failed("the session of the build was removed"))?;
-        let code = outcome
-            .exit_code
-            .filter(|_| outcome.verdict == Verdict::RuntimeError);
 
         // Unlike a client, a node that ends a machine saves it, or gives the same reason for both.
         // What a healthy node cannot save is over a limit, and would be so again.
@@ -296,16 +313,18 @@ impl Builder {
             _ => false,
         };
 
-        let reason = code
-            .map(|code| format!("exit code {code}"))
-            .or(outcome.message)
-            .unwrap_or_else(|| "it was ended".to_owned());
+        let reason = match (outcome.verdict, outcome.exit_code) {
+            (Verdict::RuntimeError, Some(code)) => format!("exit code {code}"),
+            _ => outcome.message.unwrap_or_else(|| "it was ended".to_owned()),
+        };
         match (outcome.verdict, report.not_saved) {
-            (Verdict::Accepted, None) => Ok(Ok(saved.checkpoint)),
+            (Verdict::Accepted, None) => Ok(StepOutcome::Saved(saved.checkpoint)),
             (Verdict::Accepted, Some(why)) => {
                 Err(failed(format!("its files were not saved: {why}")))
             }
-            (verdict, _) if verdict == Verdict::InternalError || is_evicted => Ok(Err(reason)),
+            (verdict, _) if verdict == Verdict::InternalError || is_evicted => {
+                Ok(StepOutcome::Lost(reason))
+            }
             _ => Err(failed(reason + &last)),
         }
     }

@@ -89,6 +89,7 @@ pub(super) async fn build(
         done: Vec::new(),
         state: State::default(),
     };
+
     for stage in all {
         if let Some(stage) = stage {
             stages.builder.end_step();
@@ -108,22 +109,24 @@ pub(super) async fn build(
         }
         stages.done.push(std::mem::take(&mut stages.state));
     }
+
     stages.builder.end_step();
     stages.state = stages.done.pop().unwrap_or_default();
     let mut folders = Vec::from_iter(std::mem::take(&mut stages.state.volumes));
     folders.extend(stages.state.point.settings.cwd.clone());
     stages.operate(&Operation::Finish(folders)).await?;
+
     let state = stages.state;
     let command = state.entrypoint.iter().chain(&state.cmd);
     let quoted =
         String::from_iter(command.map(|word| format!(" '{}'", word.replace('\'', r"'\''"))));
     point.entrypoint = (!quoted.is_empty()).then(|| format!("exec{quoted}"));
     point.checkpoint = state.point.checkpoint;
-    let own = state.point.settings;
-    point.settings.image = own.image;
-    point.settings.user = own.user;
-    point.settings.cwd = own.cwd;
-    point.settings.env = own.env;
+    let stage_settings = state.point.settings;
+    point.settings.image = stage_settings.image;
+    point.settings.user = stage_settings.user;
+    point.settings.cwd = stage_settings.cwd;
+    point.settings.env = stage_settings.env;
     Ok(point)
 }
 
@@ -134,6 +137,7 @@ impl Stages<'_> {
             Source::Stage(index) => return Ok(self.done[*index].clone()),
             Source::Image(image) => image,
         };
+
         let mut state = State::default();
         state.point.settings.image = Some(image.clone());
         let describe = Command::argv(&[DESCRIBE_IMAGE.to_owned()]);
@@ -143,6 +147,7 @@ impl Stages<'_> {
                 "the configuration of {image} cannot be read: {error}"
             ))
         })?;
+
         let env = found.env.unwrap_or_default();
         let pairs = env.iter().filter_map(|pair| pair.split_once('='));
         let pairs = [("PATH", DEFAULT_PATH)].into_iter().chain(pairs);
@@ -155,12 +160,14 @@ impl Stages<'_> {
         state.entrypoint = found.entrypoint.unwrap_or_default();
         state.cmd = found.cmd.unwrap_or_default();
         state.has_triggers = found.on_build.is_some_and(|all| !all.is_empty());
+
         if !self.builder.can_be_root() {
             let text =
                 "the steps begin as `user` in its home folder, because this token may not be root";
             self.builder.warn_once(text.to_owned());
             return Ok(state);
         }
+
         let or = |value: Option<String>, usual: &str| {
             value
                 .filter(|value| !value.is_empty())
@@ -272,6 +279,7 @@ impl Stages<'_> {
         for (number, mount) in mounts.iter().enumerate() {
             mounted.push(self.mount(number, mount).await?);
         }
+
         let State {
             point, variables, ..
         } = &self.state;
@@ -298,6 +306,7 @@ impl Stages<'_> {
         self.builder
             .apply(&mut self.state.point, run.into())
             .await?;
+
         for mount in mounted.into_iter().rev() {
             self.operate(&Operation::Unmount(mount)).await?;
         }

@@ -44,9 +44,10 @@ impl StartingPoint {
         let text = "entrypoint: the environment has no ENTRYPOINT and no CMD from a Dockerfile";
         let command = self.entrypoint.take();
         let command = command.ok_or_else(|| Invalid::new("entrypoint", text))?;
-        match settings.start.is_empty() {
-            true => self.settings.start.push(command),
-            false => settings.start.push(command),
+        if settings.start.is_empty() {
+            self.settings.start.push(command);
+        } else {
+            settings.start.push(command);
         }
         Ok(())
     }
@@ -89,6 +90,7 @@ impl Environments {
                     Invalid::new("image", "`image` and `environment` cannot be combined").into(),
                 );
             }
+
             let defaults = point.settings;
             // Only a machine shows that another user or folder exists.
             if settings.user.is_some() || settings.cwd.is_some() {
@@ -108,7 +110,9 @@ impl Environments {
                     };
                 }
             }
-            (settings.image, settings.environment) = (defaults.image, defaults.environment);
+
+            settings.image = defaults.image;
+            settings.environment = defaults.environment;
             settings.user = settings.user.or(defaults.user);
             settings.no_sudo |= defaults.no_sudo;
             settings.cwd = settings.cwd.or(defaults.cwd);
@@ -143,6 +147,7 @@ impl Environments {
                 .files
                 .share_with(owner, files.iter().copied().collect())
                 .await?;
+
             let point = StartingPoint {
                 settings: session.settings,
                 ready: None,

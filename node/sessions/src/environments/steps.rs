@@ -37,6 +37,7 @@ pub(super) async fn build(builder: &mut Builder, point: &mut StartingPoint) -> R
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect(),
     };
+
     for instruction in steps.builder.recipe.steps.clone() {
         match instruction {
             Instruction::AsRoot { .. } => {
@@ -133,7 +134,9 @@ impl Steps<'_> {
         // The variables of the image were read as `user`.
         if let Some(user) = settings.user.as_deref().filter(|user| *user != USER) {
             known.retain(|name, _| !["HOME", "USER", "LOGNAME"].contains(&name.as_str()));
-            known.extend((user == "root").then(|| ("HOME".to_owned(), "/root".to_owned())));
+            if user == "root" {
+                known.insert("HOME".to_owned(), "/root".to_owned());
+            }
         }
         known.extend(settings.env.clone());
         variables::expand(text, &known).map_err(failed)

@@ -7,7 +7,8 @@ const MAX_SIZE: usize = 128 << 10;
 
 /// Replaces `$NAME`, `${NAME}`, `${NAME:-default}` and `${NAME:+other}`. `$$` is a dollar sign.
 pub(super) fn expand(text: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
-    let (mut done, mut rest) = (String::new(), text);
+    let mut done = String::new();
+    let mut rest = text;
     let value = |name: &str| variables.get(name).map_or("", String::as_str);
     while let Some((before, after)) = rest.split_once('$') {
         done += before;

@@ -10,7 +10,7 @@ use quorun_engine::worker::NotRun;
 use quorun_engine::{files, ledger};
 use quorun_executor::deadline::{self, Step};
 use quorun_executor::kernel::RESULT;
-use quorun_executor::machines::{Ran, Work};
+use quorun_executor::machines::{RunOutcome, Work};
 use quorun_executor::{DOWNLOAD_LIMIT, JobStreams, Task};
 use quorun_ledger::action::{Action, Mode, RunSpec};
 use quorun_ledger::session::Session;
@@ -30,7 +30,7 @@ use crate::released::request;
 const PROBABLY_AWAITED: Duration = Duration::from_secs(60);
 
 /// Place of an attempt in its session.
-struct Place {
+struct Assignment {
     session: Session,
     number: u32,
     /// See [`Work::is_partly_saved`].
@@ -79,16 +79,18 @@ impl Host {
             output: Output::default(),
         };
         let is_in_machine = task.spec.session.iter().all(|run| run.machine.is_some());
-        let Some(spec) = task.spec.run.take().filter(|_| is_in_machine) else {
+        let (Some(spec), true) = (task.spec.run.take(), is_in_machine) else {
             let reason =
                 "the run is from a release before the previous one, or damaged; send it again";
-            return Ok(match cancel.is_cancelled() {
-                true => cancelled,
-                false => JobResult::internal_error(reason),
+            return Ok(if cancel.is_cancelled() {
+                cancelled
+            } else {
+                JobResult::internal_error(reason)
             });
         };
-        let place = self.place_of(&task).await?;
-        let session = &place.session;
+
+        let assignment = self.assignment_of(&task).await?;
+        let session = &assignment.session;
         let in_use = tokio::select! {
             biased;
             () = cancel.cancelled() => return Ok(cancelled),
@@ -103,7 +105,7 @@ impl Host {
             std::future::pending().await
         };
         tokio::select! {
-            result = self.run_in(&in_use.0, (&place, &spec), task, streams, &cancel) => result,
+            result = self.run_in(&in_use.0, (&assignment, &spec), task, streams, &cancel) => result,
             never = watching => never,
         }
     }
@@ -118,6 +120,7 @@ impl Host {
                 .await
                 .map_err(not_run)?;
         }
+
         if !self.0.node.membership.health().is_well() {
             let _step = Step::begin(DOWNLOAD_LIMIT);
             let host = self.clone();
@@ -126,6 +129,7 @@ impl Host {
             let leaving = tokio::spawn(async move { host.leave_if_sick(&session).await });
             leaving.await.map_err(not_run)??;
         }
+
         self.wait_for_room(session.id, task).await?;
         let _step = Step::begin(DOWNLOAD_LIMIT);
         let host = self.clone();
@@ -139,15 +143,16 @@ impl Host {
     async fn run_in(
         &self,
         hosted: &Hosted,
-        (place, spec): (&Place, &RunSpec),
+        (assignment, spec): (&Assignment, &RunSpec),
         mut task: Task,
         streams: JobStreams,
         cancel: &CancellationToken,
     ) -> Result<JobResult, NotRun> {
         let node = &self.0.node;
         let machine = &hosted.machine;
-        let settings = &place.session.settings;
+        let settings = &assignment.session.settings;
         let _running = hosted.runs.read().await;
+
         let has_other_hosts = !machine.reaches(&settings.network);
         let network = node.proxy.of(&settings.network, hosted.owner.as_deref());
         machine.set_network(
@@ -158,42 +163,50 @@ impl Host {
             // A client may have changed them since they were read.
             hosted.news.notify_one();
         }
+
         // The variables of a language with a placeholder describe the limits of a job.
         let is_of_language = settings.image.is_none() || spec.provider.is_named;
         let env = &mut task.language.env;
         env.retain(|_, value| is_of_language && !value.contains('{'));
         env.extend(network.iter().flat_map(JobNetwork::variables));
+
         if task.spec.max_attempts == 1 {
             hosted.activity().only_once.insert(task.job);
         } else if spec.mode() == Mode::Unknown {
             let until = Instant::now() + PROBABLY_AWAITED;
             hosted.activity().may_be_awaited = Some((task.job, until));
         }
+
         let work = Work {
             task: &task,
             spec,
             settings,
-            version: place.session.version,
-            number: place.number,
-            is_partly_saved: place.is_partly_saved,
+            version: assignment.session.version,
+            number: assignment.number,
+            is_partly_saved: assignment.is_partly_saved,
         };
-        let ran = machine.run(work, (streams.output, streams.interaction), cancel);
-        let ran = ran.await;
+        let outcome = machine
+            .run(work, (streams.output, streams.interaction), cancel)
+            .await;
         hosted.activity().only_once.remove(&task.job);
-        let Ran {
+        let RunOutcome {
             mut result,
             report,
             checkpoint,
-        } = ran
+        } = outcome
             .map_err(not_run)
             .inspect_err(|_| machine.ended().cancel())?;
+
         let output = &mut result.output;
-        output.network = network.map(|own| own.connections()).unwrap_or_default();
+        output.network = network
+            .map(|network| network.connections())
+            .unwrap_or_default();
         let loses = checkpoint.as_ref().map(Losses::of).unwrap_or_default();
         hosted.activity().loses = loses;
         let is_unwanted = settings.idle_s == 0 || node.max_machines == 0;
         let parks = machine.ended().is_cancelled()
             || is_unwanted && !loses.processes && spec.action != Action::Wake;
+
         let prepared = self.to_commit(hosted, checkpoint, parks).await;
         let (saved, new) = prepared.map_err(not_run)?;
         output.files.extend(new);
@@ -205,7 +218,7 @@ impl Host {
         Ok(result)
     }
 
-    async fn place_of(&self, task: &Task) -> Result<Place, NotRun> {
+    async fn assignment_of(&self, task: &Task) -> Result<Assignment, NotRun> {
         let id = task.job;
         let read = ledger::read_few(&self.0.node.consensus, move |view| {
             let job = view.job(id)?;
@@ -220,12 +233,13 @@ impl Host {
             Ok(view
                 .session(run.session)?
                 .filter(is_current)
-                .map(|session| Place {
+                .map(|session| Assignment {
                     number: run.number,
                     is_partly_saved: is_repeated && session.partly_saved.contains(&id),
                     session,
                 }))
         });
+
         let moved = || not_run("its session was removed, rewound or moved");
         read.await.map_err(not_run)?.ok_or_else(moved)
     }

@@ -17,7 +17,7 @@ use quorun_executor::machines::Machine;
 use quorun_executor::machines::protocol::Status;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::Session;
-use quorun_ledger::{Command, JobResult, Reply, View};
+use quorun_ledger::{Command, Reply, View};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
 
@@ -38,7 +38,7 @@ pub(super) const GIVEN_UP: &str = "the session was removed, rewound, paused or m
 
 /// State of a machine's keeper between two checks.
 #[derive(Default)]
-struct Memory {
+struct KeeperState {
     /// Start of the last checkpoint that is known to be committed.
     saved: Option<Instant>,
     draining_since: Option<Instant>,
@@ -53,12 +53,12 @@ impl Host {
     /// Looks after a machine until it ends.
     pub(super) async fn keep(self, hosted: Arc<Hosted>) {
         let keeping = async {
-            let mut memory = Memory::default();
+            let mut state = KeeperState::default();
             loop {
                 let idle = hosted.activity().idle;
                 let pause = idle.clamp(Duration::from_secs(1), CHECK_EVERY);
                 let _ = tokio::time::timeout(pause, hosted.news.notified()).await;
-                if let Err(error) = self.check(&hosted, &mut memory).await {
+                if let Err(error) = self.check(&hosted, &mut state).await {
                     debug!(session = %hosted.id, %error, "a machine was not checked");
                 }
             }
@@ -73,9 +73,11 @@ impl Host {
         };
         let both = futures::future::join(keeping, measuring);
         hosted.machine.ended().run_until_cancelled(both).await;
+
         self.0
             .hosted
             .send_modify(|all| all.retain(|_, known| !Arc::ptr_eq(known, &hosted)));
+
         // The ledger must not count on the machine. A run that is under way reports its end, or replaces it.
         loop {
             let turn = self.0.starting.acquire(hosted.id, 1).await;
@@ -104,9 +106,10 @@ impl Host {
         let committed = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let committed = committed.await.ok().flatten();
         let is_committed = committed.is_some_and(|committed| committed.segments == last.segments);
-        match is_committed && hosted.activity().loses == Losses::default() {
-            true => Ok(last),
-            false => Err("its machine has ended".to_owned()),
+        if is_committed && hosted.activity().loses == Losses::default() {
+            Ok(last)
+        } else {
+            Err("its machine has ended".to_owned())
         }
     }
 
@@ -116,15 +119,15 @@ impl Host {
         let Hosted { id, epoch, .. } = *hosted;
         let node = self.0.node.node;
         let read = ledger::read_few(&self.0.node.consensus, move |view| {
-            let Some((mut session, own)) = view.session(id)?.zip(view.node(node)?) else {
+            let Some((mut session, node_record)) = view.session(id)?.zip(view.node(node)?) else {
                 return Ok(None);
             };
-            if own.draining {
+            if node_record.draining {
                 session
                     .active
-                    .retain(|job, _| own.hosting.runs.contains(job));
+                    .retain(|job, _| node_record.hosting.runs.contains(job));
             }
-            Ok((session.epoch == epoch && session.has_machine_on(&own)).then_some(session))
+            Ok((session.epoch == epoch && session.has_machine_on(&node_record)).then_some(session))
         });
         Ok(read.await?)
     }
@@ -145,6 +148,7 @@ impl Host {
             }
             Some(_) => {}
         }
+
         if let Some(Session {
             version, settings, ..
         }) = &session
@@ -157,8 +161,12 @@ impl Host {
     async fn is_draining(&self) -> bool {
         let node = &self.0.node;
         let id = node.node;
-        let own = ledger::read_few(&node.consensus, move |view| view.node(id)).await;
-        node.membership.draining() || own.ok().flatten().is_some_and(|own| own.draining)
+        let node_record = ledger::read_few(&node.consensus, move |view| view.node(id)).await;
+        node.membership.draining()
+            || node_record
+                .ok()
+                .flatten()
+                .is_some_and(|node_record| node_record.draining)
     }
 
     /// Makes all keepers look at their machines.
@@ -168,7 +176,7 @@ impl Host {
         }
     }
 
-    async fn check(&self, hosted: &Hosted, memory: &mut Memory) -> Result<()> {
+    async fn check(&self, hosted: &Hosted, state: &mut KeeperState) -> Result<()> {
         // This comes first, because it can wait.
         let must_leave = self.must_leave(hosted).await;
         let status = hosted.status().await;
@@ -181,12 +189,17 @@ impl Host {
             activity.idle = Duration::from_secs(session.settings.idle_s.into());
             activity.clone()
         };
+
         let is_draining = must_leave || self.is_draining().await;
-        memory.draining_since =
-            is_draining.then(|| memory.draining_since.unwrap_or_else(Instant::now));
-        if let Some(reason) = self.reason_to_stop(hosted, &session, &status, memory) {
+        if is_draining {
+            state.draining_since.get_or_insert_with(Instant::now);
+        } else {
+            state.draining_since = None;
+        }
+        if let Some(reason) = self.reason_to_stop(hosted, &session, &status, state) {
             return self.evict(hosted, reason, STOP_GRACE).await;
         }
+
         // A run that is repeated must begin with the files that it had the first time.
         let may_be_awaited = activity.may_be_awaited.is_some_and(|(job, until)| {
             let is_alone = session.active.keys().eq([&job]);
@@ -195,19 +208,21 @@ impl Host {
         if is_awaited(&session) || may_be_awaited {
             return Ok(());
         }
+
         let is_unused = activity.users == 0 && activity.used.elapsed() >= activity.idle;
         if is_unused && status.processes.is_empty() {
             return self.park(hosted).await;
         }
+
         // Threads of the kernel count among the variables that a restore loses.
         if !status.processes.is_empty()
             || activity.loses != Losses::default()
-            || memory.saved < Some(activity.used)
+            || state.saved < Some(activity.used)
         {
             let began = Instant::now();
-            memory.saved = None;
+            state.saved = None;
             self.save_between_runs(hosted, &session).await?;
-            memory.saved = Some(began);
+            state.saved = Some(began);
         }
         Ok(())
     }
@@ -218,16 +233,17 @@ impl Host {
         hosted: &Hosted,
         session: &Session,
         status: &Status,
-        memory: &Memory,
+        state: &KeeperState,
     ) -> Option<&'static str> {
         let node = &self.0.node;
         let now_ms = node.consensus.steady_ms();
         let is_quiet = session.active.is_empty();
-        let drained_for = memory.draining_since.map(|since| since.elapsed());
+        let drained_for = state.draining_since.map(|since| since.elapsed());
         let is_overdue = drained_for.is_some_and(|time| is_quiet || time >= DRAIN_GRACE);
         let expires_ms = session
             .used_ms
             .saturating_add(session.settings.retention_ms);
+
         if session.settings.until_ms.is_some_and(|end| end <= now_ms) {
             Some("the session's time is over")
         } else if is_awaited(session) {
@@ -241,8 +257,10 @@ impl Host {
             (is_overdue && loses_work && node.membership.draining()).then_some(Machine::NODE_LEAVES)
         } else if is_overdue {
             Some(Machine::NODE_LEAVES)
+        } else if !is_quiet && now_ms > expires_ms {
+            Some("the session was not used for its ttl_s")
         } else {
-            (!is_quiet && now_ms > expires_ms).then_some("the session was not used for its ttl_s")
+            None
         }
     }
 
@@ -257,9 +275,11 @@ impl Host {
             }
             saved => hosted.note(saved),
         };
+
         let current = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let current = current.await?.map(|current| current.version);
         let is_new = checkpoint.as_ref().ok().map(|new| new.version) != current;
+
         let now = self.record(hosted).await?;
         let is_overtaken = |now: &Session| {
             let may_be_awaited = hosted.activity().may_be_awaited;
@@ -282,28 +302,22 @@ impl Host {
         parks: bool,
     ) -> Result<()> {
         let node = &self.0.node;
-        let (saved, new) = self.to_commit(hosted, checkpoint, parks).await?;
-        let mut carrier = JobResult::internal_error("");
-        carrier.output.files = new;
-        let max_bytes = node
-            .files
-            .store_outputs(&mut carrier, STORE_TIMEOUT)
-            .await?;
-        let new = carrier.output.files.into_iter().map(|file| {
-            file.stored
-                .ok_or_else(|| anyhow::Error::msg(file.not_stored.unwrap_or_default()))
-        });
-        let new = new
-            .collect::<Result<_>>()
-            .inspect_err(|_| node.metrics.checkpoint_failed())?;
+        let (saved, mut segments) = self.to_commit(hosted, checkpoint, parks).await?;
+        let failures = node.files.store_files(&mut segments, STORE_TIMEOUT).await?;
+        if let Some(reason) = failures.into_values().next() {
+            node.metrics.checkpoint_failed();
+            anyhow::bail!(reason);
+        }
+
         let reason = saved.failure.clone();
         let command = Command::SaveSession {
             id: hosted.id,
             epoch: hosted.epoch,
             saved: Box::new(saved),
-            new,
-            max_bytes,
+            new: segments.iter().filter_map(|file| file.stored).collect(),
+            max_bytes: node.files.limits().owner_bytes,
         };
+
         if self.propose(command).await? != (Reply::Session { more: true }) {
             info!(session = %hosted.id, reason, "session parked");
             hosted.machine.end(reason.as_deref().unwrap_or(GIVEN_UP));
@@ -377,6 +391,7 @@ impl Host {
                 }
             }
         };
+
         let offering = async move {
             let mut offered = None;
             self.0.node.membership.until_announced().await;

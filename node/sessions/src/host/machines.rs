@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorun_engine::ledger;
 use quorun_engine::worker::NotRun;
-use quorun_executor::machines::Order;
+use quorun_executor::machines::MachineSpec;
 use quorun_executor::{JobFiles, Task, own_images};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::node::Hosting;
@@ -31,6 +31,7 @@ impl Host {
         let id = session.id;
         let _turn = self.0.starting.acquire(id, 1).await;
         let image = &task.language.image;
+
         if let Some(hosted) = self.find(id) {
             if hosted.epoch > session.epoch {
                 return Err(not_run("its session was rewound or moved"));
@@ -47,6 +48,7 @@ impl Host {
             }
             hosted.machine.end(GIVEN_UP);
         }
+
         let saved = ledger::read_few(&self.0.node.consensus, move |view| view.checkpoint(id));
         let saved = saved.await.map_err(not_run)?;
         self.start(session, task, saved.unwrap_or_default()).await
@@ -87,6 +89,7 @@ impl Host {
                 node.processors
             )));
         }
+
         let downloads = stream::iter(Vec::from_iter(
             checkpoint.stored_files().map(|stored| stored.hash),
         ));
@@ -97,11 +100,12 @@ impl Host {
             .try_collect::<()>()
             .await
             .map_err(|error| NotRun::reading("the session's checkpoint", &error))?;
+
         let segments = node
             .files
             .segments(session.owner.clone().unwrap_or_default());
         let counters = ledger::read_few(&node.consensus, View::counters).await;
-        let order = Order {
+        let spec = MachineSpec {
             image: image.clone(),
             may_pull: node.may_pull,
             uses_content_id: counters.map_err(not_run)?.rules >= RULES_HEALTH,
@@ -118,8 +122,9 @@ impl Host {
             ),
             file_bytes: node.files.limits().file_bytes,
         };
-        let machine = node.supply.start(order).await.map_err(not_run)?;
+        let machine = node.supply.start(spec).await.map_err(not_run)?;
         let build = settings.image.as_ref().map(|_| machine.image().to_owned());
+
         let activity = Mutex::new(Activity {
             users: 0,
             used: Instant::now(),
@@ -142,23 +147,30 @@ impl Host {
             news: Notify::new(),
             calls: Semaphore::new(MAX_CALLS),
         }));
+
         self.0
             .hosted
             .send_modify(|all| all.extend([(*id, Arc::clone(&in_use.0))]));
         tokio::spawn(self.clone().keep(Arc::clone(&in_use.0)));
+        self.note_cached(
+            settings
+                .image
+                .iter()
+                .chain(&settings.environment)
+                .chain(&build),
+        );
+        Ok(in_use)
+    }
+
+    /// Notes images and environments that this node has, so that the ledger prefers it for their sessions.
+    fn note_cached<'a>(&self, names: impl Iterator<Item = &'a String>) {
         let mut cached = self.0.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        for key in settings
-            .image
-            .iter()
-            .chain(&settings.environment)
-            .chain(&build)
-            .map(|name| Hosting::key(name))
-        {
+        for name in names {
+            let key = Hosting::key(name);
             cached.retain(|other| *other != key);
             cached.push_front(key);
         }
         cached.truncate(CACHED);
-        Ok(in_use)
     }
 
     /// Saves and ends a machine of the base image, so that its session continues in `image`.

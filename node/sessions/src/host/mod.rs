@@ -141,12 +141,14 @@ impl Host {
         {
             warn!(%error, "the segments of a refused checkpoint were not removed");
         }
+
         let saved = Saved {
             failure: checkpoint.as_ref().err().cloned(),
             checkpoint: checkpoint.unwrap_or_default(),
             parks,
             ..Saved::default()
         };
+
         let stored = Vec::from_iter(saved.checkpoint.stored_files().copied());
         let owner = hosted.owner.clone().unwrap_or_default();
         let new = ledger::read_few(&self.0.node.consensus, move |view| {

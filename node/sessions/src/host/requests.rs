@@ -4,6 +4,7 @@
 //! sends a reply, as a warden does.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,7 +22,7 @@ use tokio_util::io::{ReaderStream, StreamReader};
 use uuid::Uuid;
 
 use super::Host;
-use super::hosted::InUse;
+use super::hosted::{Hosted, InUse};
 
 /// Version of these calls and of the warden's messages that they carry. Nodes with different ones refuse
 /// each other's calls, so it stays that of the previous release while the types only gain variants.
@@ -37,7 +38,7 @@ pub(super) const MAX_CALLS: usize = 256;
 
 /// A call to the host of a session.
 #[derive(Debug, Deserialize, Serialize)]
-pub enum Ask {
+pub enum HostRequest {
     /// Goes to the warden.
     Warden(Call),
     /// Replies with the processes of the runs that are under way, by job. Waits for that of a job.
@@ -65,11 +66,11 @@ pub(super) fn incoming(messages: tonic::Streaming<MachineBytes>) -> impl AsyncRe
 
 impl Host {
     /// Makes a call to the machine of a session's epoch. Returns `None` if the node has no such machine.
-    pub(crate) async fn ask(
+    pub(crate) async fn send_request(
         &self,
         node: NodeId,
         (id, epoch): (Uuid, u64),
-        ask: &Ask,
+        request: &HostRequest,
     ) -> io::Result<Option<Channel>> {
         let asking = async {
             let (writer, sent) = tokio::io::duplex(PIECE);
@@ -89,16 +90,17 @@ impl Host {
                         .into_inner(),
                 ))
             };
+
             let (connection, _, moving) = Connection::new(reader, writer, Side::Client);
             tokio::spawn(moving);
             let mut channel = connection
-                .open(&(VERSION, id, epoch, !matches!(ask, Ask::Refresh)))
+                .open(&(VERSION, id, epoch, !matches!(request, HostRequest::Refresh)))
                 .await?;
             if !channel.receiver.reply::<bool>().await? {
                 return Ok(None);
             }
             // It comes last, so that a call which has failed here can be repeated.
-            channel.sender.send(ask).await.map(|()| Some(channel))
+            channel.sender.send(request).await.map(|()| Some(channel))
         };
         timeout(TIMEOUT, asking).await?
     }
@@ -134,6 +136,7 @@ impl Host {
                 .send(&Err::<(), _>("it runs another version of Quorun"))
                 .await;
         }
+
         let mut all = self.0.hosted.subscribe();
         if waits {
             let _ = timeout(
@@ -152,14 +155,20 @@ impl Host {
                 .send(&Err::<(), _>("it is still restoring the session"))
                 .await;
         }
+
         let found = self.find(id).filter(|hosted| hosted.epoch == epoch);
         channel
             .sender
             .send(&Ok::<_, String>(found.is_some()))
             .await?;
         let Some(hosted) = found else { return Ok(()) };
+        self.carry_out(hosted, channel).await
+    }
+
+    /// Receives the request for a machine, and replies to it.
+    async fn carry_out(&self, hosted: Arc<Hosted>, mut channel: Channel) -> io::Result<()> {
         let done = match channel.receiver.receive().await? {
-            Ask::Warden(call) => {
+            HostRequest::Warden(call) => {
                 let _place = match call {
                     Call::Connect(_) | Call::Start(_) => {
                         Some(timeout(6 * TIMEOUT, hosted.calls.acquire()).await?)
@@ -167,11 +176,12 @@ impl Host {
                     _ => None,
                 };
                 // Watching a session does not keep it live.
-                let _in_use = (!matches!(call, Call::Status)).then(|| InUse::new(hosted.clone()));
+                let _in_use =
+                    (!matches!(call, Call::Status)).then(|| InUse::new(Arc::clone(&hosted)));
                 hosted.machine.call(&call).await?.join(channel).await;
                 return Ok(());
             }
-            Ask::Pids(job) => {
+            HostRequest::Pids(job) => {
                 let mut pids = hosted.machine.pids();
                 let _ = timeout(
                     TIMEOUT,
@@ -181,15 +191,15 @@ impl Host {
                 let pids = pids.borrow().clone();
                 return channel.sender.send(&Ok::<_, String>(pids)).await;
             }
-            Ask::Input(job, attempt, event) => {
+            HostRequest::Input(job, attempt, event) => {
                 let mut input = self.0.node.inputs.attach((job, attempt));
                 if let Some(input) = &mut input {
                     input.send(event).await;
                 }
                 return channel.sender.send(&Ok::<_, String>(input.is_some())).await;
             }
-            Ask::Save => self.commit(&hosted, hosted.save().await, false).await,
-            Ask::Refresh => match self
+            HostRequest::Save => self.commit(&hosted, hosted.save().await, false).await,
+            HostRequest::Refresh => match self
                 .0
                 .node
                 .consensus

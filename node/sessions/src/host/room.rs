@@ -30,7 +30,7 @@ use super::hosted::{Hosted, Losses};
 const OVERHEAD: u64 = 12 << 20;
 /// Time for which a run waits for room on one node.
 const ROOM_TIMEOUT: Duration = Duration::from_secs(300);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time in which the processes of a session that gives way must end.
 const GRACE: Duration = Duration::from_secs(1);
 const NO_MEMORY: &str = "the node's memory for sessions is used up (--session-memory-mb)";
@@ -60,6 +60,7 @@ fn choose(tenants: &[Tenant<'_>], newcomer: Option<(&str, u64)>, is_hard: bool) 
     if let Some(unharmed) = idlest(&|tenant| tenant.loses == Losses::default()) {
         return Some(unharmed);
     }
+
     let mut usage: BTreeMap<&str, u64> = newcomer.into_iter().collect();
     for tenant in tenants {
         *usage.entry(tenant.owner).or_default() += tenant.takes;
@@ -68,12 +69,13 @@ fn choose(tenants: &[Tenant<'_>], newcomer: Option<(&str, u64)>, is_hard: bool) 
         Some((owner, _)) => usage[owner],
         None => *usage.values().max()?,
     };
+
     let mut owners = Vec::from_iter(usage.into_iter().filter(|(_, takes)| *takes >= least));
     owners.sort_by_key(|(_, takes)| Reverse(*takes));
     owners.into_iter().find_map(|(owner, takes)| {
-        let own = indexed().filter(|(_, tenant)| tenant.owner == owner);
+        let of_owner = indexed().filter(|(_, tenant)| tenant.owner == owner);
         // An owner who then had less than the newcomer would take the room back at once.
-        let busy = own
+        let busy = of_owner
             .filter(|(_, tenant)| is_hard && (newcomer.is_none() || takes - tenant.takes >= least))
             .max_by_key(|(_, tenant)| tenant.takes);
         idlest(&|tenant| tenant.owner == owner).or(busy.map(|(n, _)| n))
@@ -99,18 +101,18 @@ impl Hosted {
 
 /// Returns the memory that a node's sessions may use now, from the text of `/proc/meminfo`. They can
 /// borrow from the host's other nodes while an eighth of its memory stays available.
-fn memory_bound(own: u64, most: u64, used: u64, meminfo: &str) -> u64 {
+fn memory_bound(guaranteed: u64, most: u64, used: u64, meminfo: &str) -> u64 {
     let bytes = |name: &str| {
         let rest = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
         Some(rest.split_whitespace().next()?.parse::<u64>().ok()? << 10)
     };
     let (Some(total), Some(available)) = (bytes("MemTotal:"), bytes("MemAvailable:")) else {
-        return own;
+        return guaranteed;
     };
     (used + available)
         .saturating_sub(total / 8)
         .min(most)
-        .max(own)
+        .max(guaranteed)
 }
 
 impl Host {
@@ -134,6 +136,7 @@ impl Host {
         let _alone = self.0.shedding.lock();
         let mut staying = self.live();
         staying.retain(|hosted| !hosted.is_leaving.load(Ordering::Acquire));
+
         let mut leaving = Vec::new();
         loop {
             let (chosen, reason) = if !self.has_memory(&staying, more * OVERHEAD) {
@@ -147,6 +150,7 @@ impl Host {
             } else {
                 return leaving;
             };
+
             let Some(chosen) = chosen else { return leaving };
             let hosted = staying.swap_remove(chosen);
             hosted.is_leaving.store(true, Ordering::Release);
@@ -156,9 +160,10 @@ impl Host {
 
     async fn give_way(self, hosted: Arc<Hosted>, reason: &'static str) {
         let activity = hosted.activity().clone();
-        let left = match activity.users == 0 && !activity.loses.processes {
-            true => self.park(&hosted).await,
-            false => self.evict(&hosted, reason, GRACE).await,
+        let left = if activity.users == 0 && !activity.loses.processes {
+            self.park(&hosted).await
+        } else {
+            self.evict(&hosted, reason, GRACE).await
         };
         if let Err(error) = left {
             debug!(session = %hosted.id, %error, "a session was not parked");
@@ -185,9 +190,10 @@ impl Host {
                     self.announce(task, Some(wording::room(self.0.node.node)))
                         .await;
                 }
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
+
         let waited = tokio::time::timeout(ROOM_TIMEOUT, waiting).await;
         if is_announced {
             self.announce(task, None).await;

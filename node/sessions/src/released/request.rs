@@ -86,9 +86,10 @@ fn convert(mut request: Request, spec: &mut JobSpec) {
         content: file_of(spec, &content_name(n)),
         ..call.clone()
     });
-    if let Some(own) = &request.replaced_env {
-        request.env.retain(|name, _| own.contains_key(name));
+    if let Some(replaced) = &request.replaced_env {
+        request.env.retain(|name, _| replaced.contains_key(name));
     }
+
     let run = RunSpec {
         calls: written.chain(removed).chain(others).collect(),
         action: action(&request, spec),
@@ -128,6 +129,7 @@ fn action(request: &Request, spec: &JobSpec) -> Action {
         (None, None) if request.wakes => return Action::Wake,
         (None, None) => return Action::Files,
     };
+
     Action::Command(Command {
         stdin,
         input: match spec.terminal {

@@ -107,6 +107,7 @@ fn record(
         Ok(())
     })
     .map_err(damaged)?;
+
     let inode = Inode {
         mode,
         owner: (HOME_OWNER, HOME_OWNER),
@@ -138,11 +139,15 @@ pub(crate) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
     let main = files.read(&main.content).await?;
     let (text, _) = split(&main)?;
     let index: Index = serde_json::from_slice(text).map_err(damaged)?;
-    let (mut by_holder, mut end, mut total) =
-        (HashMap::<_, Vec<_>>::new(), text.len() as u64 + 8, 0_u64);
+
+    // Contents that are in no part follow the index, and the variables follow them.
+    let mut by_holder = HashMap::<_, Vec<_>>::new();
+    let mut end = text.len() as u64 + 8;
+    let mut total = 0_u64;
     for mut file in index.files {
         if file.part.is_none() {
-            (file.offset, end) = (end, end.saturating_add(file.size));
+            file.offset = end;
+            end = end.saturating_add(file.size);
         }
         total = total.saturating_add(file.size);
         by_holder
@@ -159,14 +164,26 @@ pub(crate) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
         .get(end as usize..)
         .filter(|_| total <= MAX_CONTENTS)
         .ok_or_else(short)?;
+
     let mut members: Members = serde_json::from_slice(text).map_err(damaged)?;
     members.remove("files");
-    let (mut last, id) = (joined(&members, variables)?, state.len() as u32);
-    let (records_at, own) = (last.len() as u64, |name: &str| {
-        format!("{}/{name}", protocol::STATE).into_bytes()
-    });
-    last.extend(record(own("state"), (REGULAR | 0o644, 0), &last, (id, 0))?);
-    last.extend(record(own("parts"), (FOLDER | 0o777, 0), &[], (id, 0))?);
+    let mut last = joined(&members, variables)?;
+    let id = state.len() as u32;
+    let records_at = last.len() as u64;
+    let state_path = |name: &str| format!("{}/{name}", protocol::STATE).into_bytes();
+    last.extend(record(
+        state_path("state"),
+        (REGULAR | 0o644, 0),
+        &last,
+        (id, 0),
+    )?);
+    last.extend(record(
+        state_path("parts"),
+        (FOLDER | 0o777, 0),
+        &[],
+        (id, 0),
+    )?);
+
     let mut segments = Vec::new();
     for (id, holder) in (0..).zip(state) {
         let bytes = files.read(&holder.content).await?;
@@ -189,7 +206,7 @@ pub(crate) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
             .filter(|part| index.buffers.values().flatten().any(|name| name == part))
         {
             last.extend(record(
-                own(&format!("parts/{part}")),
+                state_path(&format!("parts/{part}")),
                 (REGULAR | 0o644, 0),
                 &bytes,
                 (id, 0),
@@ -201,19 +218,20 @@ pub(crate) async fn import(files: &Files, state: &[SourceFile]) -> Result<Checkp
             content: holder.content.clone(),
         });
     }
+
     segments.push(Segment {
         id,
         records_at,
         content: Content::Inline(last.into()),
     });
-    by_holder
-        .is_empty()
-        .then(|| Checkpoint {
-            run: index.run,
-            segments,
-            ..Checkpoint::default()
-        })
-        .ok_or_else(short)
+    if !by_holder.is_empty() {
+        return Err(short());
+    }
+    Ok(Checkpoint {
+        run: index.run,
+        segments,
+        ..Checkpoint::default()
+    })
 }
 
 #[cfg(test)]

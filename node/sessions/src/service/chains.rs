@@ -94,6 +94,7 @@ impl Sessions {
                         "sessions do not work, because a node is older than the previous release or has not started; upgrade one release at a time, or all nodes at once"
                     );
                 }
+
                 let is_leading = self.node.consensus.status().borrow().leading;
                 if !is_leading || !rules.is_ok_and(|rules| rules >= RULES_KEEPING) {
                     continue;
@@ -206,11 +207,11 @@ impl Sessions {
         let spec = self.spec(last).await?;
         let request: Option<Request> = request::read(&self.node.files, &spec).await?;
         let request = request.ok_or_else(Error::damaged_request)?;
-        let is_own = |label: &String| label != LABEL && !label.starts_with("session:");
+        let is_of_client = |label: &String| label != LABEL && !label.starts_with("session:");
         Ok(SessionSettings {
             retention_ms: spec.retention_ms,
             network: spec.network,
-            labels: spec.labels.into_iter().filter(is_own).collect(),
+            labels: spec.labels.into_iter().filter(is_of_client).collect(),
             ..request.settings.into_settings()
         })
     }
@@ -225,9 +226,11 @@ impl Sessions {
         let Some((_, last)) = now.await? else {
             return Ok(());
         };
-        let settings = match is_removed {
-            true => SessionSettings::default(),
-            false => self.settings_of(last).await?,
+
+        let settings = if is_removed {
+            SessionSettings::default()
+        } else {
+            self.settings_of(last).await?
         };
         let command = Command::AdoptSession {
             id,

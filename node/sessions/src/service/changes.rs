@@ -1,5 +1,6 @@
 //! Differences between the files of two checkpoints.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use futures::future::BoxFuture;
@@ -11,7 +12,7 @@ use quorun_ledger::session::Session;
 use super::{Sessions, User, deadline};
 use crate::archive::Entry;
 use crate::error::Error;
-use crate::host::requests::Ask;
+use crate::host::requests::HostRequest;
 use crate::step::Step;
 
 /// How a path differs between two checkpoints.
@@ -43,7 +44,8 @@ impl Change {
     /// Describes the path. A checkpoint has the numbers of owners, so only the usual ones get names.
     #[must_use]
     pub fn described(&self) -> FileInfo {
-        let (entry, inode) = (&self.entry, &self.entry.inode);
+        let entry = &self.entry;
+        let inode = &self.entry.inode;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let name = |id: u32| match id {
             0 => "root".to_owned(),
@@ -78,6 +80,72 @@ pub struct Diff {
     pub changes: Vec<Change>,
 }
 
+/// How each path of a checkpoint differs from the image.
+type States = BTreeMap<Vec<u8>, State>;
+
+/// Returns whether a path has gone with a folder. Otherwise, one without a record is as in the image.
+fn is_covered(path: &[u8], states: &States) -> bool {
+    let mut folders = (0..path.len())
+        .filter(|end| path[*end] == b'/')
+        .filter_map(|end| states.get(&path[..end]));
+    folders.any(|state| !matches!(state, State::Present(inode) if inode.mode & TYPE == FOLDER))
+}
+
+/// Returns how one path differs between two checkpoints.
+fn changes_of(path: &[u8], old: &States, new: &States) -> Vec<Change> {
+    let mut changes = Vec::new();
+    let mut add = |difference, inode: &Inode| {
+        changes.push(Change {
+            difference,
+            entry: Entry::new(path, inode.clone()),
+        });
+    };
+    let of_image = |is_folder: &bool| Inode {
+        mode: if *is_folder { FOLDER } else { REGULAR },
+        ..Inode::default()
+    };
+
+    match (old.get(path), new.get(path)) {
+        (Some(State::Present(was)), Some(State::Present(is)))
+            if was.mode & TYPE == is.mode & TYPE =>
+        {
+            let content = !was.has_content_of(is);
+            let mode = was.mode != is.mode
+                || was.owner != is.owner && was.owner.0.max(is.owner.0) != u32::MAX;
+            if content || mode || is.mode & TYPE == REGULAR && was.modified != is.modified {
+                add(Difference::Modified { content, mode }, is);
+            }
+        }
+        (None, Some(State::Present(inode))) | (Some(State::Present(inode)), None)
+            if inode.in_image && !is_covered(path, old) && !is_covered(path, new) =>
+        {
+            if inode.mode & TYPE != FOLDER {
+                add(
+                    Difference::Modified {
+                        content: true,
+                        mode: false,
+                    },
+                    inode,
+                );
+            }
+        }
+        (None, Some(State::Removed { is_folder })) if !is_covered(path, old) => {
+            add(Difference::Removed, &of_image(is_folder));
+        }
+        (Some(State::Removed { is_folder }), None) if !is_covered(path, new) => {
+            add(Difference::Added, &of_image(is_folder));
+        }
+        (was, is) => {
+            for (state, difference) in [(was, Difference::Removed), (is, Difference::Added)] {
+                if let Some(State::Present(inode)) = state {
+                    add(difference, inode);
+                }
+            }
+        }
+    }
+    changes
+}
+
 impl Sessions {
     /// Compares two runs. By default, `to` is the run that has ended last, and `from` the one that has ended
     /// before `to`. Waits for runs that are not in the background.
@@ -99,6 +167,7 @@ impl Sessions {
                     .await?
                     .unwrap_or(session);
             }
+
             let to = to.unwrap_or(session.last_ended);
             let new = self.ended_run(&session, "to", to).await?;
             let follows = new.output.saved.as_ref().and_then(|saved| saved.follows);
@@ -122,71 +191,13 @@ impl Sessions {
         }
         let old = self.archive(old).states().await?;
         let new = self.archive(new).states().await?;
-        let (mut changes, own) = (Vec::new(), format!("{STATE}/"));
-        for path in new
-            .keys()
-            .chain(old.keys().filter(|path| !new.contains_key(*path)))
-            .filter(|path| !path.starts_with(own.as_bytes()))
-        {
-            // A path without a record is as in the image, unless it has gone with a folder.
-            let is_covered = |states: &std::collections::BTreeMap<Vec<u8>, State>| {
-                let mut folders = (0..path.len())
-                    .filter(|end| path[*end] == b'/')
-                    .filter_map(|end| states.get(&path[..end]));
-                folders.any(
-                    |state| !matches!(state, State::Present(inode) if inode.mode & TYPE == FOLDER),
-                )
-            };
-            let mut add = |difference, inode: &Inode| {
-                changes.push(Change {
-                    difference,
-                    entry: Entry::new(path, inode.clone()),
-                });
-            };
-            let of_image = |is_folder: &bool| Inode {
-                mode: if *is_folder { FOLDER } else { REGULAR },
-                ..Inode::default()
-            };
-            match (old.get(path), new.get(path)) {
-                (Some(State::Present(was)), Some(State::Present(is)))
-                    if was.mode & TYPE == is.mode & TYPE =>
-                {
-                    let (content, mode) = (
-                        !was.has_content_of(is),
-                        was.mode != is.mode
-                            || was.owner != is.owner && was.owner.0.max(is.owner.0) != u32::MAX,
-                    );
-                    if content || mode || is.mode & TYPE == REGULAR && was.modified != is.modified {
-                        add(Difference::Modified { content, mode }, is);
-                    }
-                }
-                (None, Some(State::Present(inode))) | (Some(State::Present(inode)), None)
-                    if inode.in_image && !is_covered(&old) && !is_covered(&new) =>
-                {
-                    if inode.mode & TYPE != FOLDER {
-                        add(
-                            Difference::Modified {
-                                content: true,
-                                mode: false,
-                            },
-                            inode,
-                        );
-                    }
-                }
-                (None, Some(State::Removed { is_folder })) if !is_covered(&old) => {
-                    add(Difference::Removed, &of_image(is_folder));
-                }
-                (Some(State::Removed { is_folder }), None) if !is_covered(&new) => {
-                    add(Difference::Added, &of_image(is_folder));
-                }
-                (was, is) => {
-                    for (state, difference) in [(was, Difference::Removed), (is, Difference::Added)]
-                    {
-                        if let Some(State::Present(inode)) = state {
-                            add(difference, inode);
-                        }
-                    }
-                }
+
+        let variables = format!("{STATE}/");
+        let only_old = old.keys().filter(|path| !new.contains_key(*path));
+        let mut changes = Vec::new();
+        for path in new.keys().chain(only_old) {
+            if !path.starts_with(variables.as_bytes()) {
+                changes.extend(changes_of(path, &old, &new));
             }
         }
         changes.sort_by(|a, b| a.entry.walk_order(&b.entry));
@@ -208,7 +219,10 @@ impl Sessions {
             let is_quiet = last.processes.is_empty() && session.active.is_empty();
             if !is_quiet
                 && session.active.values().all(Option::is_none)
-                && self.ask_for::<()>(session, &Ask::Save).await?.is_some()
+                && self
+                    .query_host::<()>(session, &HostRequest::Save)
+                    .await?
+                    .is_some()
             {
                 self.node.jobs.linearize().await?;
             }

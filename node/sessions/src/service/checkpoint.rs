@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use super::{Sessions, deadline};
 use crate::archive::Archive;
 use crate::error::Error;
-use crate::host::requests::Ask;
+use crate::host::requests::HostRequest;
 use crate::released::state;
 
 /// Maximum size of a report, in bytes.
@@ -42,6 +42,7 @@ impl Sessions {
                 None => (report.not_saved.take())
                     .or_else(|| Some("the run was ended before it could save them".to_owned())),
             };
+
             report.not_saved = match failure {
                 Some(failure) if saved.is_some_and(|saved| saved.partly) => Some(format!(
                     "{}; what it had written until then may be saved",
@@ -156,7 +157,12 @@ impl Sessions {
         let committed = self.committed_state(session).await?;
         let is_changing =
             !committed.processes.is_empty() || session.active.values().any(Option::is_none);
-        if !is_changing || self.ask_for::<()>(session, &Ask::Save).await?.is_none() {
+        if !is_changing
+            || self
+                .query_host::<()>(session, &HostRequest::Save)
+                .await?
+                .is_none()
+        {
             return Ok(committed);
         }
         self.node.jobs.linearize().await?;

@@ -103,6 +103,7 @@ impl Sessions {
             {
                 self.finished(job, deadline).await?;
             }
+
             let edited = edit(before.clone()).await;
             // It may have read a file that was half written.
             if edited.is_err()
@@ -111,6 +112,7 @@ impl Sessions {
                 continue;
             }
             let (content, result) = edited?;
+
             let step = Step {
                 ordered: true,
                 ..self.writing(user, path, content).await?

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::run::Run;
 use super::{BUSY_TIMEOUT, Sessions, User, deadline};
 use crate::error::Error;
-use crate::host::requests::Ask;
+use crate::host::requests::HostRequest;
 
 /// Time in which a node that does not answer is declared lost.
 const LOST_WITHIN: Duration = Duration::from_secs(30);
@@ -61,16 +61,23 @@ impl Sessions {
 
     /// Makes a call to the machine of a session, or returns `None` if it has none. If the node does not
     /// answer, it waits until the ledger has given that up.
-    pub(super) async fn ask(&self, session: &Session, ask: &Ask) -> Result<Option<Channel>, Error> {
-        let (id, began) = (session.id, Instant::now());
+    pub(super) async fn send_request(
+        &self,
+        session: &Session,
+        request: &HostRequest,
+    ) -> Result<Option<Channel>, Error> {
+        let id = session.id;
+        let began = Instant::now();
         loop {
             let Some(session) = self.read(move |view| view.session(id)).await? else {
                 return Ok(None);
             };
             let Some(node) = self.home(&session).await? else {
                 // A process that is said to be gone must not come back with its node.
-                let is_for_process =
-                    matches!(ask, Ask::Input(..) | Ask::Warden(Call::Signal { .. }));
+                let is_for_process = matches!(
+                    request,
+                    HostRequest::Input(..) | HostRequest::Warden(Call::Signal { .. })
+                );
                 if is_for_process && self.may_return(session).await? {
                     if began.elapsed() > LOST_WITHIN {
                         return Err(Error::Machine("its node is silent".to_owned()));
@@ -80,7 +87,13 @@ impl Sessions {
                 }
                 return Ok(None);
             };
-            match self.node.host.ask(node, (id, session.epoch), ask).await {
+
+            match self
+                .node
+                .host
+                .send_request(node, (id, session.epoch), request)
+                .await
+            {
                 Ok(channel) => return Ok(channel),
                 Err(error) if began.elapsed() > LOST_WITHIN => {
                     return Err(Error::Machine(format!("node {node}: {error}")));
@@ -90,12 +103,12 @@ impl Sessions {
         }
     }
 
-    pub(super) async fn ask_for<T: DeserializeOwned>(
+    pub(super) async fn query_host<T: DeserializeOwned>(
         &self,
         session: &Session,
-        ask: &Ask,
+        request: &HostRequest,
     ) -> Result<Option<T>, Error> {
-        let Some(mut channel) = self.ask(session, ask).await? else {
+        let Some(mut channel) = self.send_request(session, request).await? else {
             return Ok(None);
         };
         reply(&mut channel).await?.map(Some).map_err(Error::Machine)
@@ -106,11 +119,11 @@ impl Sessions {
         &self,
         user: &User,
         session: &Session,
-        ask: &Ask,
+        request: &HostRequest,
     ) -> Result<Channel, Error> {
         self.apply(user, &session.id.to_string(), Action::Wake.into())
             .await?;
-        self.ask(session, ask)
+        self.send_request(session, request)
             .await?
             .ok_or_else(|| Error::Machine("it was parked again at once".to_owned()))
     }
@@ -120,7 +133,8 @@ impl Sessions {
     /// # Errors
     /// Returns an error if its node cannot be reached.
     pub async fn status(&self, session: &Session) -> Result<Option<Status>, Error> {
-        self.ask_for(session, &Ask::Warden(Call::Status)).await
+        self.query_host(session, &HostRequest::Warden(Call::Status))
+            .await
     }
 
     /// Returns the commands of a session that are under way.
@@ -128,7 +142,7 @@ impl Sessions {
     /// # Errors
     /// Like [`status`](Self::status).
     pub async fn commands(&self, session: &Session) -> Result<Vec<RunningCommand>, Error> {
-        let pids = self.ask_for(session, &Ask::Pids(None)).await?;
+        let pids = self.query_host(session, &HostRequest::Pids(None)).await?;
         let pids: BTreeMap<JobId, i32> = pids.unwrap_or_default();
         let mut commands = Vec::new();
         for (job, pid) in pids {
@@ -136,14 +150,10 @@ impl Sessions {
                 .read(move |view| view.job(job))
                 .await?
                 .filter(|record| record.state != JobState::Finished);
-            commands.extend(
-                record
-                    .and_then(|record| record.run_id())
-                    .map(|id| RunningCommand {
-                        run: Run { id, job },
-                        pid,
-                    }),
-            );
+            if let Some(id) = record.and_then(|record| record.run_id()) {
+                let run = Run { id, job };
+                commands.push(RunningCommand { run, pid });
+            }
         }
         Ok(commands)
     }
@@ -157,7 +167,7 @@ impl Sessions {
         let started = async {
             loop {
                 let pids = self
-                    .ask_for::<BTreeMap<JobId, i32>>(session, &Ask::Pids(Some(run.job)))
+                    .query_host::<BTreeMap<JobId, i32>>(session, &HostRequest::Pids(Some(run.job)))
                     .await;
                 match pids
                     .ok()
@@ -194,9 +204,9 @@ impl Sessions {
         with_children: bool,
     ) -> Result<bool, Error> {
         let Some(mut channel) = self
-            .ask(
+            .send_request(
                 session,
-                &Ask::Warden(Call::Signal {
+                &HostRequest::Warden(Call::Signal {
                     pid,
                     signal,
                     with_children,
@@ -225,6 +235,7 @@ impl Sessions {
         if job.state != JobState::Running {
             return Ok(false);
         }
+
         let events = match event {
             InputEvent::Stdin(bytes) => bytes
                 .chunks(16 * PIECE)
@@ -234,7 +245,7 @@ impl Sessions {
         };
         for event in events {
             if self
-                .ask_for(session, &Ask::Input(job.id, job.attempt, event))
+                .query_host(session, &HostRequest::Input(job.id, job.attempt, event))
                 .await?
                 != Some(true)
             {
@@ -254,19 +265,18 @@ impl Sessions {
         session: &Session,
         port: u16,
     ) -> Result<DuplexStream, Error> {
-        let (ask, mut until, mut can_start) = (
-            Ask::Warden(Call::Connect(port)),
-            Instant::now(),
-            !session.settings.start.is_empty(),
-        );
+        let request = HostRequest::Warden(Call::Connect(port));
+        let mut until = Instant::now();
+        let mut can_start = !session.settings.start.is_empty();
         if can_start {
             // Its last run may have restored it.
             until += LISTEN_WITHIN.saturating_sub(Duration::from_millis(
                 self.steady_ms().saturating_sub(session.used_ms),
             ));
         }
+
         loop {
-            let mut channel = match self.ask(session, &ask).await? {
+            let mut channel = match self.send_request(session, &request).await? {
                 Some(channel) => channel,
                 None if !std::mem::take(&mut can_start) => {
                     return Err(Error::PortClosed(format!(
@@ -274,15 +284,15 @@ impl Sessions {
                     )));
                 }
                 None => self
-                    .wake_for(user, session, &ask)
+                    .wake_for(user, session, &request)
                     .await
                     .inspect(|_| until = Instant::now() + LISTEN_WITHIN)?,
             };
             match reply::<()>(&mut channel).await? {
                 Ok(()) => {
-                    let (own, other) = tokio::io::duplex(PIECE);
+                    let (client_end, other) = tokio::io::duplex(PIECE);
                     tokio::spawn(channel.carry(other));
-                    return Ok(own);
+                    return Ok(client_end);
                 }
                 Err(_) if Instant::now() < until => sleep(RETRY_AFTER).await,
                 Err(reason) => return Err(Error::PortClosed(reason)),

@@ -147,7 +147,9 @@ impl Sessions {
 /// Returns the owners whose sessions the caller reaches, or `None` for all. The empty name stands for
 /// no owner.
 pub(crate) fn owners(principal: &Principal) -> Option<Vec<String>> {
-    let own = principal.only()?.to_owned();
-    let inherited = principal.inherits().then(String::new);
-    Some([own].into_iter().chain(inherited).collect())
+    let mut owners = vec![principal.only()?.to_owned()];
+    if principal.inherits() {
+        owners.push(String::new());
+    }
+    Some(owners)
 }

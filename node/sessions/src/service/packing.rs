@@ -10,8 +10,12 @@ use crate::error::Error;
 /// Size up to which the content of such a call stays in the log, in bytes.
 const INLINE: usize = 8 << 10;
 
-const fn is_small_write(call: &FileCall) -> bool {
-    matches!(call.action, FileAction::Write { .. }) && matches!(call.content, Content::Inline(_))
+/// Returns the content of a call that can be packed.
+fn small_write(call: &FileCall) -> Option<&[u8]> {
+    match (&call.action, &call.content) {
+        (FileAction::Write { .. }, Content::Inline(bytes)) => Some(bytes),
+        _ => None,
+    }
 }
 
 impl Sessions {
@@ -22,25 +26,29 @@ impl Sessions {
         calls: &[FileCall],
     ) -> Result<Vec<FileCall>, Error> {
         let are_alike = |one: &FileCall, next: &FileCall| {
-            is_small_write(one) && is_small_write(next) && one.action == next.action
+            small_write(one).is_some() && small_write(next).is_some() && one.action == next.action
         };
         let groups: Vec<&[FileCall]> = calls.chunk_by(are_alike).collect();
+
         let mut packed = Vec::new();
         for group in groups {
-            if let [call] = group
-                && (!is_small_write(call) || call.content.inline_size() <= INLINE)
-            {
-                packed.push(call.clone());
-                continue;
-            }
+            let contents: Option<Vec<&[u8]>> = group.iter().map(small_write).collect();
+            let contents = match contents {
+                Some(contents) if contents.len() > 1 || contents[0].len() > INLINE => contents,
+                _ => {
+                    packed.extend_from_slice(group);
+                    continue;
+                }
+            };
+
             let mut bytes = Vec::new();
-            for call in group {
-                let content: &[u8] = call.content.inline().unwrap_or_default();
+            for (call, content) in group.iter().zip(contents) {
                 for part in [call.path.as_bytes(), content] {
                     bytes.extend((part.len() as u32).to_be_bytes());
                     bytes.extend_from_slice(part);
                 }
             }
+
             let size = bytes.len() as u64;
             let content = if bytes.len() <= INLINE {
                 Content::Inline(bytes.into())

@@ -21,7 +21,7 @@ use rustix::io::Errno;
 use super::{BUSY_TIMEOUT, Sessions, User};
 use crate::archive::{Entry, damaged};
 use crate::error::Error;
-use crate::host::requests::Ask;
+use crate::host::requests::HostRequest;
 
 /// Maximum size of a listing, in bytes.
 const MAX_LISTING: usize = 32 << 20;
@@ -84,23 +84,23 @@ impl Sessions {
             path: place.path.to_owned(),
             action: action.clone(),
         };
-        let ask = Ask::Warden(Call::Start(Box::new(Launch::new(
+        let request = HostRequest::Warden(Call::Start(Box::new(Launch::new(
             Program::File(call),
             account,
         ))));
-        let channel = match self.ask(place.session, &ask).await? {
+
+        let channel = match self.send_request(place.session, &request).await? {
             Some(channel) => channel,
             None => match Box::pin(self.inspect_parked(place, &action)).await? {
                 Some(found) => return Ok(found),
-                None => self.wake_for(place.user, place.session, &ask).await?,
+                None => self.wake_for(place.user, place.session, &request).await?,
             },
         };
-        let (mut printed, mut decoder, mut found, mut size) = (
-            printed(channel, place.path.to_owned()),
-            Decoder::default(),
-            Vec::new(),
-            0,
-        );
+
+        let mut printed = printed(channel, place.path.to_owned());
+        let mut decoder = Decoder::default();
+        let mut found = Vec::new();
+        let mut size = 0;
         while let Some(bytes) = printed.try_next().await? {
             size += bytes.len();
             if size > MAX_LISTING {
@@ -144,9 +144,10 @@ impl Sessions {
             .filter(is_plain);
         let is_usual = place.session.settings.image.is_none()
             && place.account.is_none_or(|account| account == USER);
-        let Some(name) = name.filter(|_| is_usual) else {
+        let (Some(name), true) = (name, is_usual) else {
             return Ok(None);
         };
+
         let (archive, mut entries) = self.home_files(place.session).await?;
         entries.insert(0, Entry::home());
         let depth = |entry: &Entry| {
@@ -163,6 +164,7 @@ impl Sessions {
         entries.retain(|entry| {
             name.starts_with(&entry.path) || depth(entry).is_some_and(|depth| depth <= most)
         });
+
         let is_open = |entry: &Entry| {
             entry.name.is_empty()
                 || !entry.is_link()
@@ -173,6 +175,7 @@ impl Sessions {
         if !entries.iter().all(is_open) {
             return Ok(None);
         }
+
         entries.retain(|entry| depth(entry).is_some());
         entries.sort_by(Entry::walk_order);
         let refused = |errno: Errno| {
@@ -184,15 +187,15 @@ impl Sessions {
         };
         match (action, entries.split_first()) {
             (_, None) => refused(Errno::NOENT),
-            (FileAction::Read, Some((own, _))) if !own.is_file() => refused(Errno::ISDIR),
-            (FileAction::List(_), Some((own, _))) if !own.is_folder() => refused(Errno::NOTDIR),
+            (FileAction::Read, Some((entry, _))) if !entry.is_file() => refused(Errno::ISDIR),
+            (FileAction::List(_), Some((entry, _))) if !entry.is_folder() => refused(Errno::NOTDIR),
             (FileAction::List(_), Some((_, within))) => Ok(Some((
                 within.iter().map(described).collect(),
                 stream::empty().boxed(),
             ))),
-            (_, Some((own, _))) => Ok(Some((
-                vec![described(own)],
-                archive.stream(own.clone()).boxed(),
+            (_, Some((entry, _))) => Ok(Some((
+                vec![described(entry)],
+                archive.stream(entry.clone()).boxed(),
             ))),
         }
     }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::run::Run;
 use super::{Sessions, User, deadline, owners};
 use crate::error::Error;
-use crate::host::requests::Ask;
+use crate::host::requests::HostRequest;
 use crate::step::Step;
 
 impl Sessions {
@@ -57,13 +57,12 @@ impl Sessions {
     async fn after(&self, principal: &Principal, run: Run) -> Result<Session, Error> {
         let now = self.find(principal, &run.id.session.to_string()).await?;
         let job = self.read(move |view| view.job(run.job)).await?;
+        let has_needed_node = job.is_some_and(|job| job.node.is_some());
         Ok(Session {
             last_run: run.id.number,
             last_job: run.job,
             // A run that has needed no node leaves it parked.
-            live: now
-                .live
-                .filter(|_| job.is_some_and(|job| job.node.is_some())),
+            live: if has_needed_node { now.live } else { None },
             ..now
         })
     }
@@ -88,17 +87,20 @@ impl Sessions {
             if let Some(first) = self.repeated_creation(principal, key.as_ref()).await? {
                 return self.created(principal, first).await;
             }
+
             let mut original = self.find(principal, id).await?;
             let from = Some(match from {
                 Some(number) => self.state_after(&original, "run", number).await?,
                 None => self.present_state(&original).await?,
             });
+
             original.settings.root = self.may_be_root(user);
             original.settings.is_build = false;
             let before = data_size(&original.settings);
             edit(&mut original.settings);
             // The size is that of the original, which a larger node may have accepted.
             self.check_changeable(&original.settings, before)?;
+
             let first = Step {
                 from,
                 key,
@@ -260,6 +262,7 @@ impl Sessions {
                 let before = session.settings.clone();
                 edit(&mut session.settings);
                 self.check_changeable(&session.settings, data_size(&before))?;
+
                 let pauses = session.settings.paused && !before.paused;
                 let has_new_hosts = session.settings.network != before.network;
                 if has_new_hosts {
@@ -267,8 +270,9 @@ impl Sessions {
                     session.settings.network = job.network;
                 }
                 if pauses {
-                    self.ask_for::<()>(&session, &Ask::Save).await?;
+                    self.query_host::<()>(&session, &HostRequest::Save).await?;
                 }
+
                 if self.change_record(&session).await? {
                     if pauses || has_new_hosts || session.settings.no_sudo != before.no_sudo {
                         self.refresh(&session).await;
@@ -305,7 +309,7 @@ impl Sessions {
             && let Ok(Some(mut channel)) = self
                 .node
                 .host
-                .ask(live.node, (before.id, before.epoch), &Ask::Refresh)
+                .send_request(live.node, (before.id, before.epoch), &HostRequest::Refresh)
                 .await
         {
             let _ = tokio::time::timeout(jobs::DEADLINE, channel.receiver.bytes()).await;
@@ -332,16 +336,17 @@ impl Sessions {
                 }
                 found => found?,
             };
+
             let id = session.id;
             let last = session.last_job;
             let job = self.read(move |view| view.job(last)).await?;
             let mut under_way = session.active.clone();
-            under_way.extend(
-                job.filter(|job| job.state != JobState::Finished)
-                    .map(|_| (last, None)),
-            );
+            if job.is_some_and(|job| job.state != JobState::Finished) {
+                under_way.insert(last, None);
+            }
             // Clients that wait for a run get its verdict. It may just have finished.
             futures::future::join_all(under_way.into_keys().map(|job| jobs.cancel(job))).await;
+
             let command = Command::RemoveSession {
                 id,
                 limit: RUNS_REMOVED_AT_ONCE,
@@ -378,6 +383,7 @@ impl Sessions {
             {
                 return Err(jobs::Error::Unfinished(job).into());
             }
+
             if let Some(run) = last.and_then(|last| last.run_id()) {
                 self.apply(user, &run.session.to_string(), Step::default())
                     .await?;

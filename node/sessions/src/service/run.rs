@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::{Sessions, User, deadline};
 use crate::error::Error;
-use crate::host::requests::Ask;
+use crate::host::requests::HostRequest;
 use crate::released::request;
 use crate::step::Step;
 
@@ -50,7 +50,7 @@ impl Run {
 }
 
 /// Place of a new run.
-struct Place<'a> {
+struct Position<'a> {
     id: RunId,
     /// The session, unless the run creates it.
     session: Option<&'a Session>,
@@ -142,10 +142,14 @@ impl Sessions {
         if not_saved.is_none() && verdict == Some(Verdict::Accepted) {
             return Ok(None);
         }
+
         let printed = String::from_utf8_lossy(&details.output.stderr);
-        if let Some(errno) = errno.filter(|_| run.id.number > 0) {
+        if let Some(errno) = errno
+            && run.id.number > 0
+        {
             return Ok(Some(Error::of_path("", errno, printed.into_owned())));
         }
+
         let message = details.job.outcome.and_then(|outcome| outcome.message);
         // An image that the client has chosen may not exist.
         let id = run.id.session;
@@ -156,6 +160,7 @@ impl Sessions {
         if verdict == Some(Verdict::InternalError) && !(has_image && run.id.number == 0) {
             return Ok(Some(Error::AttemptsLost(message.unwrap_or_default())));
         }
+
         let why = printed.lines().last().map(str::to_owned);
         let why = why.or(message).or(not_saved).unwrap_or_default();
         Ok(Some(Invalid::new(field, format!("{what}: {why}")).into()))
@@ -225,6 +230,7 @@ impl Sessions {
                     ended = jobs.wait(job.id, Instant::now() + INTERRUPT_GRACE) => ended?.is_some(),
                 };
             }
+
             if !has_ended {
                 // It may just have finished.
                 let _ = jobs.cancel(job.id).await;
@@ -239,7 +245,8 @@ impl Sessions {
     /// # Errors
     /// Returns an error if the session has no such run.
     pub async fn run_of(&self, session: &Session, field: &str, number: u32) -> Result<Run, Error> {
-        let (id, owner) = (session.run(number), session.owner.clone());
+        let id = session.run(number);
+        let owner = session.owner.clone();
         let job = self
             .read(move |view| view.run(owner.as_deref(), id))
             .await?;
@@ -342,11 +349,12 @@ impl Sessions {
             // This node may still have a session that was removed.
             self.node.jobs.linearize().await?;
         }
+
         for _ in 0..TRIES {
             if let Some(first) = self.repeated_creation(&user.principal, key).await? {
                 return Ok(first);
             }
-            let place = Place {
+            let position = Position {
                 id: RunId {
                     session: new_id(&self.node.consensus),
                     number: 0,
@@ -355,7 +363,7 @@ impl Sessions {
                 settings,
                 from: Some(step.from.clone().unwrap_or_default()),
             };
-            if let Some(run) = self.submit(user, place, step).await? {
+            if let Some(run) = self.submit(user, position, step).await? {
                 return Ok(run);
             }
             self.node.jobs.linearize().await?;
@@ -373,13 +381,12 @@ impl Sessions {
         deadline: Instant,
     ) -> Result<Option<Run>, Error> {
         let id = session.id;
-        if let Some((oldest, _)) = session
-            .active
-            .first_key_value()
-            .filter(|_| session.active.len() >= MAX_ACTIVE)
+        if let Some((oldest, _)) = session.active.first_key_value()
+            && session.active.len() >= MAX_ACTIVE
         {
             return Err(Error::Busy(*oldest));
         }
+
         let mut from = step.from.clone();
         // Otherwise an older version has run it last.
         let has_checkpoint =
@@ -395,38 +402,41 @@ impl Sessions {
         {
             self.finished(before, deadline).await?;
         }
+
         if step.run.repeat == Repeat::Never || step.run.input() != Input::Closed {
             // Its only attempt must not go to a node that has just died.
-            self.ask(session, &Ask::Pids(None)).await?;
+            self.send_request(session, &HostRequest::Pids(None)).await?;
         }
-        let place = Place {
+        let position = Position {
             id: session.run(session.last_run + 1),
             session: Some(session),
             settings: &session.settings,
             from,
         };
-        self.submit(user, place, step).await
+        self.submit(user, position, step).await
     }
 
     /// Submits a run. Returns `None` if another one has its place or its key.
     async fn submit(
         &self,
         user: &User,
-        place: Place<'_>,
+        position: Position<'_>,
         step: &Step,
     ) -> Result<Option<Run>, Error> {
         let node = &self.node;
-        let Place { id, settings, .. } = place;
-        let after = place.session.map(|session| session.last_job);
+        let Position { id, settings, .. } = position;
+        let after = position.session.map(|session| session.last_job);
+
         // A session keeps its owner, whoever continues it.
-        let owner = match (user.principal.owner(), place.session) {
-            (own, Some(session)) if session.owner.as_ref() != own.as_ref().map(|own| &own.name) => {
-                self.spec(session.last_job).await?.owner
-            }
-            (own, _) => own,
-        };
+        let mut owner = user.principal.owner();
+        if let Some(session) = position.session
+            && session.owner.as_ref() != owner.as_ref().map(|owner| &owner.name)
+        {
+            owner = self.spec(session.last_job).await?.owner;
+        }
         let name = owner.as_ref().map_or("", |owner| &owner.name);
         let max_bytes = self.check_quota(name, after).await?;
+
         let mut spec = self.job_of(user, id.session, settings, step)?;
         // A session keeps the requirements of its creator, whoever wakes it.
         let mut requires = settings.requires.clone();
@@ -439,23 +449,26 @@ impl Sessions {
             return Err(Invalid::new("id", text).into());
         }
         requirement::add(&mut spec.requires, &requires);
+
         if let Some(run) = &mut spec.run {
             run.calls = self.pack(&user.principal, &run.calls).await?;
         }
         node.submissions
             .complete_run(&user.principal, &mut spec)
             .await?;
-        let ordered_after = place.session.and_then(|session| session.last_ordered);
-        let machine = self.in_machine(name, place, step, &spec).await?;
+
+        let ordered_after = position.session.and_then(|session| session.last_ordered);
+        let machine = self.in_machine(name, position, step, &spec).await?;
         // The client's files, or the checkpoint of the original, may be those of another owner.
         if step.from.is_some() || name != user.principal.owner_name() {
             let from = machine.from.iter().flat_map(Checkpoint::stored_files);
             let files = spec.stored_files().chain(from).map(|stored| stored.hash);
             node.files.share_with(name, files.collect()).await?;
         }
+
         spec.session = Some(Box::new(InSession {
             id: id.session,
-            after: ordered_after.filter(|_| machine.ordered),
+            after: if machine.ordered { ordered_after } else { None },
             interpreter: None,
             key: None,
             recorded: Some(Recorded { id, max_bytes }),
@@ -472,6 +485,7 @@ impl Sessions {
         });
         let scope = after.map_or(Uuid::nil(), |_| id.session);
         let key = step.key.as_ref().map(|key| scoped(scope, key));
+
         let body = node.admission.acquire(user.client, Resource::BodyBytes, 0);
         let body = body.map_err(Error::Overloaded)?;
         let mut permit = node
@@ -479,6 +493,7 @@ impl Sessions {
             .admit(Instant::now(), &user.principal, None, 0, body)
             .await?;
         permit.act_for(owner);
+
         match node.jobs.submit_with(permit, spec, key, creates).await {
             Ok(accepted) if accepted.joined() => Ok(None),
             Ok(accepted) => self.numbered(accepted.job).await.map(Some),
@@ -491,25 +506,26 @@ impl Sessions {
     async fn in_machine(
         &self,
         owner: &str,
-        place: Place<'_>,
+        position: Position<'_>,
         step: &Step,
         spec: &JobSpec,
     ) -> Result<InMachine, Error> {
-        let settings = place.settings;
-        let mut from = match place.from {
+        let settings = position.settings;
+        let mut from = match position.from {
             Some(from) => Some(self.stored_checkpoint(owner, from).await?),
             None => None,
         };
         if let (Some(from), Some(_)) = (&mut from, &step.from) {
-            from.run = place.id.number;
+            from.run = position.id.number;
         }
+
         // The first machine of a session shows that its image and its user exist.
-        let is_untried = place.session.is_none()
+        let is_untried = position.session.is_none()
             && step.from.is_none()
             && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
         let longest_ms = spec.limits.wall_ms.min(self.longest_retention_s() * 1000);
         // The `start` commands begin with a session, and again after a rewind.
-        let starts = step.from.is_some() || place.session.is_none();
+        let starts = step.from.is_some() || position.session.is_none();
         Ok(InMachine {
             ordered: step.is_ordered(),
             awaited_ms: (step.run.mode() == Mode::Foreground).then_some(longest_ms),
@@ -561,11 +577,16 @@ impl Sessions {
                 let bytes = view
                     .bytes_of(&owner)?
                     .saturating_sub(view.history_bytes(&owner)?);
-                let last = after.filter(|_| bytes > limit).map(|job| view.job(job));
-                let last = last.transpose()?.flatten();
-                Ok(bytes.saturating_sub(last.map_or(0, |run| run.quota_bytes())))
+                if bytes > limit
+                    && let Some(job) = after
+                    && let Some(last) = view.job(job)?
+                {
+                    return Ok(bytes.saturating_sub(last.quota_bytes()));
+                }
+                Ok(bytes)
             })
         };
+
         if read().await? <= limit {
             return Ok(limit);
         }

@@ -78,6 +78,7 @@ impl Sessions {
             let text = "sudo: false needs a session whose `user` is not root; single runs can still be root";
             return Err(Invalid::new("sudo", text));
         }
+
         if settings.idle_s > MAX_IDLE_S {
             return Err(Invalid::over_limit(
                 "idle_s",
@@ -85,29 +86,32 @@ impl Sessions {
                 MAX_IDLE_S.into(),
             ));
         }
-        let (ttl_s, longest) = (settings.retention_ms / 1000, self.longest_retention_s());
+        let ttl_s = settings.retention_ms / 1000;
+        let longest = self.longest_retention_s();
         if ttl_s > longest {
             return Err(Invalid::over_limit("ttl_s", ttl_s, longest));
         }
-        let texts = settings
+
+        let texts: usize = settings
             .start
             .iter()
             .chain(&settings.user)
             .chain(&settings.cwd)
             .map(String::len)
             .sum();
-        let data = (
-            settings.data.as_ref().map_or(0, String::len),
-            self.node
-                .submissions
-                .ceilings()
-                .source_bytes
-                .max(data_before),
-        );
-        for (field, (size, most)) in [("start", (texts, MAX_TEXTS)), ("metadata", data)] {
-            if size > most {
-                return Err(Invalid::too_long(field, size, most, "bytes"));
-            }
+        if texts > MAX_TEXTS {
+            return Err(Invalid::too_long("start", texts, MAX_TEXTS, "bytes"));
+        }
+
+        let data = settings.data.as_ref().map_or(0, String::len);
+        let max_data = self
+            .node
+            .submissions
+            .ceilings()
+            .source_bytes
+            .max(data_before);
+        if data > max_data {
+            return Err(Invalid::too_long("metadata", data, max_data, "bytes"));
         }
         Ok(())
     }
@@ -122,6 +126,7 @@ impl Sessions {
     ) -> Result<JobSpec, Error> {
         let mut run = step.run.clone();
         self.check_account(user, settings, run.user.as_deref())?;
+
         match &mut run.action {
             Action::Code(Code { context, .. }) | Action::Reset(context) => {
                 let length = context.name.len();
@@ -139,6 +144,7 @@ impl Sessions {
         check_language(run.language(&settings.language))?;
         check_language(&settings.language)?;
         run.provider = self.provider(settings.image.as_deref())?;
+
         let mut labels = vec![LABEL.to_owned(), format!("{LABEL}:{session}")];
         labels.extend(settings.labels.iter().cloned());
         Ok(self.node.submissions.rules().run(RunDraft {
@@ -160,6 +166,7 @@ impl Sessions {
         let Some(image) = image else {
             return Ok(standard);
         };
+
         let languages = self.node.languages.current();
         let offered = || {
             languages
@@ -179,10 +186,12 @@ impl Sessions {
                 is_named: true,
             });
         }
+
         let is_allowed = |image: &str| self.node.policy.allows_image(image);
         if is_allowed(image) || is_allowed(&current) {
             return Ok(standard);
         }
+
         let images: BTreeSet<&str> = offered()
             .map(|known| known.image.as_str())
             .chain(self.node.policy.images.iter().map(String::as_str))

@@ -16,7 +16,7 @@ use quorun_ledger::checkpoint::Checkpoint;
 
 use self::archive::Plan;
 use super::machine::{DISK_TIMEOUT, Listing, within};
-use super::supply::Order;
+use super::supply::MachineSpec;
 use crate::docker::Docker;
 
 /// Bytes of content that take as long to restore as one byte of records. A path has about 100 of those.
@@ -100,11 +100,11 @@ impl Layers {
     }
 
     /// Returns the layer that saves most of a restore, and whether a new one would pay.
-    fn best(&self, order: &Order, image: &str, wanted: &Costs) -> (Option<Arc<Layer>>, bool) {
+    fn best(&self, spec: &MachineSpec, image: &str, wanted: &Costs) -> (Option<Arc<Layer>>, bool) {
         let all = self.all();
         let fitting = all
             .iter()
-            .filter(|layer| layer.base == image && layer.owner == order.owner)
+            .filter(|layer| layer.base == image && layer.owner == spec.owner)
             .filter_map(|layer| {
                 let shared = layer
                     .costs
@@ -122,25 +122,25 @@ impl Layers {
         (usable.cloned(), rest >= LEAST_COST.max(total / 4))
     }
 
-    /// Returns the layer for an order on the image with this ID, which it makes first if that pays.
+    /// Returns the layer for a machine on the image with this ID, which it makes first if that pays.
     pub(super) async fn provide(
         &self,
         docker: &Docker,
-        order: &Order,
+        spec: &MachineSpec,
         image: &str,
         listing: impl Future<Output = io::Result<Arc<Listing>>>,
     ) -> io::Result<Option<Arc<Layer>>> {
-        let wanted = costs(&order.checkpoint);
-        let (mut best, pays) = self.best(order, image, &wanted);
-        if pays && order.is_starting_point && self.max_bytes > 0 {
+        let wanted = costs(&spec.checkpoint);
+        let (mut best, pays) = self.best(spec, image, &wanted);
+        if pays && spec.is_starting_point && self.max_bytes > 0 {
             let largest = wanted.values().max().copied().unwrap_or(0);
             let turn = &self.turns[(largest % 251) as usize % self.turns.len()];
             let _turn = within(DISK_TIMEOUT, async { Ok(turn.lock().await) }).await?;
-            if self.best(order, image, &wanted).1 {
-                let layer = self.make(docker, order, image, listing.await?).await;
+            if self.best(spec, image, &wanted).1 {
+                let layer = self.make(docker, spec, image, listing.await?).await;
                 self.all().push(Arc::new(layer));
             }
-            best = self.best(order, image, &wanted).0;
+            best = self.best(spec, image, &wanted).0;
         }
         Ok(best.inspect(|layer| *layer.used() = Instant::now()))
     }
@@ -148,7 +148,7 @@ impl Layers {
     async fn make(
         &self,
         docker: &Docker,
-        order: &Order,
+        spec: &MachineSpec,
         image: &str,
         listing: Arc<Listing>,
     ) -> Layer {
@@ -156,23 +156,23 @@ impl Layers {
             name: String::new(),
             base: image.to_owned(),
             listing: Arc::clone(&listing),
-            owner: order.owner.clone(),
-            costs: costs(&order.checkpoint),
+            owner: spec.owner.clone(),
+            costs: costs(&spec.checkpoint),
             bytes: 0,
             used: Instant::now().into(),
             has_failed: AtomicBool::new(false),
         };
-        let segments = &order.checkpoint.segments;
+        let segments = &spec.checkpoint.segments;
         let making = async {
-            let records = archive::records(&order.files, segments).await?;
+            let records = archive::records(&spec.files, segments).await?;
             let plan = tokio::task::spawn_blocking(move || Plan::new(&records, &listing)).await??;
             // A chunk can be in any number of files.
-            if plan.size > self.max_bytes.min(order.disk_bytes) {
+            if plan.size > self.max_bytes.min(spec.disk_bytes) {
                 return Err(io::Error::other(
                     "it would exceed --session-layer-cache-mb or the session's disk",
                 ));
             }
-            let pieces = plan.pieces(&order.files, segments);
+            let pieces = plan.pieces(&spec.files, segments);
             layer.name = docker.add_layer(image, plan.size, pieces).await?;
             layer.bytes = plan
                 .size
