@@ -1,7 +1,8 @@
 """Runs assertions about a Python program. `judging::calls` in the executor describes the protocol.
 
-The tests are rewritten so that they report each check that they reach, and show the operands of their operators. Most runs need
-neither check_operators.py nor check_runners.py, so these are compiled on demand.
+`Code` rewrites the tests so that they report to `Tests` while they run: each check that they reach, each test that they enter, each
+exception that they catch, and the operands of their operators. Most runs need neither check_operators.py nor check_runners.py, so
+these are compiled on demand.
 """
 
 import ast
@@ -13,8 +14,8 @@ import os
 import sys
 import tokenize  # noqa: F401 (linecache would import it when a program has replaced exec)
 import traceback
-from collections.abc import Callable
-from types import ModuleType
+from collections.abc import Callable, Iterator
+from types import FunctionType, ModuleType
 from typing import Any, NoReturn
 
 # A program that replaces a built-in function must not reach this module with it.
@@ -31,6 +32,16 @@ COMPARISONS: dict[str, Callable[[Any, Any], Any]] = {
     "In": lambda item, items: item in items,
     "NotIn": lambda item, items: item not in items,
 }
+ARITHMETIC: dict[str, Callable[[Any, Any], Any]] = {
+    "Add": operator.add,
+    "Sub": operator.sub,
+    "Div": operator.truediv,
+    "BitAnd": operator.and_,
+    "BitOr": operator.or_,
+    "BitXor": operator.xor,
+}
+"""Operators with which tests measure how far a result is from the expected value."""
+FUNCTIONS = ast.AsyncFunctionDef, ast.FunctionDef
 COMPARING = ("Equal", "Equals", "_equal", "allclose", "isclose", "assertIn", "assertLess", "assertGreater")
 """Ends of the names of functions that compare their first two arguments."""
 LONG = 50
@@ -45,12 +56,14 @@ class Exit(SystemExit):
     """The tests themselves end the script."""
 
 
-def hook(name: str, at: Any, *arguments: ast.expr) -> ast.Call:
-    return ast.copy_location(ast.Call(ast.copy_location(ast.Name(f"__{name}__", ast.Load()), at), list(arguments), []), at)
+def hook(name: str, at: Any, *arguments: Any) -> ast.Call:
+    """Returns a call of a method of `Tests`. Its arguments are expressions or constants."""
+    nodes = [item if isinstance(item, ast.expr) else ast.copy_location(ast.Constant(item), at) for item in arguments]
+    return ast.copy_location(ast.Call(ast.copy_location(ast.Name(f"__{name}__", ast.Load()), at), nodes, []), at)
 
 
-def notice(name: str, at: Any) -> ast.stmt:
-    return ast.copy_location(ast.Expr(hook(name, at)), at)
+def notice(name: str, at: Any, *arguments: Any) -> ast.stmt:
+    return ast.copy_location(ast.Expr(hook(name, at, *arguments)), at)
 
 
 def called(node: object) -> str:
@@ -59,17 +72,61 @@ def called(node: object) -> str:
     return str(getattr(function, "attr", None) or getattr(function, "id", ""))
 
 
+def is_exit(node: Any) -> bool:
+    return called(node) in ("exit", "quit") and ast.unparse(node.func) in ("exit", "quit", "sys.exit")
+
+
+def is_assertion(node: ast.AST) -> bool:
+    if isinstance(node, ast.Assert):
+        return not isinstance(node.test, ast.Constant)
+    return called(node).startswith("assert") or called(node) in ("raises", "warns")
+
+
 def fails(statement: ast.stmt) -> bool:
     """Returns whether reaching a statement is a failure."""
     if isinstance(statement, ast.Assert):
         return isinstance(statement.test, ast.Constant) and not statement.test.value
-    return isinstance(statement, ast.Raise) or (isinstance(statement, ast.Expr) and called(statement.value) in ("fail", "exit", "quit"))
+    if not isinstance(statement, ast.Expr) or not isinstance(call := statement.value, ast.Call):
+        return isinstance(statement, ast.Raise)
+    if is_exit(call):
+        return any(not isinstance(code, ast.Constant) or code.value for code in call.args)
+    return called(call) == "fail"
 
 
-def has(block: list[ast.stmt], *kinds: type) -> bool:
-    """Returns whether a block has a check, or a node of these kinds."""
-    nodes = (node for statement in block for node in ast.walk(statement))
-    return any(isinstance(node, (ast.Assert, *kinds)) or called(node).startswith(("assert", "fail", "exit")) for node in nodes)
+def nodes_of(block: list[ast.stmt], *skipped: type) -> Iterator[ast.AST]:
+    """Yields the nodes of a block, without the functions that it defines and the `skipped` kinds."""
+    nodes: list[ast.AST] = list(block)
+    for node in nodes:
+        if not isinstance(node, (*FUNCTIONS, ast.Lambda, *skipped)):
+            yield node
+            nodes += ast.iter_child_nodes(node)
+
+
+def branches(block: list[Any], place: int) -> list[ast.stmt]:
+    """Returns the statements about which an `if` or a `try` decides. If it can jump, those behind it are among them."""
+    statement = block[place]
+    can_jump = any(isinstance(node, (ast.Break, ast.Continue, ast.Return)) or is_exit(node) for node in nodes_of([statement]))
+    return [*statement.body, *statement.orelse, *(block[place + 1 :] if can_jump else [])]
+
+
+def is_failing_branch(node: ast.AST) -> bool:
+    return isinstance(node, ast.If) and any(map(fails, node.body + node.orelse))
+
+
+def passes_on(handler: ast.ExceptHandler, scope: list[ast.stmt]) -> bool:
+    """Returns whether a handler leaves the decision to other code: it returns, or sets a variable that a check behind it reads."""
+    changed = set()
+    for node in nodes_of(handler.body):
+        if isinstance(node, ast.Return):
+            return True
+        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+            changed.add(node.id)
+        elif isinstance(node, ast.Attribute) and node.attr == "append":
+            changed.add(ast.unparse(node.value))
+
+    behind = (node for node in nodes_of(scope, ast.Try) if getattr(node, "lineno", 0) > handler.lineno)
+    checks = (getattr(node, "test", node) for node in behind if is_assertion(node) or is_failing_branch(node))
+    return bool(changed) and any(getattr(node, "id", None) in changed for check in checks for node in ast.walk(check))
 
 
 class Code(ast.NodeTransformer):
@@ -80,17 +137,28 @@ class Code(ast.NodeTransformer):
         tree = ast.parse(text, name)
         self.used: set[str] = set()
         self.defined: list[str] = []
+        self.imported: set[str] = set()
+        self.tests: dict[tuple[str, str], bool] = {}
+        """Whether each test has an assertion, by the name at the top level and its own name."""
+        self.failing = {node.name for node in tree.body if isinstance(node, FUNCTIONS) and fails(node.body[-1])}
+        """Functions that end with a failure."""
+        self.scope = tree.body
+        """Body of the function or module that is being visited."""
+
         for place, statement in enumerate(tree.body):
-            if isinstance(statement, (ast.AsyncFunctionDef, ast.ClassDef, ast.FunctionDef)):
+            if isinstance(statement, (*FUNCTIONS, ast.ClassDef)):
                 self.defined.append(statement.name)
+                self.mark_tests(statement)
             elif isinstance(statement, ast.Import):
-                require([alias.name for alias in statement.names])
+                self.imported.update(alias.name for alias in statement.names)
             elif isinstance(statement, ast.ImportFrom) and statement.module:
-                require([statement.module])
+                self.imported.add(statement.module)
             elif isinstance(statement, ast.Expr) and isinstance(statement.value, (ast.BoolOp, ast.Compare, ast.UnaryOp)):
                 tree.body[place] = ast.copy_location(ast.Assert(statement.value), statement)
             elif isinstance(statement, ast.Expr) and len(tree.body) == 1:
                 statement.value = hook("value", statement, statement.value)
+
+        require(self.imported)
         self.code = compile(self.visit(tree), name, "exec", optimize=0)
 
     def generic_visit(self, node: Any) -> Any:
@@ -103,31 +171,67 @@ class Code(ast.NodeTransformer):
                     self.mark_checks(block)
         return super().generic_visit(node)
 
+    def mark_tests(self, definition: "ast.AsyncFunctionDef | ast.ClassDef | ast.FunctionDef") -> None:
+        """Lets a test function, or the tests of a class, report that they are entered."""
+        if isinstance(definition, ast.ClassDef):
+            members = definition.body if definition.name.startswith("Test") else []
+        else:
+            members = [] if definition.args.args else [definition]
+
+        for test in members:
+            if isinstance(test, FUNCTIONS) and test.name.startswith("test"):
+                self.tests[definition.name, test.name] = any(map(is_assertion, nodes_of(test.body)))
+                start = 0 if ast.get_docstring(test, clean=False) is None else 1
+                test.body.insert(start, notice("entered", test, definition.name, test.name))
+
     def mark_checks(self, block: list[ast.stmt]) -> None:
         """Lets the statements of a block that can decide on a failure report themselves."""
         for place, statement in reversed(list(enumerate(block))):
-            if isinstance(statement, ast.Assert):
-                is_check = not isinstance(statement.test, ast.Constant)
+            if isinstance(statement, ast.Assert) and is_assertion(statement):
+                block.insert(place, notice("asserted", statement))
             elif isinstance(statement, ast.If):
                 is_guard = getattr(getattr(statement.test, "left", None), "id", "") == "__name__"
-                is_check = not is_guard and any(map(fails, statement.body + statement.orelse + block[place + 1 : place + 2]))
-            else:
-                is_check = False
-                if isinstance(statement, ast.Try):
-                    self.mark_handlers(statement, any(map(fails, statement.body + statement.orelse + block[place + 1 : place + 2])))
-            if is_check:
+                if not is_guard and self.can_fail(branches(block, place)):
+                    block.insert(place, notice("checked", statement))
+            elif isinstance(statement, (ast.For, ast.While)) and self.can_fail(statement.orelse):
                 block.insert(place, notice("checked", statement))
+            elif isinstance(statement, ast.Try):
+                self.mark_handlers(statement, any(map(fails, branches(block, place))))
+
+    def can_fail(self, block: list[ast.stmt]) -> bool:
+        return any(fails(statement) or called(getattr(statement, "value", None)) in self.failing for statement in block)
 
     def mark_handlers(self, statement: ast.Try, expects_error: bool) -> None:
+        body = statement.body
+        # A `raise` behind a call complains that the call has not raised. Within `with`, it is an input for the context manager.
+        complaints = tuple(line.lineno for line in body[1:] if isinstance(line, ast.Raise))
+        managed = [line for node in nodes_of(body) if isinstance(node, (ast.AsyncWith, ast.With)) for line in node.body]
+        inputs = tuple(line.lineno for line in managed if isinstance(line, ast.Raise))
+        has_checks = any(map(is_assertion, nodes_of(body))) or any(map(is_failing_branch, nodes_of(body, ast.AsyncWith, ast.With)))
+
         for handler in statement.handlers:
-            is_wide = handler.type is None or getattr(handler.type, "id", "") in ("AssertionError", "BaseException", "Exception")
             if expects_error:
-                handler.body.insert(0, notice("expected", handler))
-            elif is_wide and has(statement.body) and not has(handler.body, ast.Raise, ast.Return):
-                handler.body.insert(0, notice("swallowed", handler))
-            elif has(handler.body, ast.Raise):
+                examines_error = handler.name and any(map(is_assertion, nodes_of(handler.body)))
+                handler.body.insert(0, notice("expected", handler, () if examines_error else complaints))
+                continue
+            if self.can_fail([node for node in nodes_of(handler.body) if isinstance(node, ast.stmt)]):
                 # The body must not raise.
-                statement.body.append(notice("checked", statement))
+                body.append(notice("checked", statement))
+            if not passes_on(handler, self.scope):
+                kinds = {getattr(kind, "id", "") for kind in getattr(handler.type, "elts", [handler.type])}
+                is_wide = handler.type is None or bool(kinds & {"AssertionError", "BaseException", "Exception"})
+                if is_wide:
+                    manager = ast.withitem(hook("caught", handler, has_checks, inputs))
+                    handler.body = [ast.copy_location(ast.With([manager], handler.body), handler)]
+
+    def visit_FunctionDef(self, node: Any) -> Any:
+        outer = self.scope
+        self.scope = node.body
+        self.generic_visit(node)
+        self.scope = outer
+        return node
+
+    visit_AsyncFunctionDef = visit_FunctionDef
 
     def visit_Constant(self, node: ast.Constant) -> ast.expr:
         return node
@@ -142,44 +246,51 @@ class Code(ast.NodeTransformer):
 
     def visit_Compare(self, node: ast.Compare) -> ast.expr:
         self.generic_visit(node)
-        kind = type(node.ops[0]).__name__
-        if len(node.ops) > 1:
-            node.left = self.operand(node.left)
-            node.comparators = list(map(self.operand, node.comparators))
-        elif kind in COMPARISONS:
-            return hook("compare", node, ast.copy_location(ast.Constant(kind), node), node.left, node.comparators[0])
+        kinds = [type(operation).__name__ for operation in node.ops]
+        if len(kinds) > 1:
+            node.left = hook("link", node, "", node.left)
+            node.comparators = [hook("link", node, kind, operand) for kind, operand in zip(kinds, node.comparators)]
+            node.ops = [ast.Eq() for _ in kinds]
+        elif kinds[0] in COMPARISONS:
+            return hook("compare", node, kinds[0], node.left, node.comparators[0])
         return node
 
     def visit_BinOp(self, node: ast.BinOp) -> ast.expr:
         self.generic_visit(node)
-        node.left = self.operand(node.left)
-        node.right = self.operand(node.right)
-        return node
+        kind = type(node.op).__name__
+        return hook("compute", node, kind, node.left, node.right) if kind in ARITHMETIC else node
 
     def visit_MatchValue(self, node: ast.AST) -> ast.AST:
         return node
 
-    def operand(self, node: ast.expr) -> ast.expr:
-        return node if isinstance(node, (ast.BinOp, ast.Constant, ast.List)) else hook("operand", node, node)
+    visit_MatchMapping = visit_MatchValue
 
-    def visit_Raise(self, node: ast.Raise) -> Any:
+    def visit_Raise(self, node: ast.Raise) -> ast.stmt:
+        self.generic_visit(node)
         if isinstance(node.exc, ast.Call) and called(node.exc) == "SystemExit":
-            node.exc = hook("exit", node, *node.exc.args)
-        return self.generic_visit(node)
+            node.exc = self.marked_exit(node.exc)
+        return node
 
     def visit_Call(self, node: ast.Call) -> ast.expr:
         self.generic_visit(node)
+        if is_exit(node):
+            return self.marked_exit(node)
+
         name = called(node)
-        if name in ("exit", "quit") and (isinstance(node.func, ast.Name) or ast.unparse(node.func) == "sys.exit"):
-            return hook("exit", node, *node.args)
+        if is_assertion(node):
+            node.func = hook("asserted", node, node.func)
         if name.endswith(COMPARING) and "not" not in name.lower():
-            node.func = hook("comparing", node, node.func, ast.copy_location(ast.Constant(name), node))
-        if name.startswith("assert") or name in ("raises", "warns"):
-            node.func = hook("checked", node, node.func)
+            node.func = hook("comparing", node, node.func)
         return node
 
+    def marked_exit(self, node: ast.Call) -> ast.expr:
+        """Replaces an exit. It is a check if its code is a condition or a count."""
+        conditions = ast.BoolOp, ast.IfExp, ast.Name, ast.UnaryOp
+        is_check = any(isinstance(code, conditions) or called(code) in ("__compare__", "bool", "int", "len") for code in node.args)
+        return hook("exit", node, is_check, *node.args)
 
-def require(modules: list[str]) -> None:
+
+def require(modules: set[str]) -> None:
     """Blames the tests for a module that is missing, before the program can hide one."""
     for name in {module.partition(".")[0] for module in modules} - {"solution", *sys.modules}:
         if not any(finder.find_spec(name, None) for finder in sys.meta_path):
@@ -199,6 +310,37 @@ def is_plain(*values: object) -> bool:
     return False
 
 
+class Link:
+    """An operand in a chain of comparisons, with the operator before it. Python still evaluates each once, and only if needed."""
+
+    def __init__(self, tests: "Tests", kind: str, value: object) -> None:
+        self.tests = tests
+        self.kind = kind
+        self.value = value
+
+    def __eq__(self, following: object) -> Any:
+        if not isinstance(following, Link):
+            return NotImplemented
+        if following.kind in COMPARISONS:
+            return self.tests.compare(following.kind, self.value, following.value)
+        return (self.value is following.value) == (following.kind == "Is")
+
+
+class Handler:
+    """Surrounds a handler of the tests. A failure that it has caught stands, unless it raises or makes another check instead."""
+
+    def __init__(self, tests: "Tests", failures: list[str]) -> None:
+        self.tests = tests
+        self.failures = failures
+
+    def __enter__(self) -> None:
+        self.checks_before = self.tests.checks
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        if kind in (None, Exit) and self.tests.checks == self.checks_before:
+            self.tests.failures += self.failures
+
+
 class Tests:
     """The tests of a process, and what the current assertion has found."""
 
@@ -210,7 +352,8 @@ class Tests:
         self.sources = {name: take(f"check_{name}.py") for name in ("operators", "runners")}
         self.parts: dict[str, Any] = {}
         self.defined: list[str] = []
-        self.has_checked = False
+        self.checks = 0
+        self.entered_tests: set[tuple[str, str]] = set()
         self.failures: list[str] = []
 
     def part(self, name: str) -> Any:
@@ -221,11 +364,17 @@ class Tests:
         return self.parts[name]
 
     def hooks(self) -> dict[str, object]:
-        names = "checked", "compare", "comparing", "exit", "expected", "operand", "swallowed", "value"
+        names = "asserted", "caught", "checked", "compare", "comparing", "compute", "entered", "exit", "expected", "link", "value"
         return {f"__{name}__": getattr(self, name) for name in names}
 
     def is_own(self, file: str) -> bool:
         return file == "setup" or file.startswith("assertion ")
+
+    def is_library(self, file: str) -> bool:
+        return file.startswith(("/", "<frozen")) and not file.startswith(self.folder)
+
+    def is_program(self, file: str) -> bool:
+        return not (self.is_own(file) or self.is_library(file) or file.startswith(__file__))
 
     def fail(self, reason: str) -> NoReturn:
         """Fails the assertion, even if the tests catch the error."""
@@ -235,34 +384,61 @@ class Tests:
     def blame(self, reason: str) -> NoReturn:
         raise Broken(reason)
 
-    def checked(self, function: object = None) -> object:
-        self.has_checked = True
+    def checked(self) -> None:
+        self.checks += 1
+
+    def asserted(self, function: object = None) -> object:
+        """Counts an `assert`, or the call of a function `assert…`. One of the tests' own reports the checks that it really makes."""
+        code = getattr(function, "__code__", None)
+        if code is None or not self.is_own(code.co_filename):
+            self.checked()
         return function
 
+    def entered(self, owner: str, name: str) -> None:
+        self.entered_tests.add((owner, name))
+
     def value(self, value: object) -> None:
-        self.has_checked |= value is True
         if value is False:
             raise AssertionError
+        if value is True:
+            self.checked()
 
-    def exit(self, code: object = None) -> NoReturn:
+    def exit(self, is_check: bool, code: object = None) -> NoReturn:
+        if is_check and code is not None:
+            self.checked()
         raise Exit(code)
 
-    def swallowed(self) -> None:
-        self.failures.append(failure(sys.exc_info()[1]))
+    def caught(self, has_checks: bool, inputs: tuple[int, ...]) -> Handler:
+        """Handles an exception that the tests do not ask for. It is a failure if it has cut short a block or function with checks."""
+        _, error, trace = sys.exc_info()
+        frames = list(traceback.walk_tb(trace))
+        is_input = frames[-1][0] is frames[0][0] and frames[-1][1] in inputs and not is_failed_check(error)
+        if is_input or (isinstance(error, Exit) and not error.code):
+            return Handler(self, [])
 
-    def expected(self) -> None:
+        for frame, _line in frames[1:]:
+            if self.is_program(frame.f_code.co_filename):
+                break
+            has_checks |= "__asserted__" in frame.f_code.co_names
+        return Handler(self, [failure(error)] if has_checks else [])
+
+    def expected(self, complaints: tuple[int, ...]) -> None:
         """Handles an exception that the tests ask of the program, unless it is their own complaint about its absence."""
-        error = sys.exc_info()[1]
-        frame, _ = list(traceback.walk_tb(sys.exc_info()[2]))[-1]
-        is_own = self.is_own(frame.f_code.co_filename) or "__unittest" in frame.f_globals
-        if is_own and type(error) in (AssertionError, Exception):
-            self.swallowed()
-        self.has_checked = True
+        _, error, trace = sys.exc_info()
+        frames = list(traceback.walk_tb(trace))
+        if not any(self.is_program(frame.f_code.co_filename) for frame, _line in frames):
+            is_complaint = type(error) is Exception and frames[0][1] in complaints
+            if is_complaint or is_failed_check(error) or (isinstance(error, Exit) and error.code):
+                self.failures.append(failure(error))
+        self.checked()
 
-    def operand(self, value: object) -> object:
-        if type(value) not in PLAIN:
-            self.part("operators").require_named(value)
-        return value
+    def link(self, kind: str, value: object) -> Link:
+        return Link(self, kind, value)
+
+    def compute(self, kind: str, left: object, right: object) -> object:
+        if type(left) in PLAIN and type(right) in PLAIN:
+            return ARITHMETIC[kind](left, right)
+        return self.part("operators").compute(ARITHMETIC[kind], left, right)
 
     def compare(self, kind: str, left: object, right: object) -> object:
         # Only an item with the right hash is found in these, and the search must stay fast.
@@ -271,10 +447,10 @@ class Tests:
             return COMPARISONS[kind](left, right)
         return self.part("operators").compare(kind, COMPARISONS[kind], left, right)
 
-    def comparing(self, function: Callable[..., object], name: str) -> Callable[..., object]:
+    def comparing(self, function: Callable[..., object]) -> Callable[..., object]:
         def call(*arguments: object, **named: object) -> object:
             if len(arguments) > 1 and not is_plain(*arguments[:2]):
-                self.part("operators").require_alike(name == "assertIn", *arguments[:2])
+                return self.part("operators").call(lambda: function(*arguments, **named), *arguments[:2])
             return function(*arguments, **named)
 
         return call
@@ -288,14 +464,19 @@ class Tests:
 
     def run(self, setup: Code, case: Code) -> None:
         """Runs an assertion, and the tests that it only defines."""
-        self.has_checked = False
+        self.checks = 0
+        self.entered_tests.clear()
         self.defined = setup.defined + case.defined
         try:
             exec(case.code, self.names)  # noqa: S102
         except Exit as end:
             if end.code:
                 self.failures.append(f"the tests exit with {end.code}")
-        idle = [name for name in case.defined if name not in case.used | setup.used or not self.has_checked]
+
+        # A mention of a test does not show that it has run. But one without an assertion may be a stub that must not be called.
+        used = case.used | setup.used
+        missed = {owner for owner, name in case.tests.keys() - self.entered_tests if case.tests[owner, name] or name not in used}
+        idle = [name for name in case.defined if name not in used or name in missed or not self.checks]
         if "runners" in self.parts or any(name == "check" or name.startswith(("test", "Test")) for name in idle):
             self.part("runners").finish(case.defined, idle)
 
@@ -305,19 +486,33 @@ class Tests:
         except Broken as error:
             return f"?{proof}{error}"
         except BaseException as error:
-            # The second is of pytest.
-            if not isinstance(error, AssertionError) and type(error).__name__ != "Failed":
+            if not is_failed_check(error):
                 raise
             self.failures.insert(0, failure(error))
         if self.failures:
             return "!" + self.failures[0]
-        return f"={proof}" if self.has_checked else f"?{proof}it has reached no check"
+        return f"={proof}" if self.checks else f"?{proof}it has reached no check"
 
 
 def take(name: str) -> str:
     with open(f"__quorun__/{name}", "rb") as file:
         os.remove(file.name)
         return file.read().decode()
+
+
+def is_failed_check(error: object) -> bool:
+    # The second is of pytest.
+    return isinstance(error, AssertionError) or type(error).__name__ == "Failed"
+
+
+def move_to_main(owner: object) -> None:
+    """Gives the program's classes and functions the module that they would have in one script with the tests."""
+    for member in list(vars(owner).values()):
+        if issubclass(type(member), type) and vars(member).get("__module__") == "solution":
+            vars(type)["__module__"].__set__(member, "__main__")
+            move_to_main(member)
+        elif type(member) is FunctionType and member.__module__ == "solution":
+            member.__module__ = "__main__"
 
 
 def failure(error: Any) -> str:
@@ -349,15 +544,20 @@ def main() -> None:
             if len(codes) < 2:
                 write(f"#{proofs[0]}{error}")
                 return
+
         program = ModuleType("solution")
         tests = Tests("\n".join(texts), vars(program))
         tests.used.update(*(code.used for code in codes))
         sys.modules["solution"] = program
         vars(program).update(__builtins__=builtins, __file__=os.path.abspath(path))
         exec(compile(source.read(), path, "exec"), vars(program))  # noqa: S102 (it is the program)
+
         # The tests run as a script would.
         vars(program).update(__name__="__main__")
         sys.modules["__main__"] = program
+        if not any("solution" in code.imported for code in codes):
+            move_to_main(program)
+
         tests.start(codes[0])
         for case, proof in zip(codes[1:], proofs):
             write(tests.record(codes[0], case, proof))

@@ -55,7 +55,7 @@ class Runners:
         words = [str(word) for word in args or ()]
         own = self.tests.names.get("__file__")
         if any(os.path.isfile(word.partition("::")[0]) and os.path.abspath(word) != own for word in words):
-            self.tests.has_checked |= self.run_pytest(words, plugins or []) > 0
+            self.tests.checks += self.run_pytest(words, plugins or [])
         else:
             self.run(self.tests.defined, self.tests.defined)
         self.has_run_pytest = True
@@ -80,12 +80,16 @@ class Runners:
             result = unittest.TestResult()
             unittest.TestSuite(map(unittest.defaultTestLoader.loadTestsFromTestCase, chosen)).run(result)
             self.require_success(result)
-        found = {name: names[name] for name in others if name.startswith(("test", "Test")) and name in names and name not in cases}
+
+        # The tests of a mixin have run in the classes of unittest that inherit them.
+        covered = {*cases, *(base.__name__ for name in cases for base in names[name].__mro__)}
+        found = {name: names[name] for name in others if name.startswith(("test", "Test")) and name in names and name not in covered}
         if "check" in others and isinstance(names.get("check"), FunctionType):
             if not names["check"].__code__.co_argcount:
                 names["check"]()
             elif "check" not in self.tests.used:
                 self.tests.blame("it defines check, but does not call it with the function to test")
+
         is_simple = all(isinstance(test, FunctionType) and not test.__code__.co_argcount for test in found.values())
         if is_simple and not any(word in self.tests.text for word in PYTEST_WORDS):
             for test in found.values():

@@ -1,6 +1,7 @@
 //! Test cases that call a function or are assertions.
 
 mod eval;
+mod python;
 
 use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;
