@@ -6,7 +6,8 @@ import json
 import os
 import sys
 from collections import deque
-from collections.abc import ItemsView, KeysView, ValuesView
+from collections.abc import Collection, ItemsView, Iterator, KeysView, Mapping, ValuesView
+from itertools import islice
 from types import CodeType, ModuleType
 from typing import Any
 
@@ -17,6 +18,7 @@ SLOW = {"statistics": {"mean", "median", "mode", "stdev", "variance"}, "sortedco
 NODES = {"ListNode": ("next",), "TreeNode": ("left", "right")}
 """Classes that problems assume, and their links."""
 MAX_ITEMS = 2_000_000
+MAX_DEPTH = 200
 native_cache = vars(functools)["_lru_cache_wrapper"]
 
 
@@ -114,10 +116,39 @@ def plain(value: Any) -> Any:
         return unlinked(value)
     if hasattr(value, "tolist"):
         return value.tolist()
+    if hasattr(value, "as_integer_ratio"):
+        # A Decimal or a Fraction.
+        numerator, denominator = value.as_integer_ratio()
+        return numerator if denominator == 1 else numerator / denominator
     raise TypeError(f"an object of the type {type(value).__name__}")
 
 
+def drained(value: Any) -> Any:
+    """Replaces an iterator by its items. An endless one gives a list that is too long to be compared."""
+    return list(islice(value, MAX_ITEMS + 1)) if isinstance(value, Iterator) and type(value).__name__ not in NODES else value
+
+
+def rebuilt(value: Any, depth: int = 0) -> Any:
+    """Converts all parts of a value. This is slow, but also reaches the keys of maps, and reads each iterator only once."""
+    if depth > MAX_DEPTH:
+        raise ValueError("it contains itself, or is nested too deeply")
+    if value is None or isinstance(value, (float, int, str)):
+        return value
+    if isinstance(value, Mapping):
+        return {key if isinstance(key, Collection) else rebuilt(key): rebuilt(item, depth + 1) for key, item in value.items()}
+    if isinstance(value, (list, tuple, Iterator)):
+        return [rebuilt(item, depth + 1) for item in drained(value)]
+    return rebuilt(plain(value), depth + 1)
+
+
 encode = json.JSONEncoder(allow_nan=False, default=plain, separators=(",", ":")).encode
+
+
+def as_json(value: Any) -> str:
+    try:
+        return encode(value)
+    except TypeError:
+        return encode(rebuilt(value))
 
 
 def call(defined: dict[str, Any], names: list[str], arguments: list[Any]) -> str:
@@ -135,7 +166,7 @@ def call(defined: dict[str, Any], names: list[str], arguments: list[Any]) -> str
         for place, parameter in zip(range(len(arguments)), parameters):
             arguments[place] = as_annotated(arguments[place], annotations.get(parameter), defined)
     try:
-        value = function(*arguments)
+        value = drained(function(*arguments))
         if has_nodes and any(name in str(annotations.get("return")) for name in NODES):
             # A list or a tree without nodes.
             value = [[] if item is None else item for item in value] if isinstance(value, list) else [] if value is None else value
@@ -144,8 +175,8 @@ def call(defined: dict[str, Any], names: list[str], arguments: list[Any]) -> str
             raise
         return f"?{error}"
     try:
-        return "=" + encode(value)
-    except (TypeError, ValueError, RecursionError) as error:
+        return "=" + as_json(value)
+    except (OverflowError, TypeError, ValueError, RecursionError) as error:
         return f"!{error}"
 
 
