@@ -3,6 +3,7 @@
 `quorun eval` does the same in node/cli/src/eval/forms.rs. The examples in tests/tests/calls/forms.json hold both to the same results.
 """
 
+import ast
 import base64
 import json
 import pickletools
@@ -15,7 +16,9 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from .markdown import extract_code, family
+from ._prompt import Prompt
+from ._syntax import defined_names, prepended, words
+from .markdown import best_block, dedented, extract_code, family
 
 Fields = dict[str, Any]
 CHECKS = {"expected", "expected_base64", "expected_sha256", "returns", "assertion"}
@@ -29,7 +32,10 @@ PACK_PREAMBLES = {
     "python": "import collections, copy, datetime, functools, hashlib, heapq, itertools, math, re, statistics, string, sys\n"
     "from collections import *\nfrom typing import *\n",
 }
-"""How HumanEvalPack's harness begins each program."""
+"""How the harnesses of HumanEval-X and HumanEvalPack begin each program."""
+CONTEST_LANGUAGES = {"cpp": (2, "CPP"), "python": (3, "PYTHON3"), "java": (4, "JAVA")}
+"""Numbers and names of the languages of CodeContests."""
+MAX_SOLUTIONS = 3
 CPU_MS = 10_000
 MAX_UNPACKED = 2**30
 MAX_NAMES = 1000
@@ -47,21 +53,49 @@ class Tests:
     language: str
     readings: list[Fields] = field(default_factory=list)
     """Fields of a job for each way to read the tests. Only the form of APPS can have two."""
+    prompt: str = ""
+    closing: str = ""
+    """Code before and behind the body of a function."""
+    entry_point: str = ""
+    has_numpy: bool = False
+    """An answer can use NumPy without an import."""
     preamble: str = ""
     """Code before any answer."""
     start: str = ""
     """Call in programs/start_answer.py that starts the answer, if it is not run by itself."""
     is_value: bool = False
     """The answer is a value that a function is predicted to return."""
-    solution: str | None = None
+    solutions: list[str] = field(default_factory=list)
+    """The row's own first solutions, as whole programs."""
     crate_imports: list[str] = field(default_factory=list)
     """Lines of the prompt that import crates of Rust. They are removed, because there are no crates."""
+
+    def read_prompt(self) -> Prompt:
+        return Prompt(self.prompt, self.entry_point, family(self.language))
+
+    def from_markdown(self, answer: str) -> str:
+        """Returns the program in a chat model's answer, with what it needs of the prompt."""
+        prompt = self.read_prompt()
+        block = best_block(answer, self.language, lambda: prompt.function or self._test_code())
+        if not block.strip():
+            return ""
+        is_body = block.lstrip("\r\n").startswith((" ", "\t")) and prompt.function not in defined_names(block, prompt.family)
+        if is_body and prompt.function in defined_names(self.prompt, prompt.family):
+            return self.prompt + block + self.closing
+        return prompt.joined(dedented(block))
+
+    def _test_code(self) -> str:
+        fields = self.readings[0]
+        assertions = (case.get("assertion", "") for case in fields.get("tests", []))
+        return "\n".join([fields.get("function", ""), self.start, *assertions, fields.get("setup", "")])
 
     def source(self, answer: str) -> str:
         if self.is_value:
             value = answer.partition("==")[2] if answer.lstrip().startswith("assert ") else answer
             return f"answer = (\n{value}\n)"
-        return self.preamble + self.without_crates(answer)
+        # Its import takes longer than most tests.
+        numpy = "import numpy, numpy as np\n" if self.has_numpy and words(answer) & {"np", "numpy"} else ""
+        return prepended(self.preamble + numpy, self.without_crates(answer))
 
     def without_crates(self, code: str) -> str:
         """Removes the prompt's imports of crates. Raises if the code uses one."""
@@ -77,10 +111,15 @@ class Tests:
         """Returns a program that solves nothing. In Python it has every function that the tests can ask for."""
         if family(self.language) != "python":
             return ";"
-        fields = self.readings[0]
-        texts = [fields.get("function", ""), self.start, *(case.get("assertion", "") for case in fields.get("tests", []))]
-        names = list(dict.fromkeys(re.findall(r"[^\W\d]\w*", " ".join([*texts, fields.get("setup", "")]))))
+        names = list(dict.fromkeys(re.findall(r"[^\W\d]\w*", self._test_code())))
         return f"{program('stand_in')}\ndefine({' '.join(names[:MAX_NAMES])!r}, {is_equal})\n"
+
+
+class _Tuple(list[Any]):
+    """A tuple of a row. It is read as a list, but stays a tuple as the argument of a function in Python."""
+
+    def __repr__(self) -> str:
+        return repr(tuple(self))
 
 
 def plain(value: Any) -> Any:
@@ -88,8 +127,10 @@ def plain(value: Any) -> Any:
     if hasattr(value, "tolist"):
         value = value.tolist()
     if isinstance(value, Mapping):
-        return {key: plain(item) for key, item in value.items()}
-    return [plain(item) for item in value] if isinstance(value, Sequence) and not isinstance(value, str) else value
+        return {key.item() if hasattr(key, "item") else key: plain(item) for key, item in value.items()}
+    if isinstance(value, tuple):
+        return _Tuple(map(plain, value))
+    return [plain(item) for item in value] if isinstance(value, Sequence) and not isinstance(value, (bytes, str)) else value
 
 
 def is_missing(value: object) -> bool:
@@ -100,12 +141,13 @@ def is_missing(value: object) -> bool:
 def read(value: object, options: Fields) -> Tests:
     """Reads a row. Its own fields replace the `options`, and those replace what its form implies."""
     try:
-        row = _row(plain(value))
+        row = _with_test_list(_row(plain(value)))
         tests = Tests(_language(row, options["language"]))
         own = _benchmark(row, tests)
         if own is None:
             own = _cases({name: item for name, item in row.items() if name not in DESCRIPTIONS}, tests, options["language"])
-        tests.solution = tests.solution or row.get("solution") or row.get("canonical_solution")
+        tests.solutions = _texts(tests.solutions) or _texts([row.get("solution") or row.get("canonical_solution")])
+
         for place, implied in enumerate(tests.readings):
             parts = [{} if "problem" in own else {"limits": {"cpu_ms": CPU_MS}}, implied, options, own]
             fields = {name: item for part in parts for name, item in part.items()} | {"language": tests.language}
@@ -114,10 +156,62 @@ def read(value: object, options: Fields) -> Tests:
                 fields["setup"] = f"{implied['setup']}\n{fields['setup']}"
             tests.readings[place] = fields
         _require_checks(tests.readings[0])
+        _keep_arguments(tests)
     except (ValueError, LookupError, TypeError, AttributeError, zlib.error) as error:
         reason = error if type(error) is ValueError else repr(error)
         raise ValueError(f"the tests cannot be read: {reason}") from error
     return tests
+
+
+def _texts(solutions: Any) -> list[str]:
+    """Returns the first solutions in a field that has one or a list."""
+    return [code for code in (solutions if isinstance(solutions, list) else [solutions]) if isinstance(code, str) and code][:MAX_SOLUTIONS]
+
+
+def _is_json(value: Any, lacking: tuple[type, ...]) -> bool:
+    """Returns whether a value has only strings as keys, and none of the `lacking` types."""
+    if isinstance(value, lacking):
+        return False
+    if isinstance(value, dict):
+        return all(isinstance(key, str) and _is_json(item, lacking) for key, item in value.items())
+    return not isinstance(value, list) or all(type(item) in (int, str) or _is_json(item, lacking) for item in value)
+
+
+def _keep_arguments(tests: Tests) -> None:
+    """Sends arguments that JSON would change as literals of Python. In most other languages, the parameters' types restore them."""
+    cases = [case for fields in tests.readings for case in fields.get("tests", []) if isinstance(case.get("arguments"), list)]
+    arguments = [list(case["arguments"]) for case in cases]
+    if family(tests.language) == "ruby" and not _is_json(arguments, ()):
+        raise ValueError("an argument has a key that is no string, which a function in Ruby would get as a string")
+    if family(tests.language) != "python" or _is_json(arguments, (_Tuple, bytes, complex, set)):
+        return
+
+    for case, values in zip(cases, arguments, strict=True):
+        literal = repr(values)
+        try:
+            ast.literal_eval(literal)
+        except (SyntaxError, ValueError):
+            raise ValueError(f"these arguments are neither JSON nor literals of Python: {literal[:200]}") from None
+        case["arguments"] = [literal]
+
+    start = tests.start or f"graded = load_by_path({json.dumps(tests.readings[0]['function'])})"
+    tests.start = f"{start}\ngraded = with_literals(graded)"
+    for fields in tests.readings:
+        fields["function"] = "graded"
+
+
+def _with_test_list(row: Fields) -> Fields:
+    """Gives a row of AceCode or OpenCodeInstruct the columns of MBPP. An answer that has passed all tests is its solution."""
+    if "test_cases" in row and row.keys() & {"inferences", "context_messages"}:
+        assertions = row["test_cases"]
+        answer = next((item["completion"] for item in row.get("inferences", []) if item.get("pass_rate") == 1), "")
+    elif row.keys() >= {"unit_tests", "input", "output"}:
+        assertions = row["unit_tests"]
+        answer = row["output"] if set(_embedded(row.get("tests_execution_status")) or []) == {"pass"} else ""
+    else:
+        return row
+    block = best_block(answer, "python", lambda: "\n".join(_embedded(assertions)))
+    return row | {"test_list": assertions, "code": dedented(block) or answer}
 
 
 def _require_checks(fields: Fields) -> None:
@@ -171,14 +265,16 @@ def _benchmark(row: Fields, tests: Tests) -> Fields | None:
         raise ValueError("plus_input has no expected values; take the file that EvalPlus publishes as OriginFmt")
     if "public_test_cases" in row:
         _live_code_bench(row, tests)
+    elif "public_tests" in row:
+        _code_contests(row, tests)
     elif row.keys() & {"test", "test_code", "test_list"} or row.keys() >= {"tests", "stop_tokens"}:
         _assertions(row, tests)
     elif row.keys() >= {"code", "input", "output"}:
         tests.is_value = True
-        tests.solution = row["output"]
+        tests.solutions = [row["output"]]
         tests.readings = [{"tests": [{"assertion": f"assert answer == (\n{row['output']}\n)"}]}]
     elif inner := row.get("verification_info") or row.get("input_output"):
-        tests.solution = row.get("solution") or row.get("canonical_solution") or _listed_solution(row, tests.language)
+        tests.solutions = _texts(row.get("solution") or row.get("canonical_solution")) or _listed_solutions(row, tests.language)
         own = _cases(_row(inner) | own, tests, tests.language)
         if "verification_info" not in row:
             _apps(tests, "taco" if "skill_types" in row else "apps")
@@ -187,47 +283,81 @@ def _benchmark(row: Fields, tests: Tests) -> Fields | None:
     return own
 
 
-def _listed_solution(row: Fields, language: str) -> str | None:
-    """Returns the first solution of APPS or TACO, or that of open-r1."""
+def _listed_solutions(row: Fields, language: str) -> list[str]:
+    """Returns the first solutions of APPS or TACO, which are in Python, or that of open-r1."""
     with suppress(ValueError, LookupError, TypeError, zlib.error):
-        if isinstance(first := _embedded(row["solutions"])[0], str):
-            return first or None
-    return extract_code(row.get("gold_standard_solution", ""), language) or None
+        if family(language) == "python" and (solutions := _texts(_embedded(row["solutions"]))):
+            return solutions
+    return [extract_code(row.get("gold_standard_solution", ""), language)]
 
 
 def _assertions(row: Fields, tests: Tests) -> None:
     test = row.get("test") or row.get("test_code") or row.get("tests") or ""
     entry_point = row.get("entry_point", "")
     prompt = "" if "test_list" in row else row.get("complete_prompt") or row.get("prompt", "")
-    closing = ""
+    declaration = row.get("declaration", "")
+    is_humaneval_x = "declaration" in row and "buggy_solution" not in row
+    if is_humaneval_x and family(tests.language) == "rust" and not defined_names(prompt, "rust"):
+        prompt = declaration + prompt
+
     if "stop_tokens" in row and test.lstrip().startswith("}"):
         # MultiPL-E's tests close the function of a completion.
         test = test.lstrip()[1:]
-        closing = "\n}"
+        tests.closing = "\n}"
     if family(tests.language) == "python":
         if "class TestCases(" in test:
             test += "\nimport unittest\nunittest.main(defaultTest='TestCases')"
         elif entry_point and "def check(" in test and "\ncheck(" not in test:
-            test += f"\ncheck({entry_point})"
+            test += "\ncheck()" if entry_point == "none" else f"\ncheck({entry_point})"
+
     if entry_point.startswith("Solution()"):
         # LeetCodeDataset's prompt has the imports and classes that a solution assumes.
         tests.preamble = prompt + "\n"
-        tests.solution = row.get("completion")
-    elif "canonical_solution" in row:
-        line_end = "\n" if "signature" in row or prompt.endswith(('"""', "'''")) else ""
-        tests.solution = f"{prompt}{line_end}{row['canonical_solution']}{closing}"
+        tests.solutions = _texts(row.get("completion"))
     else:
-        tests.solution = row.get("code")
-    if "buggy_solution" in row:
+        line_end = "\n" if "signature" in row or prompt.endswith(('"""', "'''")) else ""
+        tests.prompt = prompt + line_end
+        tests.entry_point = entry_point
+        completed = [tests.prompt + body + tests.closing for body in _texts(row.get("canonical_solution"))]
+        tests.solutions = completed or _texts(row.get("code") or row.get("solution_code"))
+
+    # ClassEval lists the imports that its harness adds.
+    tests.preamble += "".join(f"{line}\n" for line in _embedded(row.get("import_statement")) or [])
+    if is_humaneval_x or "buggy_solution" in row:
         tests.preamble += PACK_PREAMBLES.get(family(tests.language), "")
+        tests.has_numpy = family(tests.language) == "python"
     if family(tests.language) == "rust":
         tests.crate_imports = re.findall(r"^[ \t]*(use (?!(?:alloc|core|crate|self|std|super)[:;]).*;)[ \t\r]*$", prompt, re.MULTILINE)
         tests.without_crates(test)
+
     setup = [*(_embedded(row.get("test_imports")) or []), row.get("test_setup_code") or row.get("test_setup", "")]
     assertions = [test] if test else _embedded(row.get("test_list")) or []
     tests.readings = [{"setup": "\n".join(setup), "share_process": True, "tests": [{"assertion": code} for code in assertions]}]
     if "<openssl/" in prompt:
         tests.readings[0]["compile_args"] = ["-lcrypto"]
+
+
+def _pairs(row: Fields, name: str, first: str, second: str) -> list[tuple[Any, Any]]:
+    """Reads a table of CodeContests with two columns. It is a list of objects, or an object with two lists."""
+    table = _embedded(row.get(name)) or []
+    if isinstance(table, list):
+        return [(item.get(first), item.get(second)) for item in table]
+    if len(table[first]) != len(table[second]):
+        raise ValueError(f"{first} and {second} of {name} differ in length")
+    return list(zip(table[first], table[second], strict=True))
+
+
+def _code_contests(row: Fields, tests: Tests) -> None:
+    if name := row.get("input_file") or row.get("output_file"):
+        raise ValueError(f"its programs use the file {name} in place of stdin or stdout")
+
+    pairs = [pair for kind in ("public", "private", "generated") for pair in _pairs(row, f"{kind}_tests", "input", "output")]
+    cases = [_present({"stdin": stdin, "expected": expected}) for stdin, expected in pairs]
+    checker = {"type": "floats", "absolute": 1e-5, "case_sensitive": False}
+    tests.readings = [{"checker": checker, "limits": {"memory_kb": 2**20}, "tests": cases}]
+
+    names = CONTEST_LANGUAGES.get(family(tests.language), ())
+    tests.solutions = [code for language, code in _pairs(row, "solutions", "language", "solution") if language in names]
 
 
 def _live_code_bench(row: Fields, tests: Tests) -> None:

@@ -2,6 +2,9 @@
 
 import re
 import textwrap
+from collections.abc import Callable
+
+from ._syntax import defined_names, words
 
 FENCE = "```"
 _ALIASES = {
@@ -29,6 +32,30 @@ def family(language: str) -> str:
 
 def extract_code(answer: str, language: str) -> str:
     """Returns the last Markdown block in this language, or else the last without a language, or else the last, or else nothing."""
+    return dedented(best_block(answer, language, str))
+
+
+def dedented(code: str) -> str:
+    return textwrap.dedent(code) if code.startswith((" ", "\t")) else code
+
+
+def best_block(answer: str, language: str, tests: Callable[[], str]) -> str:
+    """Like `extract_code`, but prefers the block that defines most of the names that `tests` use to an example behind it."""
+    blocks = _blocks(answer)
+    language = family(language)
+    test_code = tests() if len(blocks) > 1 else ""
+    tested = words(test_code) - defined_names(test_code, language) - {"main"}
+
+    def rank(block: tuple[str, str]) -> tuple[int, bool, bool]:
+        tag, code = block
+        count = len(defined_names(code, language) & tested) if tested and tag in (language, "") else 0
+        return count, tag == language, not tag
+
+    return max(reversed(blocks), key=rank, default=("", ""))[1]
+
+
+def _blocks(answer: str) -> list[tuple[str, str]]:
+    """Returns the language and the code of each closed block."""
     blocks: list[tuple[str, str]] = []
     tag: str | None = None
     code = ""
@@ -47,5 +74,4 @@ def extract_code(answer: str, language: str) -> str:
             tag = None
         else:
             code += line + "\n"
-    _, code = max(reversed(blocks), key=lambda block: (block[0] == family(language), not block[0]), default=("", ""))
-    return textwrap.dedent(code) if code.startswith((" ", "\t")) else code
+    return blocks

@@ -1,6 +1,7 @@
 """Rewards for a model's answers. A reward is about the answer: a failure of the cluster raises, and a bad row has no score."""
 
 import asyncio
+import hashlib
 import json
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
@@ -37,6 +38,10 @@ _TRIES = 3
 _JOINED = {"c", "cpp", "java", "go", "rust", "php", "perl", "bash"}
 """Languages in which a job has only one assertion."""
 _STORED_AS = {"stdin": "stdin", "arguments": "stdin", "assertion": "stdin", "expected": "expected", "returns": "expected"}
+_OF_TESTS = {"tests", "setup", "share_process", "checker", "tolerance", "any_order", "stop_on_failure", "parallel"}
+"""Fields that a job without test cases cannot have."""
+_MAX_REMEMBERED = 100_000
+"""Maximum number of trials whose success a scorer remembers."""
 
 T = TypeVar("T")
 
@@ -58,7 +63,8 @@ class Reward:
 class Scorer:
     """Gives each answer the share of its tests that it passes, or with `binary` 1 for all and else 0.
 
-    With `markdown=False`, an answer is the program itself. `options` are fields for every job.
+    With `markdown=False`, an answer is the program itself. With `trust_tests`, answers get 0 even if the row's own solution
+    does too, or if its prompt imports a missing library. `options` are fields for every job.
     """
 
     def __init__(
@@ -68,6 +74,7 @@ class Scorer:
         language: str = "python",
         binary: bool = False,
         markdown: bool = True,
+        trust_tests: bool = False,
         concurrency: int = CONCURRENCY,
         timeout_s: float = TIMEOUT_S,
         retry_s: float = RETRY_S,
@@ -81,6 +88,8 @@ class Scorer:
         self._options: Fields = {"language": language, **plain(options)}
         self._binary = binary
         self._markdown = markdown
+        self._trust_tests = trust_tests
+        self._passed_trials: set[bytes] = set()
         self._concurrency = concurrency
         self._source_names: dict[str, str] = {}
 
@@ -103,14 +112,71 @@ class Scorer:
         if len(answers) != len(tests):
             raise ValueError(f"there are {len(answers)} answers, but tests for {len(tests)}")
 
+        indexes_by_row: dict[bytes, list[int]] = {}
+
         async def judge(index: int) -> Reward:
             row = read(tests[index], self._options)
-            return await self._reward(self._code(answers[index], row), row, self._binary)
+            if not self._trust_tests and (row.solutions or row.prompt):
+                indexes_by_row.setdefault(_digest(row), []).append(index)
+            return await self._reward(row.from_markdown(answers[index]) if self._markdown else answers[index], row, self._binary)
 
         found = await self._each(tests, judge)
+        await self._confirm_zeros(tests, list(indexes_by_row.values()), found)
+
         rewards = [Reward(None, "bad_row", item.args[0], error=item) if isinstance(item, QuorunError) else item for item in found]
         self.reasons.update(reward.reason for reward in rewards)
         return rewards
+
+    async def _confirm_zeros(self, tests: Sequence[object], groups: list[list[int]], found: list[Reward | QuorunError]) -> None:
+        """Replaces the rewards of the rows that cannot be passed here by errors. A group has the indexes of one row."""
+        groups_by_first = {group[0]: group for group in groups}
+
+        async def confirm(first: int) -> None:
+            rewards = [found[index] for index in groups_by_first.get(first, [])]
+            scores = [reward.score for reward in rewards if isinstance(reward, Reward) and reward.job]
+            if all(scores):
+                return
+            row = read(tests[first], self._options)
+            await self._try_imports(row)
+            if not any(scores):
+                await self._try_solutions(row)
+
+        for first, fault in enumerate(await self._each(tests, confirm)):
+            if fault is not None:
+                for index in groups_by_first[first]:
+                    error = found[index] = RowError(fault.args[0])
+                    error.index = index
+
+    async def _try_imports(self, row: Tests) -> None:
+        """Raises if the prompt imports a library that the language lacks."""
+        prompt = row.read_prompt()
+        source = prompt.import_trial()
+        if source is None:
+            return
+        fields = await self._with_program({name: item for name, item in row.readings[0].items() if name not in _OF_TESTS}, source, "")
+        if _digest(fields) in self._passed_trials:
+            return
+
+        job = await self._judged(fields)
+        if job.verdict in ("compile_error", "runtime_error"):
+            raise RowError(f"its prompt needs a library that {row.language} lacks here (job {job.id}): {', '.join(prompt.imports())}")
+        self._remember(fields)
+
+    async def _try_solutions(self, row: Tests) -> None:
+        """Raises if the row has solutions, and none of them earns anything."""
+        if not row.solutions or _digest(row) in self._passed_trials:
+            return
+        for solution in row.solutions:
+            reward = await self._reward(solution, row, self._binary)
+            if reward.score:
+                self._remember(row)
+                return
+        raise RowError(f"its own solution fails too (job {reward.job}): {reward.message or reward.reason}; trust_tests=True gives 0 anyway")
+
+    def _remember(self, trial: object) -> None:
+        if len(self._passed_trials) >= _MAX_REMEMBERED:
+            self._passed_trials.clear()
+        self._passed_trials.add(_digest(trial))
 
     def check(self, tests: Iterable[object], solutions: Iterable[str | None] | None = None) -> dict[int, str]:
         """Returns the rows that cannot be trusted, by their index, each with the reason.
@@ -127,7 +193,7 @@ class Scorer:
         async def check(index: int) -> str | None:
             row = read(tests[index], self._options)
             given = solutions[index] if solutions else None
-            if (solution := given or row.solution) is not None:
+            if (solution := given or next(iter(row.solutions), None)) is not None:
                 reward = await self._reward(solution, row, True)
                 if not reward.score:
                     return f"its solution fails: {reward.message or reward.reason}"
@@ -176,9 +242,6 @@ class Scorer:
             given = given[name]
             sent = sent.get(name)
         return bool(given == sent)
-
-    def _code(self, answer: str, row: Tests) -> str:
-        return extract_code(answer, row.language) if self._markdown else answer
 
     async def _reward(self, code: str, row: Tests, binary: bool) -> Reward:
         if not code.strip("\ufeff \t\r\n"):
@@ -261,6 +324,10 @@ class Scorer:
                     del case[name]
                     case[f"{stored}_sha256"] = await self._client.upload(content)
         return case
+
+
+def _digest(value: object) -> bytes:
+    return hashlib.sha256(repr(value).encode()).digest()
 
 
 def _message(job: Job) -> str | None:

@@ -7,6 +7,7 @@ import pytest
 from servers import scripted
 
 from quorun import Client, ClusterError, JobError, Limits, RequestError, RowError, verl
+from quorun._prompt import Prompt
 from quorun.rewards import Scorer, extract_code
 from quorun.trl import CodeReward
 
@@ -16,24 +17,49 @@ RIGHT, HALF, EXIT = (
 )
 ASSERTIONS = ["assert f(2, 2) == 4", "assert f(2, 3) == 6"]
 CALLS = {"fn_name": "f", "inputs": ["2\n2", "2\n3"], "outputs": ["4", "6"]}
-EXAMPLES = json.loads((Path(__file__).parents[3] / "tests/tests/calls/forms.json").read_text())["examples"]
+FORMS = json.loads((Path(__file__).parents[3] / "tests/tests/calls/forms.json").read_text())
 """Rows that `quorun eval` is held to as well."""
 
 
-@pytest.mark.parametrize("example", EXAMPLES, ids=lambda example: example["name"])
+@pytest.mark.parametrize("example", FORMS["examples"], ids=lambda example: example["name"])
 def test_shared_example_gets_its_results(example: dict[str, Any]) -> None:
     row = example["row"]
     for score, answers in (1, example.get("pass", [])), (0, example.get("fail", [])):
         for answer in answers:
-            [reward] = Scorer(binary=True, markdown="```" in answer).judge([answer], [row])
+            [reward] = Scorer(binary=True, markdown="```" in answer, trust_tests="pass" in example).judge([answer], [row])
             assert reward.score == score, (answer, reward)
-    if "refused" in example:
+    if (error := example.get("refused", example.get("unscored"))) is not None:
         [reward] = Scorer(markdown=False).judge(["def f(n): return 1"], [row])
-        assert (reward.score, reward.reason) == (None, "bad_row") and example["refused"] in str(reward.error)
+        assert (reward.score, reward.reason) == (None, "bad_row") and error in str(reward.error)
     if example.keys() & {"untrusted", "refused"}:
         words = example.get("refused", example.get("untrusted"))
         doubts = Scorer().check([row])
         assert doubts == {} if words is None else words in doubts[0]
+
+
+def test_answer_gets_what_it_has_left_out() -> None:
+    for example in FORMS["prompts"]:
+        assert Prompt(example["prompt"], "", example["language"]).joined(example["answer"]) == example["program"]
+
+
+def test_zero_needs_a_row_that_can_be_passed() -> None:
+    good = {"test_list": ASSERTIONS, "code": "def f(a, b): return a * b"}
+    bad = good | {"code": "import absent"}
+    scorer = Scorer(limits=LIMITS)
+    rewards = scorer.judge([EXIT] * 3, [bad, good, dict(bad)])
+    assert [(reward.score, reward.error and reward.error.index) for reward in rewards] == [(None, 0), (0, None), (None, 2)]
+    assert scorer.score([EXIT, HALF], [bad, dict(bad)]) == [0, 0.5]
+    assert Scorer(trust_tests=True).score([EXIT], [bad]) == [0]
+
+
+def test_arguments_arrive_unchanged() -> None:
+    values = [{1: "a", "1": "b"}, [(1,), ()], {(0, 1): {2}}, b"x", [None]]
+    row = {"fn_name": "showIt", "inputs": [(value,) for value in values], "outputs": list(map(repr, values))}
+    answers = ["def show_it(x): return repr(x)", "class Solution:\n  def showIt(self, x): return repr(x)", "def showIt(x): return '[None]'"]
+    assert Scorer(markdown=False, limits=LIMITS).score(answers, [row] * 3) == [1, 1, 0.2]
+    for bad in row | {"language": "ruby"}, row | {"inputs": [[(object(),)]] * 5}:
+        with pytest.raises(RowError, match="argument"):
+            Scorer().score([RIGHT], [bad])
 
 
 def test_bad_row_is_named_and_the_others_have_reasons() -> None:

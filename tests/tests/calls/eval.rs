@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorun_tests::{Cluster, Executor, Plan, eventually, program};
+use quorun_tests::{Cluster, Executor, Plan, SharedCluster, eventually, program};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -132,11 +132,11 @@ async fn shared_examples_get_their_results() {
     let mut samples = Vec::new();
     let mut expected = Vec::new();
     for (example, row) in examples() {
-        let any = example.get("refused").map(|_| json!("def f(n): return 1"));
+        let error = example.get("refused").or(example.get("unscored"));
         let answers = |name: &str| example[name].as_array().cloned().unwrap_or_default();
         let passing = answers("pass").into_iter().map(|code| (code, json!(true)));
         let failing = answers("fail").into_iter().map(|code| (code, json!(false)));
-        let refused = any.map(|code| (code, example["refused"].clone()));
+        let refused = error.map(|words| (json!("def f(n): return 1"), words.clone()));
         for (code, result) in passing.chain(failing).chain(refused) {
             samples.push(json!({ "task_id": row["task_id"], "solution": code }));
             expected.push(result);
@@ -244,4 +244,44 @@ async fn interrupted_evaluation_runs_nothing_twice() {
         (output.status.code(), results(folder.path()).len()),
         (Some(1), 3)
     );
+}
+
+#[test]
+async fn failure_counts_only_if_the_problem_can_be_passed() {
+    let cluster = SharedCluster::join().await;
+    let folder = tempfile::tempdir().unwrap();
+    let problem = |id: u32| {
+        let test = format!("assert f() == {id}");
+        json!({ "task_id": id, "declaration": "", "prompt": "def f():\n", "canonical_solution": " return 1", "test": test })
+    };
+    write(&folder.path().join("problems"), &[1, 2, 3].map(problem));
+    // HumanEval-X ignores what follows the function.
+    let sample = |id: u32| json!({ "task_id": id, "completion": " return 3\nprint(" });
+    write(&folder.path().join("samples"), &[1, 2, 3].map(sample));
+
+    let outcome = async |arguments: &str| {
+        let mut command = Command::from(program::command());
+        command.args(["eval", "--json", "--url", cluster.any().url()]);
+        command
+            .args(arguments.split(' '))
+            .current_dir(folder.path());
+        let output = command.output().await.unwrap();
+        let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+        json!([output.status.code(), summary["samples"], summary["passed"]])
+    };
+    assert_eq!(
+        outcome("samples --problems problems --trust-tests").await,
+        json!([0, 3, 1])
+    );
+    assert_eq!(
+        outcome("samples --problems problems").await,
+        json!([1, 2, 1])
+    );
+    assert!(
+        results(folder.path())
+            .iter()
+            .map(|result| &result["line"])
+            .eq([1, 3])
+    );
+    assert_eq!(outcome("--reference problems").await, json!([1, 3, 1]));
 }

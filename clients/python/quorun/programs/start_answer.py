@@ -109,6 +109,26 @@ def load_function(name: str) -> Callable[..., Any]:
     return call
 
 
+def load_by_path(path: str) -> Any:
+    """Returns what a job with this `function` would call: a method of a new object, or else a plain function."""
+    text, names = prepare("answer")
+    assumed = dict(names)
+    exec(compile(text, FILE, "exec"), names)  # noqa: S102
+    owner, _, given = path.rpartition(".")
+    for name in given, re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", given).lower():
+        is_defined = names.get(name) is not assumed.get(name)
+        if hasattr(names.get(owner or "Solution"), name) and (owner or not is_defined):
+            return getattr(names[owner or "Solution"](), name)
+        if is_defined:
+            return names[name]
+    raise NameError(f"the program has no function {path}")
+
+
+def with_literals(function: Callable[..., Any]) -> Callable[[str], Any]:
+    """Lets a function take its list of arguments as a literal, which can have tuples and any keys."""
+    return lambda arguments: function(*ast.literal_eval(arguments))
+
+
 def numbered(value: Any) -> Any:
     """Gives a map integers as keys, if all its keys are such in JSON."""
     with suppress(AttributeError, TypeError, ValueError):

@@ -14,6 +14,8 @@ use serde_json::{Map, Value, json};
 use super::markdown::{self, family};
 use super::numbers;
 use super::problem::{COMPARE_AS_APPS, COMPARE_LINES, Problem};
+use super::prompt::Prompt;
+use super::syntax::Syntax;
 
 type Fields = Map<String, Value>;
 
@@ -21,6 +23,8 @@ type Fields = Map<String, Value>;
 const CPU_MS: u64 = 10_000;
 /// Maximum size of the unpacked tests of a problem, in bytes.
 const MAX_UNPACKED: u64 = 1 << 30;
+/// Maximum number of a problem's own solutions that are tried.
+const MAX_SOLUTIONS: usize = 3;
 
 /// Fields of a job that apply in the row of a benchmark. Its other columns describe the problem.
 const OPTIONS: &str = "language limits checker setup tolerance any_order share_process files";
@@ -41,13 +45,30 @@ fn text<'a>(row: &'a Fields, names: &[&str]) -> Option<&'a str> {
     texts.find(|text| !text.is_empty())
 }
 
+/// Returns the first solutions in a field that has one or a list.
+fn solutions(field: Option<&Value>) -> Vec<String> {
+    let items = match field {
+        Some(Value::Array(items)) => items.as_slice(),
+        Some(one) => std::slice::from_ref(one),
+        None => &[],
+    };
+    let codes = items
+        .iter()
+        .filter_map(Value::as_str)
+        .filter(|code| !code.is_empty());
+    codes.take(MAX_SOLUTIONS).map(str::to_owned).collect()
+}
+
 /// Reads a row. Its own language and limits replace the given ones, and those replace what its form
 /// implies.
 pub fn read(record: &Value, language: &str, limits: &Fields) -> anyhow::Result<Problem> {
     let mut row = row(record.clone())?;
+    add_test_list(&mut row)?;
     let mut problem = Problem {
         language: language_of(&row, language),
-        solution: text(&row, &["solution", "canonical_solution"]).map(str::to_owned),
+        solutions: Vec::from_iter(
+            text(&row, &["solution", "canonical_solution"]).map(str::to_owned),
+        ),
         ..Problem::default()
     };
     let own = match benchmark(&row, &mut problem)? {
@@ -79,6 +100,44 @@ pub fn read(record: &Value, language: &str, limits: &Fields) -> anyhow::Result<P
         as_contents(job);
     }
     Ok(problem)
+}
+
+/// Gives a row of AceCode or OpenCodeInstruct the columns of MBPP. An answer that has passed all
+/// tests is its solution.
+fn add_test_list(row: &mut Fields) -> anyhow::Result<()> {
+    let has = |name: &str| row.contains_key(name);
+    let mut answer = None;
+    let column = if has("test_cases") && (has("inferences") || has("context_messages")) {
+        let mut answers = row
+            .get("inferences")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        let passed = answers.find(|answer| answer["pass_rate"] == 1.0);
+        answer = passed.and_then(|answer| answer["completion"].as_str());
+        "test_cases"
+    } else if has("unit_tests") && has("input") && has("output") {
+        let name = "tests_execution_status";
+        let results = list(embedded(row, name)?, name)?;
+        if !results.is_empty() && results.iter().all(|result| result == "pass") {
+            answer = text(row, &["output"]);
+        }
+        "unit_tests"
+    } else {
+        return Ok(());
+    };
+
+    let assertions = list(embedded(row, column)?, column)?;
+    if let Some(answer) = answer {
+        let tests = || Vec::from_iter(assertions.iter().filter_map(Value::as_str)).join("\n");
+        let code = match markdown::best_block(answer, "python", tests).as_str() {
+            "" => answer.to_owned(),
+            block => markdown::dedented(block),
+        };
+        row.insert("code".to_owned(), code.into());
+    }
+    row.insert("test_list".to_owned(), assertions.into());
+    Ok(())
 }
 
 fn require_checks(job: &Value) -> anyhow::Result<()> {
@@ -199,6 +258,8 @@ fn benchmark(fields: &Fields, problem: &mut Problem) -> anyhow::Result<Option<Fi
         .filter_map(|name| fields.get(name));
     if has("public_test_cases") {
         live_code_bench(fields, problem)?;
+    } else if has("public_tests") {
+        code_contests(fields, problem)?;
     } else if has("test")
         || has("test_code")
         || has("test_list")
@@ -209,15 +270,12 @@ fn benchmark(fields: &Fields, problem: &mut Problem) -> anyhow::Result<Option<Fi
         let output = text(fields, &["output"]).context("output should be code")?;
         let assertion = format!("assert answer == (\n{output}\n)");
         problem.is_value = true;
-        problem.solution = Some(output.to_owned());
+        problem.solutions = vec![output.to_owned()];
         problem.readings = vec![json!({ "tests": [{ "assertion": assertion }] })];
     } else if let Some(inner) = wrapped.find(|inner| *inner != "") {
-        let solutions = embedded(fields, "solutions").unwrap_or_default();
-        let gold = text(fields, &["gold_standard_solution"]);
-        problem.solution = (problem.solution.take())
-            .or_else(|| solutions[0].as_str().map(str::to_owned))
-            .or_else(|| gold.map(|text| markdown::program(text, &problem.language)))
-            .filter(|code| !code.is_empty());
+        if problem.solutions.is_empty() {
+            problem.solutions = listed_solutions(fields, &problem.language);
+        }
         let mut inner = row(inner.clone())?;
         inner.extend(own);
         let language = problem.language.clone();
@@ -232,12 +290,29 @@ fn benchmark(fields: &Fields, problem: &mut Problem) -> anyhow::Result<Option<Fi
     Ok(Some(own))
 }
 
+/// Returns the first solutions of APPS or TACO, which are in Python, or that of open-r1.
+fn listed_solutions(row: &Fields, language: &str) -> Vec<String> {
+    let listed = solutions(embedded(row, "solutions").ok().as_ref());
+    if family(language) == "python" && !listed.is_empty() {
+        return listed;
+    }
+    let answer = text(row, &["gold_standard_solution"]).unwrap_or_default();
+    let block = markdown::best_block(answer, language, String::new);
+    solutions(Some(&markdown::dedented(&block).into()))
+}
+
 fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
     let mut test = text(row, &["test", "test_code", "tests"]).unwrap_or_default();
     let entry_point = text(row, &["entry_point"]).unwrap_or_default();
     let prompt = text(row, &["complete_prompt", "prompt"]);
     let prompt = prompt.filter(|_| !row.contains_key("test_list"));
-    let prompt = prompt.unwrap_or_default();
+    let mut prompt = prompt.unwrap_or_default().to_owned();
+    let language = family(&problem.language);
+    let is_humaneval_x = row.contains_key("declaration") && !row.contains_key("buggy_solution");
+    if is_humaneval_x && language == "rust" && Syntax::of("rust").definitions(&prompt).is_empty() {
+        prompt.insert_str(0, text(row, &["declaration"]).unwrap_or_default());
+    }
+
     if row.contains_key("stop_tokens")
         && let Some(rest) = test.trim_start().strip_prefix('}')
     {
@@ -246,37 +321,55 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
         problem.closing = "\n}";
     }
     let mut test = test.to_owned();
-    if family(&problem.language) == "python" {
+    if language == "python" {
         if test.contains("class TestCases(") {
             test += "\nimport unittest\nunittest.main(defaultTest='TestCases')";
         } else if !entry_point.is_empty()
             && test.contains("def check(")
             && !test.contains("\ncheck(")
         {
-            test += &format!("\ncheck({entry_point})");
+            let argument = if entry_point == "none" {
+                ""
+            } else {
+                entry_point
+            };
+            test += &format!("\ncheck({argument})");
         }
     }
+
     if entry_point.starts_with("Solution()") {
         // LeetCodeDataset's prompt has the imports and classes that a solution assumes.
         problem.preamble = format!("{prompt}\n");
-        problem.solution = text(row, &["completion"]).map(str::to_owned);
+        problem.solutions = solutions(row.get("completion"));
     } else {
         let lacks_line_end =
             row.contains_key("signature") || prompt.ends_with("\"\"\"") || prompt.ends_with("'''");
         problem.prompt = format!("{prompt}{}", if lacks_line_end { "\n" } else { "" });
-        let completed = text(row, &["canonical_solution"]).map(|code| problem.completed(code));
-        let whole = text(row, &["code", "solution"]).map(str::to_owned);
-        problem.solution = completed.or(whole);
+        problem.context = Prompt::new(&problem.prompt, entry_point, &language);
+        let bodies = solutions(row.get("canonical_solution"));
+        problem.solutions = bodies.iter().map(|body| problem.completed(body)).collect();
+        if bodies.is_empty() {
+            let whole = text(row, &["code", "solution_code", "solution"]);
+            problem.solutions.extend(whole.map(str::to_owned));
+        }
     }
-    if row.contains_key("buggy_solution") {
-        // HumanEvalPack's harness begins each program like this.
-        problem.preamble += match &*family(&problem.language) {
+
+    // ClassEval lists the imports that its harness adds.
+    let imports = list(embedded(row, "import_statement")?, "import_statement")?;
+    for line in imports.iter().filter_map(Value::as_str) {
+        problem.preamble.extend([line, "\n"]);
+    }
+    if is_humaneval_x || row.contains_key("buggy_solution") {
+        problem.has_numpy = language == "python";
+        problem.ends_with_function = is_humaneval_x && language == "python";
+        // The harnesses of HumanEval-X and HumanEvalPack begin each program like this.
+        problem.preamble += match language.as_str() {
             "cpp" => "#include <bits/stdc++.h>\nusing namespace std;\n",
             "python" => PACK_IMPORTS,
             _ => "",
         };
     }
-    if family(&problem.language) == "rust" {
+    if language == "rust" {
         let imports = prompt.lines().map(str::trim).filter(|line| {
             let name = line
                 .strip_prefix("use ")
@@ -289,6 +382,7 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
             bail!(reason);
         }
     }
+
     let imports = list(embedded(row, "test_imports")?, "test_imports")?;
     let mut setup = Vec::from_iter(imports.iter().filter_map(Value::as_str));
     setup.extend(text(row, &["test_setup_code", "test_setup"]));
@@ -302,6 +396,58 @@ fn assertions(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
         job["compile_args"] = json!(["-lcrypto"]);
     }
     problem.readings = vec![job];
+    Ok(())
+}
+
+/// Reads a table of CodeContests with two columns. It is a list of objects, or an object with two
+/// lists.
+fn pairs(
+    row: &Fields,
+    name: &str,
+    first: &str,
+    second: &str,
+) -> anyhow::Result<Vec<(Value, Value)>> {
+    let mut table = embedded(row, name)?;
+    if !table.is_object() {
+        let items = list(table, name)?.into_iter();
+        return Ok(items
+            .map(|item| (item[first].clone(), item[second].clone()))
+            .collect());
+    }
+    let firsts = list(table[first].take(), first)?;
+    let seconds = list(table[second].take(), second)?;
+    ensure!(
+        firsts.len() == seconds.len(),
+        "{first} and {second} of {name} differ in length"
+    );
+    Ok(firsts.into_iter().zip(seconds).collect())
+}
+
+fn code_contests(row: &Fields, problem: &mut Problem) -> anyhow::Result<()> {
+    if let Some(name) = text(row, &["input_file", "output_file"]) {
+        bail!("its programs use the file {name} in place of stdin or stdout");
+    }
+
+    let mut tests = Vec::new();
+    for name in ["public_tests", "private_tests", "generated_tests"] {
+        for (stdin, expected) in pairs(row, name, "input", "output")? {
+            tests.push(present(json!({ "stdin": stdin, "expected": expected }))?);
+        }
+    }
+    let checker = json!({ "type": "floats", "absolute": 1e-5, "case_sensitive": false });
+    let limits = json!({ "memory_kb": 1 << 20 });
+    problem.readings = vec![json!({ "checker": checker, "limits": limits, "tests": tests })];
+
+    let (number, name) = match family(&problem.language).as_str() {
+        "cpp" => (2, "CPP"),
+        "python" => (3, "PYTHON3"),
+        "java" => (4, "JAVA"),
+        _ => return Ok(()),
+    };
+    let mut listed = pairs(row, "solutions", "language", "solution")?;
+    listed.retain(|(language, _)| *language == number || *language == name);
+    let codes = Value::from_iter(listed.into_iter().map(|(_, code)| code));
+    problem.solutions = solutions(Some(&codes));
     Ok(())
 }
 

@@ -7,8 +7,9 @@ use quorun_api::words::{Party, Verdict};
 use quorun_client::error::ErrorResponse;
 use quorun_client::{Client, IDEMPOTENCY_KEY};
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
-use super::problem::Problem;
+use super::problem::{Code, Problem};
 use crate::retry;
 use crate::uploads::Uploads;
 
@@ -17,6 +18,15 @@ const MAX_SOURCE: usize = 500_000;
 /// Number of times that a job is sent if the cluster fails to judge it, for example because its node is
 /// overloaded.
 const TRIES: u32 = 3;
+/// Fields that a job without test cases cannot have.
+const OF_TESTS: [&str; 6] = [
+    "tests",
+    "setup",
+    "share_process",
+    "checker",
+    "tolerance",
+    "any_order",
+];
 
 /// Result of a sample that is about the sample.
 pub struct Judged {
@@ -95,6 +105,63 @@ pub async fn judge(
         }
     }
     Ok(judged)
+}
+
+/// Fails with [`NotJudged`] if the prompt imports a library that the language lacks. Problems with
+/// the same imports and the same `key` share one job.
+pub async fn try_imports(client: &Client, problem: &Problem, key: &str) -> anyhow::Result<()> {
+    let (Some(source), Some(Value::Object(reading))) =
+        (problem.context.import_trial(), problem.readings.first())
+    else {
+        return Ok(());
+    };
+    let mut fields = reading.clone();
+    fields.retain(|name, _| !OF_TESTS.contains(&name.as_str()));
+
+    for request in problem.jobs(&fields.into(), &source) {
+        let digest = Sha256::digest(request.to_string());
+        let judged = run(client, &request, &format!("{key}-{digest:.32x}")).await?;
+        let failures =
+            [Verdict::CompileError, Verdict::RuntimeError].map(|verdict| verdict.to_string());
+        if failures.contains(&judged.verdict) {
+            let reason = format!(
+                "its prompt needs a library that {} lacks here (job {}): {}",
+                problem.language,
+                judged.job,
+                problem.context.imports().join(", ")
+            );
+            return Err(NotJudged(reason).into());
+        }
+    }
+    Ok(())
+}
+
+/// Fails with [`NotJudged`] if the problem has solutions, and none of them passes.
+pub async fn try_solutions(client: &Client, problem: &Problem, key: &str) -> anyhow::Result<()> {
+    let mut failure = None;
+    for solution in &problem.solutions {
+        let source = problem.source(&Code::Solution(solution.clone()), false);
+        let key = format!("{key}-{:.16x}", Sha256::digest(solution));
+        let judged = judge(client, problem, source.as_deref(), &key).await?;
+        if judged.has_passed() {
+            return Ok(());
+        }
+        failure = Some(judged);
+    }
+
+    let Some(Judged {
+        verdict,
+        message,
+        job,
+    }) = failure
+    else {
+        return Ok(());
+    };
+    let reason = format!(
+        "its own solution fails too (job {job}): {}; --trust-tests counts the sample as failed",
+        message.unwrap_or(verdict)
+    );
+    Err(NotJudged(reason).into())
 }
 
 async fn run(client: &Client, request: &Value, key: &str) -> anyhow::Result<Judged> {

@@ -1,5 +1,7 @@
 //! Finds the program in a model's answer.
 
+use super::syntax::{Syntax, words};
+
 const FENCE: &str = "```";
 
 /// Returns the usual name of a language, without a version.
@@ -25,9 +27,34 @@ pub fn is_markdown(answer: &str) -> bool {
     answer.lines().any(|line| line.starts_with(FENCE))
 }
 
-/// Returns the last block in this language, or else the last without a language, or else the last, or
-/// else nothing.
-pub fn program(answer: &str, language: &str) -> String {
+/// Returns the block that defines most of the names that `tests` use, and so not an example behind
+/// it. Among equals, that is the last in this language, or else the last without a language, or
+/// else the last.
+pub fn best_block(answer: &str, language: &str, tests: impl FnOnce() -> String) -> String {
+    let blocks = blocks(answer);
+    let language = family(language);
+    let syntax = Syntax::of(&language);
+
+    let tests = if blocks.len() > 1 {
+        tests()
+    } else {
+        String::new()
+    };
+    let mut tested = &words(&tests) - &syntax.defined_names(&tests);
+    tested.remove("main");
+
+    let best = blocks.into_iter().max_by_key(|(tag, code)| {
+        let mut count = 0;
+        if !tested.is_empty() && (*tag == language || tag.is_empty()) {
+            count = syntax.defined_names(code).intersection(&tested).count();
+        }
+        (count, *tag == language, tag.is_empty())
+    });
+    best.map(|(_, code)| code).unwrap_or_default()
+}
+
+/// Returns the language and the code of each closed block.
+fn blocks(answer: &str) -> Vec<(String, String)> {
     let is_tag = |c: char| c.is_alphanumeric() || "_+#-".contains(c);
     let mut blocks = Vec::new();
     let mut open: Option<(String, String)> = None;
@@ -48,15 +75,11 @@ pub fn program(answer: &str, language: &str) -> String {
             (Some((_, code)), _) => code.extend([line, "\n"]),
         }
     }
-    let language = family(language);
-    let best = blocks
-        .iter()
-        .max_by_key(|(tag, _)| (*tag == language, tag.is_empty()));
-    best.map(|(_, code)| dedented(code)).unwrap_or_default()
+    blocks
 }
 
 /// Removes the indentation that all lines have.
-fn dedented(code: &str) -> String {
+pub fn dedented(code: &str) -> String {
     let indentation = |line: &str| line.len() - line.trim_start_matches([' ', '\t']).len();
     let filled = code.lines().filter(|line| !line.trim().is_empty());
     let common = filled.map(indentation).min().unwrap_or(0);

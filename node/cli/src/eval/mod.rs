@@ -5,8 +5,10 @@ mod judge;
 mod markdown;
 mod numbers;
 mod problem;
+mod prompt;
 mod records;
 mod results;
+mod syntax;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,6 +52,9 @@ pub struct EvalArgs {
     /// Take each sample as code, even if one of its lines begins with a Markdown fence
     #[arg(long)]
     no_markdown: bool,
+    /// Count failed samples even if the problem's own solution fails too, or a library is missing
+    #[arg(long, conflicts_with = "check")]
+    trust_tests: bool,
     /// Result of each sample. Samples that have one there are not run again [default: FILE.results.jsonl]
     #[arg(long, value_name = "FILE")]
     results: Option<PathBuf>,
@@ -90,6 +95,8 @@ struct Prepared {
     problem: Problem,
     /// Program of each sample, and the key of its result.
     programs: Vec<(Option<String>, String)>,
+    /// Outcome of each sample that has ended.
+    ended: RefCell<Vec<Option<Scored>>>,
 }
 
 struct Evaluation<'a> {
@@ -100,10 +107,12 @@ struct Evaluation<'a> {
     bar: ProgressBar,
     /// Lines of the samples that have no result, and broken lines.
     not_scored: RefCell<Vec<usize>>,
+    /// Keys of the results that say nothing, because their problem cannot be passed here.
+    withdrawn: RefCell<Vec<String>>,
 }
 
-/// Scores the samples. The exit code is 1 if any of them could not be scored, or if a check has found
-/// a problem that cannot be trusted.
+/// Scores the samples. The exit code is 1 if any of them could not be scored, if a reference
+/// solution fails, or if a check has found a problem that cannot be trusted.
 pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>> {
     Box::pin(async move {
         let client = args.target.client()?;
@@ -115,14 +124,16 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
             .clone()
             .unwrap_or_else(|| args.samples.with_added_extension("results.jsonl"));
         let results = Results::open(&path).with_context(|| path.display().to_string())?;
-        let evaluation = Evaluation {
+        let mut evaluation = Evaluation {
             args: &args,
             limits,
             client,
             results,
             bar: progress::counter("samples"),
             not_scored: RefCell::default(),
+            withdrawn: RefCell::default(),
         };
+
         let mut samples = evaluation.by_problem(samples)?;
         anyhow::ensure!(
             !samples.is_empty(),
@@ -138,13 +149,26 @@ pub fn eval(args: EvalArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
                 &format!("{} has no problem {id}", args.problems().display()),
             );
         }
+
         let not_scored = evaluation.not_scored.take();
         let is_complete = not_scored.is_empty() && !all.is_empty();
         let mut is_good = is_complete;
+        if args.reference {
+            for scored in all.iter().filter(|scored| !scored.passed) {
+                let detail = scored.message.as_ref().unwrap_or(&scored.verdict);
+                let message = format!("its solution fails: {detail}");
+                eprintln!("{}", records::at(&args.samples, scored.line, message));
+                is_good = false;
+            }
+        }
         if args.check {
             is_good &= args.report_check(&all, &not_scored);
         } else {
             args.report(&all, not_scored.len(), without_samples);
+        }
+
+        for key in evaluation.withdrawn.take() {
+            evaluation.results.earlier.remove(&key);
         }
         evaluation.results.finish(all, is_complete)?;
         eprintln!("results are in {}", path.display());
@@ -332,7 +356,7 @@ impl Evaluation<'_> {
                     Ok(problem) => {
                         let scores = samples
                             .into_iter()
-                            .map(move |sample| self.score(Rc::clone(&problem), sample));
+                            .map(move |sample| self.score_in_problem(Rc::clone(&problem), sample));
                         Ok(Some(stream::iter(scores).map(anyhow::Ok)))
                     }
                     Err(error) => {
@@ -361,7 +385,7 @@ impl Evaluation<'_> {
     ) -> anyhow::Result<Rc<Prepared>> {
         let mut problem = forms::read(record, &self.args.lang, &self.limits)?;
         anyhow::ensure!(
-            !self.args.reference || problem.solution.is_some(),
+            !self.args.reference || !problem.solutions.is_empty(),
             "it has no solution of its own"
         );
         let mut digest = Sha256::new_with_prefix(format!("{id:?}{}", problem.start));
@@ -383,25 +407,84 @@ impl Evaluation<'_> {
             (source, format!("{digest:.32x}-{repeat}"))
         }));
         let earlier = &self.results.earlier;
-        if !programs.iter().all(|(_, key)| earlier.contains_key(key)) {
+        let is_settled = |key: &String| {
+            earlier
+                .get(key)
+                .is_some_and(|scored| !self.needs_trial(scored))
+        };
+        if !programs.iter().all(|(_, key)| is_settled(key)) {
             judge::prepare(&self.client, &mut problem).await?;
         }
         Ok(Rc::new(Prepared {
             id,
             problem,
             programs,
+            ended: RefCell::default(),
         }))
     }
 
-    /// Returns the result of a sample, or `None` if the cluster cannot judge this one.
-    async fn score(
+    /// Returns whether a result is a failure that may still be the fault of its problem.
+    fn needs_trial(&self, scored: &Scored) -> bool {
+        let is_settled = scored.passed || scored.confirmed || scored.job.is_empty();
+        !(is_settled || self.args.check || self.args.trust_tests)
+    }
+
+    /// Scores a sample. The last one of a problem to end returns the results of all, unless the
+    /// problem cannot be passed here.
+    async fn score_in_problem(
         &self,
         prepared: Rc<Prepared>,
         sample: Sample,
-    ) -> anyhow::Result<Option<Scored>> {
+    ) -> anyhow::Result<Vec<Scored>> {
+        let scored = self.score(&prepared, sample).await?;
+        prepared.ended.borrow_mut().push(scored);
+        if prepared.ended.borrow().len() < prepared.programs.len() {
+            return Ok(Vec::new());
+        }
+
+        let mut all = Vec::from_iter(prepared.ended.take().into_iter().flatten());
+        if !all.iter().any(|scored| self.needs_trial(scored)) {
+            return Ok(all);
+        }
+        all.sort_by_key(|scored| scored.sample);
+
+        match Box::pin(self.try_problem(&prepared.problem, &all)).await {
+            Ok(()) => {
+                for scored in &mut all {
+                    scored.confirmed = !scored.passed && !self.args.reference;
+                }
+                Ok(all)
+            }
+            Err(error) if self.is_of_problem(&error, &prepared.problem) => {
+                for scored in all {
+                    self.skip_line(scored.line, &error.to_string());
+                    self.withdrawn.borrow_mut().push(scored.key);
+                }
+                Ok(Vec::new())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Fails if a problem lacks a library, or if neither a sample nor its own solution passes it.
+    async fn try_problem(&self, problem: &Problem, results: &[Scored]) -> anyhow::Result<()> {
+        let jobs = format!("eval-{}", self.results.id);
+        judge::try_imports(&self.client, problem, &jobs).await?;
+
+        if let Some(first) = results.first()
+            && !self.args.reference
+            && !results.iter().any(|scored| scored.passed)
+        {
+            judge::try_solutions(&self.client, problem, &format!("{jobs}-{}", first.key)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the result of a sample, or `None` if the cluster cannot judge this one.
+    async fn score(&self, prepared: &Prepared, sample: Sample) -> anyhow::Result<Option<Scored>> {
         let Sample { line, number, code } = sample;
         let (source, key) = &prepared.programs[number];
-        if matches!(code, Code::Reference) && prepared.problem.solution.is_none() {
+        if matches!(code, Code::Reference) && prepared.problem.solutions.is_empty() {
             return Ok(None);
         }
         if let Some(scored) = self.results.earlier.get(key) {
@@ -430,6 +513,7 @@ impl Evaluation<'_> {
             message: judged.message,
             job: judged.job,
             key: key.clone(),
+            confirmed: false,
         };
         self.results.append(&scored)?;
         Ok(Some(scored))

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::markdown::{self, family};
+use super::prompt::Prompt;
+use super::syntax::{Syntax, prepended, words};
 
 /// Returns a program that the Python client sends too.
 macro_rules! shared {
@@ -72,14 +74,20 @@ pub struct Problem {
     /// Code before and behind a completion.
     pub prompt: String,
     pub closing: &'static str,
+    /// Parts of the prompt that an answer in Markdown may rely on.
+    pub context: Prompt,
+    /// A completion ends before its first line without indentation.
+    pub ends_with_function: bool,
+    /// A sample can use NumPy without an import.
+    pub has_numpy: bool,
     /// Code before any sample.
     pub preamble: String,
     /// Call in `start_answer.py` that starts the sample, if it is not run by itself.
     pub start: String,
     /// A sample is a value that a function is predicted to return.
     pub is_value: bool,
-    /// The problem's own solution, as a whole program.
-    pub solution: Option<String>,
+    /// The problem's own first solutions, as whole programs.
+    pub solutions: Vec<String>,
     /// Lines of the prompt that import crates of Rust. They are removed, because there are no crates.
     pub crate_imports: Vec<String>,
     /// Name of the sample's file, if the job has further files.
@@ -97,11 +105,12 @@ impl Problem {
             Code::Completion(text) | Code::Solution(text)
                 if may_be_markdown && markdown::is_markdown(text) =>
             {
-                markdown::program(text, &self.language)
+                self.program_in_markdown(text)?
             }
+            Code::Completion(text) if self.ends_with_function => self.completed(body(text)),
             Code::Completion(text) => self.completed(text),
             Code::Solution(text) => text.clone(),
-            Code::Reference => self.solution.clone()?,
+            Code::Reference => self.solutions.first()?.clone(),
             Code::StandIn { is_equal } => self.stand_in(*is_equal),
         };
         if program.trim_start_matches('\u{feff}').trim().is_empty() {
@@ -110,13 +119,52 @@ impl Problem {
         if !self.is_value {
             let imports = self.crate_imports.iter();
             let program = imports.fold(program, |program, line| program.replace(line, ""));
-            return Some(format!("{}{program}", self.preamble));
+            let mut preamble = self.preamble.clone();
+            // Its import takes longer than most tests.
+            if self.has_numpy && !words(&program).is_disjoint(&["np", "numpy"].into()) {
+                preamble += "import numpy, numpy as np\n";
+            }
+            return Some(prepended(&preamble, &program));
         }
         let value = match program.trim_start().starts_with("assert ") {
             true => program.split_once("==").unwrap_or_default().1,
             false => &program,
         };
         Some(format!("answer = (\n{value}\n)"))
+    }
+
+    /// Returns the program in a chat model's answer, with what it needs of the prompt.
+    fn program_in_markdown(&self, answer: &str) -> Option<String> {
+        let function = self.context.function.as_str();
+        let block = markdown::best_block(answer, &self.language, || match function {
+            "" => self.test_code(),
+            name => name.to_owned(),
+        });
+        if block.trim().is_empty() {
+            return None;
+        }
+
+        let syntax = Syntax::of(&family(&self.language));
+        let has_function = |code: &str| syntax.defined_names(code).contains(function);
+        let is_indented = block
+            .trim_start_matches(['\r', '\n'])
+            .starts_with([' ', '\t']);
+        if is_indented && !has_function(&block) && has_function(&self.prompt) {
+            return Some(self.completed(&block));
+        }
+        Some(self.context.joined(&markdown::dedented(&block)))
+    }
+
+    /// Returns the texts that name what the tests ask of a program.
+    fn test_code(&self) -> String {
+        let Some(job) = self.readings.first() else {
+            return String::new();
+        };
+        let cases = job["tests"].as_array().filter(|_| job["setup"].is_string());
+        let assertions = cases.into_iter().flatten().map(|case| &case["stdin"]);
+        let texts = [&job["function"]].into_iter().chain(assertions);
+        let texts = texts.chain([&job["setup"]]).filter_map(Value::as_str);
+        Vec::from_iter(texts.chain([self.start.as_str()])).join("\n")
     }
 
     /// Returns why code cannot be judged, if it uses a crate that the prompt imports.
@@ -131,20 +179,13 @@ impl Problem {
     }
 
     fn stand_in(&self, is_equal: bool) -> String {
-        let Some(job) = self.readings.first() else {
-            return String::new();
-        };
         if family(&self.language) != "python" {
             return ";".to_owned();
         }
-        let cases = job["tests"].as_array().filter(|_| job["setup"].is_string());
-        let assertions = cases.into_iter().flatten().map(|case| &case["stdin"]);
-        let texts = [&job["function"]].into_iter().chain(assertions);
-        let texts = texts.chain([&job["setup"]]).filter_map(Value::as_str);
+        let code = self.test_code();
         let mut seen = BTreeSet::new();
-        let names = texts
-            .chain([self.start.as_str()])
-            .flat_map(|text| text.split(|c: char| !c.is_alphanumeric() && c != '_'))
+        let names = code
+            .split(|c: char| !c.is_alphanumeric() && c != '_')
             .filter(|word| word.starts_with(|c: char| !c.is_numeric()) && seen.insert(*word));
         let names = Vec::from_iter(names.take(MAX_NAMES)).join(" ");
         let is_equal = if is_equal { "True" } else { "False" };
@@ -194,5 +235,17 @@ impl Problem {
             part
         });
         parts.collect()
+    }
+}
+
+/// Returns the indented lines with which a completion begins, or all of it if there are none.
+fn body(completion: &str) -> &str {
+    let lines = completion.split_inclusive('\n');
+    let indented = lines.take_while(|line| line.starts_with(char::is_whitespace));
+    let body = &completion[..indented.map(str::len).sum::<usize>()];
+    if body.trim().is_empty() {
+        completion
+    } else {
+        body
     }
 }

@@ -27,6 +27,9 @@ pub struct Scored {
     pub job: String,
     /// Digest of all that decides the result.
     pub key: String,
+    /// The sample has failed, and its problem has turned out not to be the cause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub confirmed: bool,
 }
 
 #[derive(Deserialize, Serialize)]
