@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quorun_languages::Plan;
 use quorun_ledger::job::{self, JobId, JobSpec, Protocol};
 use quorun_ledger::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
 use quorun_ledger::{Content, SourceFile, StoredContent};
@@ -52,6 +53,28 @@ pub const fn checker_files(protocol: Protocol) -> [&'static str; 3] {
 }
 
 impl Task {
+    /// Returns a copy of the task's files and commands.
+    pub(crate) fn plan(&self) -> Plan {
+        Plan {
+            language: self.language.clone(),
+            spec: self.spec.clone(),
+        }
+    }
+
+    /// Returns the same attempt with other files and commands.
+    pub(crate) fn with_plan(&self, plan: Plan) -> Self {
+        Self {
+            job: self.job,
+            attempt: self.attempt,
+            language: plan.language,
+            spec: plan.spec,
+            checker: self.checker.clone(),
+            grader: self.grader.clone(),
+            files: self.files.clone(),
+            network: self.network.clone(),
+        }
+    }
+
     /// Returns the checker as a task of its own, if it is a program. Returns an error if this node
     /// does not know its language.
     pub(crate) fn of_checker(&self) -> Result<Option<Self>, String> {

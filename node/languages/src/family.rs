@@ -1,0 +1,62 @@
+//! The families of languages, and the trait that each implements.
+
+use quorun_ledger::Language;
+
+use crate::plan::Plan;
+
+/// Languages that differ only in version, dialect or image.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the variants are names of languages")]
+pub enum Family {
+    Bash,
+    C,
+    Cpp,
+    Go,
+    Java,
+    JavaScript,
+    Perl,
+    Php,
+    Python,
+    Ruby,
+    Rust,
+    TypeScript,
+}
+
+impl Family {
+    /// Returns the family of a definition.
+    #[must_use]
+    pub fn of(language: &Language) -> Option<Self> {
+        Self::of_file(&language.source)
+    }
+
+    /// Returns the family that has sources with the extension of this name. Headers have none.
+    #[must_use]
+    pub fn of_file(name: &str) -> Option<Self> {
+        let (_, extension) = name.rsplit_once('.')?;
+        Some(match extension {
+            "sh" => Self::Bash,
+            "c" => Self::C,
+            "cpp" | "cc" | "cxx" => Self::Cpp,
+            "go" => Self::Go,
+            "java" => Self::Java,
+            "js" | "mjs" | "cjs" => Self::JavaScript,
+            "pl" => Self::Perl,
+            "php" => Self::Php,
+            "py" => Self::Python,
+            "rb" => Self::Ruby,
+            "rs" => Self::Rust,
+            "ts" => Self::TypeScript,
+            _ => return None,
+        })
+    }
+
+    pub(crate) fn support(self) -> &'static dyn Support {
+        &crate::java::Java
+    }
+}
+
+/// What a family needs beyond its definition.
+pub(crate) trait Support {
+    /// See [`Plan::arrange`].
+    fn arrange(&self, _plan: &mut Plan) {}
+}
