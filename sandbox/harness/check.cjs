@@ -14,14 +14,16 @@ const TOKENS = new RegExp(
     /\/\/.*|\/\*[^]*?\*\//,
     /"[^"\\\n]*(?:\\[^][^"\\\n]*)*"|'[^'\\\n]*(?:\\[^][^'\\\n]*)*'|`[^`\\]*(?:\\[^][^`\\]*)*`/,
     /(?<![.\w$])(?:(?<branch>if\s*\((?!\s*require\.main))|(?<handler>catch\s*(?:\(\w*\)\s*)?\{))/,
-    /(?<![.\w$])(?:(?<exit>process\.exit\b)|(?<context>\w+)\.assert\.)/,
+    /(?<![.\w$])(?:(?<verdict>process\.exit(?=\((?!\s*\d*\s*\))))|(?<exit>process\.exit\b)|(?<context>\w+)\.assert\.)/,
   ]
     .map((part) => part.source)
     .join("|"),
   "g",
 );
 /** Ways to fail without a comparison by `assert`. Where the tests have one, each of their branches is a check. */
-const FAILURES = /\bthrow\b|\bprocess\.exit|\.fail\(|\bassert(\.ok)?\(\s*false\b/;
+const FAILURES = /(?<![.\w$])(?:throw\b(?!\s*:)|process\.exit\((?!\s*0?\s*\))|process\.exitCode\b|assert(?:\.ok)?\(\s*false\b)|\b(?:assert|strict)\.fail\(/;
+/** Names that code declares or assigns. */
+const DECLARED = /\b(?:function|class)\s+([\w$]+)|(?<![\w$])([\w$]+)\s*=(?![=>])/g;
 /** Imports of packages at the top level. */
 const IMPORTS = /^(?:(?:const|let|var) [^=\n]*= ?(?:__toESM\()?)?require\(["']([^."'][^"'\n]*)["']\)/gm;
 const DEFINED = /^[ \t]*(?:(?:async\s+)?function\s+|(?:const|let|var)\s+)(test\w*|check|main|run\w*Tests?)\b/gm;
@@ -53,10 +55,23 @@ function complete(code) {
   return code;
 }
 
+/** Returns whether an assertion can fail by itself, or through something that it takes from the setup. */
+function canFail(setup, assertion) {
+  const mask = (code) => code.replace(TOKENS, (token) => (/^["'`]/.test(token) ? '""' : token.replace(/^\/[^]*/, "")));
+  const own = mask(assertion);
+  const shared = mask(setup);
+  if (FAILURES.test(own)) return true;
+  if (!FAILURES.test(shared)) return false;
+
+  const words = own.split(/[^\w$]+/);
+  return [...shared.matchAll(DECLARED)].some((match) => words.includes(match[1] ?? match[2]));
+}
+
 /** Lets code report the checks that it makes without `assert`, and its exit. */
 function rewritten(code, hasFailures) {
   const changed = code.replace(TOKENS, (token, ...rest) => {
-    const { branch, handler, exit, context } = rest.at(-1);
+    const { branch, handler, verdict, exit, context } = rest.at(-1);
+    if (verdict) return "__tests.checked(__tests).exit";
     if (exit) return "__tests.exit";
     if (context) return `__tests.checked(${context}).assert.`;
     return hasFailures && (branch || handler) ? `${token}__tests.checked()${branch ? "," : ";"}` : token;
@@ -88,10 +103,10 @@ module.exports = class Assertions {
     this.#proofs = proofs;
     try {
       setup = complete(plain(setup));
-      this.#setup = rewritten(setup, FAILURES.test(setup));
+      this.#setup = rewritten(setup, canFail("", setup));
       if (!parses(setup)) throw new SyntaxError("the setup cannot use await or return");
       for (const text of texts) {
-        this.scripts.push(script(complete(plain(text)), FAILURES.test(setup + text)));
+        this.scripts.push(script(complete(plain(text)), canFail(setup, text)));
         // Node's runner works once in a process.
         if (/node:test/.test(setup + text)) break;
       }

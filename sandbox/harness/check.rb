@@ -7,11 +7,15 @@ module QuorunHarness
   class Code
     BRANCHES = %i[IF UNLESS AND OR CASE CASE2 CASE3 RESCUE].freeze
     FAILURES = %i[raise fail abort exit exit!].freeze
+    EXITS = %i[exit exit!].freeze
+    METHODS = %i[DEFN DEFS].freeze
+    Node = RubyVM::AbstractSyntaxTree::Node
 
-    # `checks` has the lines of the branches that can fail, each with whether it is inside a method.
-    attr_reader :text, :name, :checks, :defined, :used
+    # `checks` has the lines of the branches that can fail, each with whether it is inside a method, and with the number of
+    # blocks around it. `failures` has the names of the methods that can fail: Ruby's, and those of the tests that call one.
+    attr_reader :text, :name, :checks, :defined, :used, :failures
 
-    def initialize(text, name)
+    def initialize(text, name, failures = FAILURES)
       @text = text.dup.force_encoding("UTF-8")
       @name = name
       @checks = Set.new
@@ -21,7 +25,13 @@ module QuorunHarness
       statements = body&.type == :BLOCK ? body.children.compact : [body].compact
       @defined = statements.select { _1.type == :DEFN }.map { _1.children[0] }
       @last = statements.last
-      visit(body, false)
+
+      @failures = failures.to_set - @defined
+      known = nil
+      until known == @failures.size
+        known = @failures.size
+        visit(body, false, 0)
+      end
     end
 
     # `require` returns true or false too.
@@ -30,15 +40,41 @@ module QuorunHarness
     private
 
     # Returns whether a node can fail the assertion.
-    def visit(node, in_method)
-      return false unless node.is_a?(RubyVM::AbstractSyntaxTree::Node)
+    def visit(node, in_method, blocks)
+      return false unless node.is_a?(Node)
 
-      is_method = %i[DEFN DEFS].include?(node.type)
-      @used.merge(node.children.grep(Symbol)) unless is_method
-      fails = node.children.map { visit(_1, in_method || is_method) }.any?
-      is_guard = node.type == :IF && @text.lines[node.first_lineno - 1].include?("__FILE__") if fails
-      (node.first_lineno..node.last_lineno).each { @checks << [_1, in_method] } if fails && BRANCHES.include?(node.type) && !is_guard
-      (fails && !is_method) || (%i[FCALL VCALL].include?(node.type) && FAILURES.include?(node.children[0]))
+      children = node.children
+      if METHODS.include?(node.type)
+        @failures << children[-2] if visit(children.last, true, 0)
+        return false
+      end
+
+      @used.merge(children.grep(Symbol))
+      has_block = %i[ITER LAMBDA FOR POSTEXE].include?(node.type)
+      fails = children.map { visit(_1, in_method, has_block && _1.equal?(children.last) ? blocks + 1 : blocks) }.any?
+      if (fails && branch?(node)) || exit_status(node) == :computed
+        (node.first_lineno..node.last_lineno).each { @checks << [_1, in_method, blocks] }
+      end
+      fails || (@failures.include?(called(node)) && exit_status(node) != :success)
+    end
+
+    def branch?(node) = BRANCHES.include?(node.type) && !(node.type == :IF && @text.lines[node.first_lineno - 1].include?("__FILE__"))
+
+    # Returns the name of the method that a node calls without a receiver.
+    def called(node) = (node.children[0] if %i[FCALL VCALL].include?(node.type))
+
+    # Returns :success, :failure or :computed if a node is an exit.
+    def exit_status(node)
+      return unless EXITS.include?(called(node))
+
+      status = node.children[1]&.children&.first
+      case status&.type
+      when nil then called(node) == :exit ? :success : :failure
+      when :TRUE then :success
+      when :FALSE then :failure
+      when :LIT, :INTEGER then status.children[0] == 0 ? :success : :failure
+      else :computed
+      end
     end
   end
 
@@ -75,7 +111,7 @@ module QuorunHarness
       return if name == :<=> && result.nil?
 
       kind = CLASS_OF.bind_call(object)
-      return if !OTHERS.include?(name) && owner === other
+      return if !OTHERS.include?(name) && (owner === other || related?(kind, CLASS_OF.bind_call(other)))
 
       from = caller_locations(2, 50).find { program?(_1.path) || @assertions.own?(_1.path) }
       return if from.nil? || program?(from.path)
@@ -87,6 +123,12 @@ module QuorunHarness
     private
 
     def program?(path) = path&.start_with?(@folder, "(eval") && !path.include?("__quorun__/")
+
+    # Returns whether two classes descend from one class of the program.
+    def related?(kind, other)
+      shared = (kind.ancestors & other.ancestors).grep(Class)
+      shared.any? { _1.name&.match?(/\A[A-Z]/) && program?(Object.const_source_location(_1.name)&.first) }
+    end
 
     def wrap(owner, name, original)
       @is_wrapping = true
@@ -110,14 +152,15 @@ module QuorunHarness
     def initialize(program, setup, texts, proofs)
       @proofs = proofs
       @codes = []
+      @exit_handlers = []
       required = [setup, *texts].flat_map { _1.b.scan(%r{^require[ (]+['"]([\w/-]+)['"]}) }.flatten
       # The program could pretend that a library is missing.
       @absent = required.reject { $LOAD_PATH.resolve_feature_path(_1) || Gem::Specification.find_by_path(_1) }
       @setup = Code.new(setup, "setup")
       texts.each do |text|
-        @codes << Code.new(text, "assertion")
-        # The classes of a framework stay registered.
-        break if (setup + text).b.match?(%r{minitest|test[/-]unit}i)
+        @codes << Code.new(text, "assertion", @setup.failures)
+        # The classes of a framework stay registered, and the setup's handlers run once.
+        break if (setup + text).b.match?(%r{minitest|test[/-]unit}i) || @setup.used.include?(:at_exit)
       end
     rescue SyntaxError, EncodingError => error
       @broken = "##{proofs[0]}#{error.message}" if @codes.empty?
@@ -149,6 +192,7 @@ module QuorunHarness
         define_method(:assert) { |holds, message = "assert has failed"| assertions.assert(holds, message) }
         define_method(:assert_equal) { |expected, actual, message = nil| assertions.assert(expected == actual, message || "got #{actual.inspect}") }
       end)
+      collect_exit_handlers
       evaluate(@setup)
     rescue LoadError => error
       @missing = missing(error)
@@ -161,6 +205,7 @@ module QuorunHarness
       @has_checked = false
       @failure = @spoiled
       code = @codes[n]
+      @exit_handlers.clear if n.positive?
       run(code)
       idle = code.defined.grep(/\A(test|check\z)/).reject { code.used.include?(_1) || @setup.used.include?(_1) }
       idle.each do |name|
@@ -169,6 +214,7 @@ module QuorunHarness
       end
       run_minitest if defined?(::Minitest::Runnable)
       run_test_unit if defined?(::Test::Unit::TestCase)
+      until_exit(code, &@exit_handlers.pop) until @exit_handlers.empty?
       @failure ||= @spoiled
       return "!#{@failure}" if @failure
 
@@ -184,12 +230,30 @@ module QuorunHarness
     # Returns the message of an error if the tests require a library that is missing, and raises it otherwise.
     def missing(error) = @absent.include?(error.path) ? error.message : raise(error)
 
+    # Keeps the blocks that the tests give to `at_exit`, so that they run before the record is written.
+    def collect_exit_handlers
+      assertions = self
+      handlers = @exit_handlers
+      hook = Module.new do
+        define_method(:at_exit) { |&block| assertions.own?(block&.source_location&.first) ? handlers.push(block).last : super(&block) }
+      end
+      [MAIN, Kernel].each { _1.singleton_class.prepend(hook) }
+    end
+
     def run(code)
-      value = evaluate(code)
-      assert(value, "its value is false") if (true.equal?(value) || false.equal?(value)) && code.has_value?
+      until_exit(code) do
+        value = evaluate(code)
+        assert(value, "its value is false") if (true.equal?(value) || false.equal?(value)) && code.has_value?
+      end
+    end
+
+    # Runs a part of the tests, which may end with an exit of their own.
+    def until_exit(code)
+      yield
     rescue SystemExit => error
       place = error.backtrace_locations&.first
-      raise unless place&.path == code.name && code.text.lines[place.lineno - 1].match?(/\b(exit|abort)\b/)
+      source = [code, @setup].find { _1.name == place&.path }
+      raise unless source && source.text.lines[place.lineno - 1]&.match?(/\b(exit|abort)\b/)
 
       fail("the tests exit with #{error.status}") unless error.success?
     end
@@ -197,7 +261,14 @@ module QuorunHarness
     # Runs code as a script would, and notices when it reaches one of its checks.
     def evaluate(code)
       $PROGRAM_NAME = code.name
-      lines = TracePoint.new(:line) { @has_checked ||= code.checks.include?([_1.lineno, !_1.method_id.nil?]) }
+      numbers = code.checks.to_set(&:first)
+      lines = TracePoint.new(:line) do |event|
+        next if @has_checked || !numbers.include?(event.lineno)
+
+        # A block can share its line with code that never calls it.
+        block = /block (?:\((\d+) levels\) )?in /.match(caller_locations(1, 1)[0].label)
+        @has_checked = code.checks.include?([event.lineno, !event.method_id.nil?, block ? (block[1] || 1).to_i : 0])
+      end
       compiled = TracePoint.new(:script_compiled) do |event|
         lines.enable(target: event.instruction_sequence)
         event.disable
