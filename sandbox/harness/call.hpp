@@ -245,7 +245,13 @@ inline void missing(const char* name) {
     each_case([=](Reader) { return string("?the program has no function ") + name; });
 }
 
-/// Returns a function that is not overloaded. The node adds versions that choose by the number of the tests' arguments.
+/// Returns a function that is not overloaded.
 template <class Function> Function choose(Function function, long) { return function; }
+
+/// These choose among overloads by the number of the tests' arguments, from which the node makes the macros.
+#ifdef QUORUN_PARAMETERS
+template <class R QUORUN_CLASSES> auto choose(R (*function)(QUORUN_PARAMETERS), int) { return function; }
+template <class R, class C QUORUN_CLASSES> auto choose(R (C::*method)(QUORUN_PARAMETERS), int) { return method; }
+#endif
 }  // namespace quorun
 #pragma GCC pop_options

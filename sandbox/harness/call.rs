@@ -144,6 +144,19 @@ returned! {
     [K: std::fmt::Display, V: Returned] BTreeMap<K, V> => |value, out| write_map(value, out);
 }
 
+/// Lets a method take a new object as `self`, which is none of the test's arguments.
+macro_rules! receiver {
+    ($class:ty, $object:expr) => {
+        impl quorun::Argument for $class {
+            const COUNT: usize = 0;
+            fn read(_: &mut quorun::Reader) -> Option<Self> {
+                Some($object)
+            }
+        }
+    };
+}
+pub(crate) use receiver;
+
 /// Lets a function take and return the program's `ListNode`, as the list of its values.
 macro_rules! convert_listnode {
     () => {

@@ -204,6 +204,10 @@ async fn shared_process_blames_only_the_failing_case() {
         ["time_limit", "memory_limit"]
     );
     assert_eq!(done["score"], 0.75);
+    for (case, is_repeated) in [(1, false), (2, true), (7, false)] {
+        let message = done["tests"][case]["message"].to_string();
+        assert_eq!(message.contains("second run"), is_repeated, "{done}");
+    }
     (job["share_process"], job["tests"]) = (false.into(), json!(tests[..2]));
     assert_eq!(
         column(&cluster.any().run(&job).await, "returned"),

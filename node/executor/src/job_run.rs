@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use crate::artefacts::{Artefact, ArtefactKey};
 use crate::input::Input;
 use crate::judging::built_in;
-use crate::judging::calls::Batch;
+use crate::judging::calls::{Batch, SHARED_PROCESS_ENDED};
 use crate::judging::cases::{Cases, MAX_CASE_OUTPUT, Turn, beginning, is_over};
 use crate::judging::interaction;
 use crate::judging::judge::{CheckResult, Judge, Pass};
@@ -233,9 +233,16 @@ impl<'a> JobRun<'a> {
             }
             let decided = match (batch, dialogue) {
                 _ if repetition.is_some() => Ok(Vec::new()),
-                (Some(batch), _) => Box::pin(batch.results(result))
-                    .await
-                    .map_err(RunResult::Retry),
+                (Some(batch), _) => match Box::pin(batch.results(result)).await {
+                    Ok(decided) => {
+                        if decided.interrupts_next {
+                            let next = index + decided.results.len();
+                            self.cases.note_repetition(next, SHARED_PROCESS_ENDED);
+                        }
+                        Ok(decided.results)
+                    }
+                    Err(reason) => Err(RunResult::Retry(reason)),
+                },
                 // Nothing that the program has said in its margin counts.
                 _ if is_timed && result.outcome.cpu_us > limits.cpu_ms * 1000 => {
                     Ok(vec![(result, None)])
@@ -327,10 +334,17 @@ impl<'a> JobRun<'a> {
     /// of them can be blamed for the loss of its sandbox.
     pub(crate) fn stop_sharing(&mut self) -> bool {
         let may_share = std::mem::take(&mut self.may_share);
-        let batch = self
-            .case()
-            .and_then(|(index, _)| Batch::new(self.task, index, may_share));
-        batch.is_some_and(|batch| batch.is_shared())
+        let Some((first, _)) = self.case() else {
+            return false;
+        };
+        let Some(batch) = Batch::new(self.task, first, may_share).filter(Batch::is_shared) else {
+            return false;
+        };
+
+        for index in first..first + batch.size() {
+            self.cases.note_repetition(index, SHARED_PROCESS_ENDED);
+        }
+        true
     }
 
     /// Returns whether no test case is left for this run.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorun_languages::runtime_errors;
 use quorun_ledger::job::{Compile, JobResult, Limits, Verdict};
 use quorun_ledger::{Content, SourceFile};
 use quorun_warden::protocol::{Collect, End, Program as BoxContent, Run, largest_stdin_file};
@@ -16,7 +17,7 @@ use crate::output_log::OutputLog;
 use crate::pool::DiscardReason;
 use crate::task::{self, Task};
 use crate::warden_client::{Interrupted, Link, NotReusable, SandboxError, Transcript};
-use crate::{files, runtime_errors, text, verdict};
+use crate::{files, text, verdict};
 
 /// Time that a sandbox has in addition to the limits of a job's steps before it is considered hung.
 /// It allows for a very busy machine, and for the time that the warden waits for processes that do
@@ -397,8 +398,9 @@ impl<'a> JobProgram<'a> {
         if outcome.verdict != Verdict::RuntimeError || self.out_of_memory {
             return Ok(false);
         }
+        let Task { language, spec, .. } = self.task;
         let check =
-            runtime_errors::syntax_check(self.task, outcome, &output.stdout, &output.stderr);
+            runtime_errors::syntax_check(language, spec, outcome, &output.stdout, &output.stderr);
         let Some(argv) = check else {
             return Ok(false);
         };

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorun_languages::Plan;
+use quorun_languages::{Plan, joins_assertion};
 use quorun_ledger::job::{self, JobId, JobSpec, Protocol};
 use quorun_ledger::language::{Allowance, Language, SOURCE_PLACEHOLDER, preloaded};
 use quorun_ledger::{Content, SourceFile, StoredContent};
@@ -72,6 +72,36 @@ impl Task {
             grader: self.grader.clone(),
             files: self.files.clone(),
             network: self.network.clone(),
+        }
+    }
+
+    /// Changes the task's files and commands without copying them. Also returns the result of
+    /// `change`.
+    pub(crate) fn rewrite<T>(mut self, change: impl FnOnce(&mut Plan) -> T) -> (Self, T) {
+        let mut plan = Plan {
+            language: self.language,
+            spec: self.spec,
+        };
+        let result = change(&mut plan);
+        self.language = plan.language;
+        self.spec = plan.spec;
+        (self, result)
+    }
+
+    /// Returns the task with its sources where the compiler looks for them.
+    pub(crate) fn arranged(self) -> Self {
+        self.rewrite(Plan::arrange).0
+    }
+
+    /// Reads the assertion that becomes a part of the program's source, if there is one. The error
+    /// says which stored file cannot be read.
+    pub(crate) async fn joined_assertion(&self) -> Result<Option<String>, String> {
+        match (self.spec.checker.calls(), &self.spec.tests[..]) {
+            (Some(calls), [case]) if joins_assertion(&self.language, calls) => {
+                let code = self.files.read(&case.stdin).await?;
+                Ok(Some(String::from_utf8_lossy(&code).into_owned()))
+            }
+            _ => Ok(None),
         }
     }
 
@@ -424,8 +454,8 @@ fn mentions(spec: &JobSpec, words: &str) -> bool {
     );
     assertions.is_some_and(|calls| has_word(&calls.setup))
         || code.any(|code| {
-            code.stored().is_some()
-                || has_word(&String::from_utf8_lossy(code.inline().unwrap_or_default()))
+            code.inline()
+                .is_none_or(|code| has_word(&String::from_utf8_lossy(code)))
         })
 }
 

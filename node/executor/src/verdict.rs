@@ -1,6 +1,7 @@
 //! Converts the reports of a warden into the results kept in the ledger.
 
 use bytes::Bytes;
+use quorun_languages::runtime_errors;
 use quorun_ledger::job::{
     Cause, Compile, JobResult, Limits, Outcome, Output, OutputFile, Party, Reason, Verdict,
 };
@@ -8,7 +9,6 @@ use quorun_warden::protocol::network::most_sockets;
 use quorun_warden::protocol::{End, LimitHit, Report, StartError};
 
 use crate::input::Input;
-use crate::runtime_errors;
 use crate::task::{self, OUTPUT_EXCESS, Task};
 use crate::text;
 use crate::warden_client::{Compiled, Transcript};

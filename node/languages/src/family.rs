@@ -1,8 +1,9 @@
-//! The families of languages, and the trait that each implements.
+//! The families of languages, and the module of each.
 
 use quorun_ledger::Language;
 
-use crate::plan::Plan;
+use crate::families;
+use crate::support::Support;
 
 /// Languages that differ only in version, dialect or image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,12 +52,19 @@ impl Family {
     }
 
     pub(crate) fn support(self) -> &'static dyn Support {
-        &crate::java::Java
+        match self {
+            Self::Bash => &families::bash::Bash,
+            Self::C => &families::c::C,
+            Self::Cpp => &families::cpp::Cpp,
+            Self::Go => &families::go::Go,
+            Self::Java => &families::java::Java,
+            Self::JavaScript => &families::javascript::JavaScript,
+            Self::Perl => &families::perl::Perl,
+            Self::Php => &families::php::Php,
+            Self::Python => &families::python::Python,
+            Self::Ruby => &families::ruby::Ruby,
+            Self::Rust => &families::rust::Rust,
+            Self::TypeScript => &families::typescript::TypeScript,
+        }
     }
-}
-
-/// What a family needs beyond its definition.
-pub(crate) trait Support {
-    /// See [`Plan::arrange`].
-    fn arrange(&self, _plan: &mut Plan) {}
 }

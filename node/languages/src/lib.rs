@@ -27,11 +27,25 @@
 //! - The lines of a submitted source keep their numbers.
 //! - A stored file is never taken for an empty one. If its text is needed, the plan is refused.
 
+mod blame;
+mod families;
 mod family;
+mod functions;
 mod harness;
-mod java;
+mod insertions;
+mod joined;
 mod plan;
+mod prepare;
+mod runtime;
+pub mod runtime_errors;
+mod support;
+#[cfg(test)]
+mod tests;
 mod tokens;
 
+pub use blame::{AssertionTrial, assertion_trials};
+pub use families::java::server as java_server;
+pub use families::python::bytecode as python_bytecode;
 pub use family::Family;
 pub use plan::{Plan, TooLarge, file};
+pub use prepare::{Refusal, check_arguments, check_calls, joins_assertion};

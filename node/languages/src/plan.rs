@@ -3,9 +3,8 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
+use quorun_ledger::language::{SOURCE_PLACEHOLDER, STEM_PLACEHOLDER};
 use quorun_ledger::{Content, JobSpec, Language, SourceFile};
-
-use crate::family::Family;
 
 /// The files and commands of a run.
 #[derive(Clone, Debug)]
@@ -25,13 +24,37 @@ pub struct TooLarge {
 }
 
 impl Plan {
-    /// Moves the sources to where the compiler looks for them, and chooses what is started.
-    pub fn arrange(&mut self) {
-        // A job with its own commands can be in another language than its definition.
-        if let Some(family) = Family::of_file(&self.spec.entrypoint) {
-            family.support().arrange(self);
+    /// Returns the text of the entrypoint, without a byte order mark.
+    pub(crate) fn program(&self) -> Result<String, TooLarge> {
+        let name = &self.spec.entrypoint;
+        // A submission is refused unless it has its entrypoint.
+        let source = self.spec.files.iter().find(|file| file.name == *name);
+        let source = source.ok_or_else(|| TooLarge { name: name.clone() })?;
+        Ok(text(source)?.trim_start_matches('\u{feff}').to_owned())
+    }
+
+    /// Replaces the text of the entrypoint.
+    pub(crate) fn set_program(&mut self, text: String) {
+        let name = &self.spec.entrypoint;
+        if let Some(source) = self.spec.files.iter_mut().find(|file| file.name == *name) {
+            source.content = text.into();
         }
     }
+
+    /// Inserts options behind the first word of the run command.
+    pub(crate) fn add_interpreter_options(&mut self, options: &[&str]) {
+        if !options.is_empty() && !self.language.run.is_empty() {
+            self.language.run.splice(1..1, words(options));
+            // The next job could not use an interpreter that waits with these options.
+            self.language.zygote.clear();
+        }
+    }
+}
+
+/// Returns the index of the word that names the program in the run command.
+pub(crate) fn program_word(language: &Language) -> Option<usize> {
+    let mut words = language.run.iter();
+    words.position(|word| word == SOURCE_PLACEHOLDER || word.starts_with(STEM_PLACEHOLDER))
 }
 
 /// Returns a file with this content.

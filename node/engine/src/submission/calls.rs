@@ -1,7 +1,7 @@
 //! Test cases that call a function or are assertions. The job keeps their arguments or code as
 //! `stdin`, and the value as `expected`, so all that applies to these applies to them.
 
-use quorun_executor::check_arguments;
+use quorun_languages::check_arguments;
 use quorun_ledger::Calls;
 use quorun_text::values::Value;
 

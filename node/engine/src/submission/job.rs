@@ -87,7 +87,7 @@ impl Rules<'_> {
         self.check_wall(cases, judged_by, &limits, repeats)?;
         if let Some(calls) = judged_by.calls() {
             check_calls(calls, language, commands.is_some())?;
-            if calls.function.is_none() && quorun_executor::joins_assertion(&language.source) {
+            if quorun_languages::joins_assertion(language, calls) {
                 check_joined(language, tests.len())?;
             }
         }
@@ -237,8 +237,9 @@ fn check_calls(calls: &Calls, language: &Language, has_commands: bool) -> Result
             "commands cannot be combined with function or assertions",
         ));
     }
-    quorun_executor::check_language(language, calls)
-        .map_err(|detail| Invalid::new("language", detail).with_value(language.name.as_str()))
+    quorun_languages::check_calls(language, calls).map_err(|refusal| {
+        Invalid::new("language", refusal.to_string()).with_value(language.name.as_str())
+    })
 }
 
 /// Checks that a job whose assertion becomes a part of its source has one, and has it by itself.

@@ -8,7 +8,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
+use quorun_languages::java_server;
 use quorun_ledger::job::Compile;
 use quorun_warden::protocol::archive::Entry;
 use quorun_warden::protocol::{self, Collect, File, Limits, Program, Run, Step};
@@ -23,9 +24,6 @@ use crate::output_log::{LogChunk, OutputLog, OutputReader, Stream};
 use crate::pool::Pool;
 use crate::task::{self, Task};
 
-const SOURCE: &str = include_str!("../../../../sandbox/harness/Compiler.java");
-const START: &str = "javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC -d /tmp Compiler.java && rm Compiler.java && \
-    exec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -cp /tmp Compiler";
 const MEMORY_KB: u64 = 512 << 10;
 
 /// Maximum size of the sources of a job, in bytes.
@@ -94,50 +92,20 @@ impl Servers {
     }
 }
 
-/// Returns the message for a task, if its command is `javac` with nothing but sources.
+/// Returns the message for a task, if it may use a running compiler.
 fn request(task: &Task) -> Option<Bytes> {
     let Task { language, spec, .. } = task;
-    let command = language.compile_command(&spec.entrypoint, &spec.files, &[])?;
-    let (compiler, words) = command.split_first()?;
-    let is_source = |name: &str| {
-        name.strip_suffix(".java")
-            .is_some_and(|stem| !stem.starts_with(['-', '@', '/']) && !stem.contains(".."))
-    };
-    // The others tune the start of the JVM.
-    let words: Vec<_> = words
-        .iter()
-        .filter(|word| !word.starts_with("-J-X"))
-        .collect();
-    let is_plain = compiler == "javac"
-        && words
-            .iter()
-            .all(|word| *word == "-proc:none" || is_source(word))
-        && spec
-            .files
-            .iter()
-            .all(|file| is_source(&file.name) && file.content.stored().is_none())
-        && spec.compile_args.is_empty()
-        && language.env.is_empty()
-        && task::compile_memory_kb(task) >= MEMORY_KB;
-    if !is_plain || spec.fresh_interpreter || spec.isolation_key.is_some() {
+    if spec.fresh_interpreter
+        || spec.isolation_key.is_some()
+        || task::compile_memory_kb(task) < MEMORY_KB
+    {
         return None;
     }
-    let mut message = Vec::new();
-    let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-    let files = spec.files.iter().flat_map(|file| {
-        [
-            file.name.as_bytes(),
-            file.content.inline().unwrap_or_default(),
-        ]
-    });
-    for list in [words, files.collect()] {
-        message.put_u32(list.len().try_into().ok()?);
-        for item in list {
-            message.put_u32(item.len().try_into().ok()?);
-            message.put_slice(item);
-        }
+    let message = java_server::request(language, spec)?;
+    if message.len() > LARGEST {
+        return None;
     }
-    (message.len() <= LARGEST).then(|| message.into())
+    Some(message.into())
 }
 
 /// Runs a compiler until it is idle or worn, fails, or the node ends.
@@ -275,12 +243,12 @@ fn start() -> Run {
     };
     Run {
         program: Program::Files(vec![File {
-            name: "Compiler.java".into(),
-            content: SOURCE.into(),
+            name: java_server::FILE.into(),
+            content: java_server::SOURCE.into(),
             rest: 0,
         }]),
         run: Some(Step {
-            argv: ["sh", "-c", START].map(str::to_owned).into(),
+            argv: java_server::COMMAND.map(str::to_owned).into(),
             env: Vec::new(),
             limits,
         }),

@@ -1,7 +1,8 @@
 //! Runs a job to its end, if necessary in several sandboxes and with several tries.
 
 use futures::future::BoxFuture;
-use quorun_ledger::job::{JobResult, Output, UnitTests};
+use quorun_languages::{Plan, assertion_trials};
+use quorun_ledger::job::{JobResult, Outcome, Output, UnitTests};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -10,8 +11,6 @@ use crate::backend::Backend;
 use crate::health::Unavailable;
 use crate::input::{Input, Interaction};
 use crate::job_run::{self, Helpers, JobRun, NextStep};
-use crate::judging::calls::harness;
-use crate::judging::calls::joined::blame;
 use crate::judging::cases::Cases;
 use crate::judging::grader;
 use crate::judging::judge::Judge;
@@ -21,7 +20,7 @@ use crate::pool::Lease;
 use crate::program::JobProgram;
 use crate::sandboxes::{RunResult, TRIES};
 use crate::task::Task;
-use crate::{deadline, java, noop};
+use crate::{deadline, noop};
 
 /// Connections to the clients that follow a job or interact with it.
 #[derive(Debug, Default)]
@@ -90,8 +89,12 @@ impl Executor {
             if let Some(tests) = task.spec.checker.unit_tests() {
                 return Box::pin(executor.run_unit_tests(&task, tests, io)).await;
             }
-            let installed = harness::install(&mut task).await;
-            if let Some(outcome) = installed.map_err(|reason| Unavailable { reason })? {
+
+            let assertion = task.joined_assertion().await;
+            let assertion = assertion.map_err(|reason| Unavailable { reason })?;
+            let (mut task, prepared) = task.rewrite(|plan| plan.prepare(assertion.as_deref()));
+            if let Err(refusal) = prepared {
+                let outcome = Outcome::failed(refusal.cause(), refusal.to_string());
                 let output = Output::default();
                 return Ok(job_run::with_summary(&task, JobResult { outcome, output }));
             }
@@ -100,20 +103,18 @@ impl Executor {
                 self.bytecode.keep(&task, run);
             }
             self.bytecode.install(&mut task);
-            let task = &*java::arranged(&task);
+
+            let task = &task;
             let _room = task
                 .spec
                 .interactive
                 .then(|| self.sandboxes.pool.extra_room());
             let mut result = executor.run_with_retries(task, &mut io).await?;
-            for trial in &blame::trials(task, &result).await {
-                let run = Box::pin(executor.run_with_retries(&trial.task, &mut io.apart())).await?;
-                if let Some(outcome) = trial.fault(&run) {
-                    let output = Output::default();
-                    result = JobResult { outcome, output };
-                    break;
-                }
+            if let Some(assertion) = &assertion {
+                result =
+                    Box::pin(executor.blame_assertion(task, assertion, result, io.apart())).await?;
             }
+
             let mut result = job_run::with_summary(task, result);
             if let Some(grader) = grader::prepare(task, &mut result) {
                 // Nobody may follow this run.
@@ -205,11 +206,32 @@ impl Executor {
         )))
     }
 
+    /// Returns the result of a job, or the fault of its joined assertion if that has caused it.
+    async fn blame_assertion(
+        &self,
+        task: &Task,
+        assertion: &str,
+        result: JobResult,
+        mut io: JobIo<'_>,
+    ) -> Result<JobResult, Unavailable> {
+        for trial in assertion_trials(&task.language, &task.spec, assertion, &result) {
+            let Plan { language, spec } = trial.plan.clone();
+            let helper = task.helper(language, spec);
+            io.output = OutputLog::default();
+            let run = self.run_with_retries(&helper, &mut io).await?;
+            if let Some(outcome) = trial.fault(&run) {
+                let output = Output::default();
+                return Ok(JobResult { outcome, output });
+            }
+        }
+        Ok(result)
+    }
+
     /// Performs one try. Only the first one starts from a cached artefact. In case the artefact
     /// caused the failure, the next try compiles the program again.
     async fn attempt(&self, task: &Task, io: &mut JobIo<'_>, first: bool) -> RunResult {
         let checker = match task.of_checker() {
-            Ok(checker) => checker.map(|checker| java::arranged(&checker).into_owned()),
+            Ok(checker) => checker.map(Task::arranged),
             Err(reason) => return RunResult::finished(JobResult::internal_error(reason)),
         };
         let JobIo {

@@ -12,7 +12,6 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::cases::is_over;
-use crate::java;
 use crate::task::Task;
 
 /// Maximum length of the grader's own words in a message, in characters.
@@ -52,7 +51,7 @@ pub(crate) fn prepare(task: &Task, result: &mut JobResult) -> Option<Box<Task>> 
         })
     });
     own.spec.stdin = Bytes::from(cases.collect::<Value>().to_string()).into();
-    (!is_over(result.outcome.verdict)).then(|| Box::new(java::arranged(&own).into_owned()))
+    (!is_over(result.outcome.verdict)).then(|| Box::new(own.arranged()))
 }
 
 /// Puts the grade, or the failure of the grader, into the result of a task.

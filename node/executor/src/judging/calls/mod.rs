@@ -1,6 +1,6 @@
 //! Test cases that call a function of the program, or assert something about it.
 //!
-//! A [`harness`] in the program's language loads the program and makes the calls. It shares the
+//! A harness in the program's language loads the program and makes the calls. It shares the
 //! program's process, so the node trusts nothing that it reports: it gets the arguments but never the
 //! expected values, and the warden enforces the limits.
 //!
@@ -22,7 +22,8 @@
 //! An exception ends the process as it would without a harness. A case without a record has failed,
 //! whatever the exit code.
 //!
-//! Languages that cannot load a program have their assertion [`joined`] with it instead.
+//! Languages that cannot load a program have their assertion joined with it instead.
+//! [`quorun_languages`] adds the harness in both cases.
 //!
 //! # Shared processes
 //!
@@ -32,18 +33,15 @@
 //! which the node divides the output.
 
 pub(crate) mod bytecode;
-pub(crate) mod harness;
-pub(crate) mod joined;
-mod nodes;
-mod wrappers;
 
 use std::hash::{BuildHasher, RandomState};
 
 use bytes::Bytes;
+use quorun_languages::{check_arguments, file};
+use quorun_ledger::Content;
 use quorun_ledger::job::{
     Calls, Cause, JobResult, Outcome, Output, Party, Reason, TestCase, Verdict,
 };
-use quorun_ledger::{Content, SourceFile};
 use quorun_text::values::Value;
 use quorun_warden::protocol::Collect;
 
@@ -57,6 +55,9 @@ const RECORDS: &str = "__quorun__/records";
 const PROOFS: &str = "__quorun__/proofs";
 const SETUP: &str = "__quorun__/setup";
 const SEPARATOR: &[u8] = b"\0\x1e";
+
+/// Description of the first run of a case that is repeated in another process.
+pub(crate) const SHARED_PROCESS_ENDED: &str = "shared a process that ended early";
 
 /// Maximum size of the arguments and expected values of the cases that share a run, in bytes.
 const MAX_SHARED: u64 = 1 << 20;
@@ -73,12 +74,22 @@ pub(crate) struct Batch<'a> {
     random: RandomState,
 }
 
+/// The cases that a run has decided.
+pub(crate) struct Decided {
+    /// Their results, from the first case of the run on.
+    pub(crate) results: Vec<(JobResult, Option<CheckResult>)>,
+    /// True if the process ended during the case behind them, which therefore runs again.
+    pub(crate) interrupts_next: bool,
+}
+
 impl<'a> Batch<'a> {
     /// Returns the cases of the run that begins with the case `first`, if the task has calls.
     pub(crate) fn new(task: &'a Task, first: usize, may_share: bool) -> Option<Self> {
         let calls = task.spec.checker.calls()?;
         let rest = task.spec.tests.get(first..)?;
-        let (first, mut size) = (rest.first()?, 0);
+        let first = rest.first()?;
+
+        let mut size = 0;
         let shared = rest.iter().take_while(|case| {
             size += case.stdin.size() + case.expected.as_ref().map_or(0, Content::size);
             may_share && calls.share_process && size <= MAX_SHARED && can_share(first, case)
@@ -95,6 +106,11 @@ impl<'a> Batch<'a> {
         self.cases.len() > 1
     }
 
+    /// Returns the number of the cases.
+    pub(crate) const fn size(&self) -> usize {
+        self.cases.len()
+    }
+
     fn proof(&self, case: usize) -> String {
         format!("{:016x}", self.random.hash_one(case))
     }
@@ -108,11 +124,8 @@ impl<'a> Batch<'a> {
     /// Turns the parameters of the first case's run into those of the batch.
     pub(crate) fn adapt(&self, params: &mut RunParams) {
         if self.is_shared() {
-            let inputs = Vec::from_iter(
-                self.cases
-                    .iter()
-                    .map(|case| case.stdin.inline().unwrap_or_default()),
-            );
+            // A case with a stored file shares no process.
+            let inputs = Vec::from_iter(self.cases.iter().filter_map(|case| case.stdin.inline()));
             params.stdin = Bytes::from(inputs.join(&0)).into();
         }
         if self.calls.function.is_none() {
@@ -128,19 +141,21 @@ impl<'a> Batch<'a> {
         });
     }
 
-    /// Returns the results of the cases that a run has decided, from the first on. The error says which
-    /// stored file cannot be read.
-    pub(crate) async fn results(
-        &self,
-        mut run: JobResult,
-    ) -> Result<Vec<(JobResult, Option<CheckResult>)>, String> {
+    /// Returns what a run has decided. The error says which stored file cannot be read.
+    pub(crate) async fn results(&self, mut run: JobResult) -> Result<Decided, String> {
         let file = run.output.files.pop().unwrap_or_default();
         // A failure belongs to the last case at the latest.
         let most = match run.outcome.verdict {
             Verdict::Accepted => self.cases.len(),
-            verdict if is_over(verdict) => return Ok(vec![(run, None)]),
+            verdict if is_over(verdict) => {
+                return Ok(Decided {
+                    results: vec![(run, None)],
+                    interrupts_next: false,
+                });
+            }
             _ => self.cases.len() - 1,
         };
+
         let lines = file.content.split_inclusive(|byte| *byte == b'\n');
         let records = lines.map_while(|line| line.strip_suffix(b"\n")).take(most);
         let mut results = Vec::new();
@@ -148,6 +163,8 @@ impl<'a> Batch<'a> {
             let checked = self.check(n, file.content.slice_ref(record)).await?;
             results.push((self.take_share(&mut run), Some(checked)));
         }
+
+        let interrupts_next = (1..self.cases.len()).contains(&results.len());
         if results.is_empty() {
             let checked = self.without_record(run.outcome.verdict, file.truncated);
             results.push((run, checked));
@@ -155,7 +172,10 @@ impl<'a> Batch<'a> {
         if let Some(fault) = self.invalid_arguments().await? {
             results[0].1 = Some(fault);
         }
-        Ok(results)
+        Ok(Decided {
+            results,
+            interrupts_next,
+        })
     }
 
     /// Takes the next case's part of a run: its own output, and the figures of the whole process.
@@ -287,30 +307,12 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Validates the arguments of a function.
-///
-/// # Errors
-/// Returns the rest of a sentence that begins with their name.
-pub fn check_arguments(json: &[u8]) -> Result<(), String> {
-    match Value::parse(json)? {
-        Value::List(_) => Ok(()),
-        _ => Err("should be a list with one item for each parameter".to_owned()),
-    }
-}
-
 /// Returns whether a case can run in the process of another. A visible case must not see a hidden one.
 fn can_share(first: &TestCase, case: &TestCase) -> bool {
     (first.hidden, first.cpu_ms, first.wall_ms) == (case.hidden, case.cpu_ms, case.wall_ms)
         && first.args == case.args
         && first.files == case.files
         && case.stdin.stored().is_none()
-}
-
-pub(super) fn file(name: &str, content: impl Into<Bytes>) -> SourceFile {
-    SourceFile {
-        name: name.to_owned(),
-        content: Content::Inline(content.into()),
-    }
 }
 
 fn broken_test(message: String) -> CheckResult {

@@ -1,9 +1,8 @@
 //! Derives the result of a test case from the way in which the checker ended.
 
 use bytes::Bytes;
+use quorun_languages::runtime_errors;
 use quorun_ledger::job::{Cause, Compile, Outcome, Party, Points, Reason, Score, Verdict};
-
-use crate::runtime_errors;
 
 /// Maximum length of a checker's message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 1 << 10;

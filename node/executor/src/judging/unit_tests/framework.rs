@@ -8,10 +8,18 @@ use quorun_ledger::{Language, SourceFile};
 use quorun_text::report::is_test_file;
 
 use super::inline;
-use crate::java;
-use crate::judging::calls::file;
-use crate::judging::calls::harness::harness;
 use crate::task::Task;
+use quorun_languages::file;
+
+/// Returns the name of a harness in the job's folder, and its source.
+macro_rules! harness {
+    ($name:literal) => {
+        (
+            concat!("__quorun__/", $name),
+            include_str!(concat!("../../../../../sandbox/harness/", $name)),
+        )
+    };
+}
 
 pub(super) const SCRIPT: (&str, &str) = harness!("unit.sh");
 const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:/usr/share/java/assertj-core.jar:.:*:lib/*:libs/*";
@@ -366,7 +374,7 @@ pub(super) fn reporting(
                 .run
                 .insert(language.run.len().min(1), "-ea".to_owned());
             harness.0.clone_into(&mut spec.entrypoint);
-            task = java::arranged(&task).into_owned();
+            task = task.arranged();
             let all = sources(&task.spec.files);
             task.spec
                 .compile_args

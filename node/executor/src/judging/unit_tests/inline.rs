@@ -6,7 +6,7 @@ use quorun_ledger::{JobSpec, SourceFile};
 use quorun_text::test_sources::inline_tests;
 
 use super::framework::base;
-use crate::judging::calls::file;
+use quorun_languages::file;
 
 /// Attribute that leaves an item out.
 const NEVER: &str = "#[cfg(any())]";

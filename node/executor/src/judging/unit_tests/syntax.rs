@@ -10,8 +10,8 @@ use quorun_text::report::is_test_file;
 use quorun_text::test_sources::inline_tests;
 
 use super::framework::{Framework, SCRIPT, has_extension, words};
-use crate::judging::calls::file;
 use crate::task::Task;
+use quorun_languages::file;
 
 /// Exit code with which the check reports a mistake.
 const MISTAKE: i32 = 65;

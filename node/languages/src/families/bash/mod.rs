@@ -1,0 +1,241 @@
+//! Bash. In its tests any command can be a check, but only three things fail them: an `exit`, a
+//! status after `set -e`, and the last status.
+
+mod syntax;
+
+use quorun_ledger::Language;
+use quorun_ledger::job::Verdict;
+
+use self::syntax::{is_command, mask, outline, pieces, statement};
+use crate::harness::harness;
+use crate::insertions::Insertions;
+use crate::joined::marks::Marks;
+use crate::joined::outline::Outline;
+use crate::joined::script::{missing_calls, without_last_exit};
+use crate::joined::{Joined, SyntaxCheck};
+use crate::plan::{Plan, TooLarge, file};
+use crate::runtime::Runtime;
+use crate::support::{Assertions, Support};
+use crate::tokens::{end_of, first_word, start_of};
+
+/// A mark keeps `$?`, and does not end a script after `set -e`.
+const CHECKED: &str = " quorun_checked && :; ";
+
+/// Commands that are run for their status.
+const COMPARISONS: [&str; 6] = ["[[", "[", "test", "diff", "cmp", "grep"];
+/// Words that only give a script its structure.
+const KEYWORDS: [&str; 12] = [
+    "if", "then", "elif", "else", "fi", "case", "esac", "for", "while", "until", "do", "done",
+];
+/// Commands that check nothing, even after `set -e`.
+const CHORES: [&str; 13] = [
+    "set", "echo", "printf", "local", "declare", "export", "return", "exit", "cd", "rm", "mkdir",
+    "shift", "true",
+];
+
+pub(super) const RUNTIME: Runtime = Runtime {
+    out_of_memory: &[],
+    // A warning looks the same, so only the exit code distinguishes an error.
+    is_uncaught: |line| {
+        line.exit_code == 2
+            && line.text.starts_with(line.entrypoint)
+            && line.text.contains("syntax error")
+    },
+    interpreter: None,
+};
+
+pub(crate) struct Bash;
+
+impl Support for Bash {
+    fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {
+        Some(Assertions::Joined(self))
+    }
+}
+
+impl Joined for Bash {
+    fn tests(&self, setup: &str, assertion: &str) -> String {
+        let whole = with_fatal_conditions(assertion);
+        let assertion = without_last_exit(&whole).unwrap_or(&whole);
+        let calls = missing_calls(assertion, &outline(&mask(assertion)), " || quorun_exit");
+        let mut tests = format!("{setup}\n{assertion}\n{calls}");
+
+        // The last status does not count if `exit 0` has followed it, and another exit can fail.
+        if whole.trim_end().ends_with("\nexit 0")
+            && !failing_commands(&outline(&mask(&tests)), &tests, "exit").is_empty()
+        {
+            tests += "true\n";
+        }
+        tests
+    }
+
+    fn mark(&self, tests: &str) -> Option<String> {
+        let masked = mask(tests);
+        let outline = outline(&masked);
+        let pieces = pieces(&masked);
+        let is_strict = pieces.iter().any(|piece| sets_errexit(statement(piece)));
+        let status_counts = is_strict || !ends_with_chore(&pieces);
+        let has_case = outline.tokens.contains(&"esac");
+        let mut marks = Marks::for_script(&outline, CHECKED);
+
+        let mut follows_head = false;
+        for piece in pieces.into_iter().filter(|piece| !piece.trim().is_empty()) {
+            let code = statement(piece);
+            let offset = end_of(piece, &masked) - code.len();
+            let at = outline.index_at(offset);
+            let written = &tests[offset..][..code.len()];
+            let word = first_word(code.trim_start());
+
+            // Nothing can precede the body of a function, `esac`, or a pattern in brackets.
+            let can_mark = !((follows_head && code.len() == piece.len())
+                || word == "esac"
+                || (has_case && code.trim_start().starts_with('('))
+                || written.contains("PIPESTATUS"));
+            follows_head = piece.ends_with("()") || code.is_empty();
+            let is_pattern = piece.ends_with(')') && word != "case";
+            if is_pattern || matches!(word, "for" | "elif") {
+                continue;
+            }
+
+            let is_list = code.contains("||") || code.contains("&&");
+            let is_call = !word.is_empty()
+                && !code.contains('=')
+                && !CHORES.contains(&word)
+                && !outline.defines(word)
+                && written.split_whitespace().nth(1).is_some();
+            let decides = !KEYWORDS.contains(&word)
+                && !code.contains("||")
+                && ((status_counts && compares(code)) || (is_strict && is_call));
+            let is_branch = matches!(word, "if" | "case") || is_list || compares(code);
+
+            if decides && can_mark {
+                marks.assertion(at, offset, CHECKED);
+            } else if decides {
+                marks.failure(at);
+            } else if is_branch && can_mark && !code.contains("quorun_exit") {
+                marks.branch_with(at, offset, CHECKED);
+            }
+        }
+
+        let mut failures = failing_commands(&outline, tests, "exit");
+        if status_counts {
+            failures.extend(failing_commands(&outline, tests, "return"));
+        }
+        for at in failures {
+            marks.failure(at);
+        }
+        for (at, token) in outline.tokens.iter().enumerate() {
+            match *token {
+                "exit" if is_command(&outline, at) => marks.insert(outline.start(at), "quorun_"),
+                "false" if is_command(&outline, at) => marks.failure(at),
+                _ => {}
+            }
+        }
+        marks.finish(tests)
+    }
+
+    fn join(&self, plan: &mut Plan, _tests: &str, marked: &str) -> Result<(), TooLarge> {
+        let program = plan.program()?;
+        let harness = harness!("joined/record.sh").source;
+        plan.set_program(format!(
+            "quorun_box=$PWD; {program}\n:\n{harness}{marked}\nquorun_exit\n"
+        ));
+        Ok(())
+    }
+
+    /// Bash finds a syntax error only when it gets there.
+    fn verdict_of_syntax_error(&self) -> Verdict {
+        Verdict::RuntimeError
+    }
+
+    fn syntax_check(&self, tests: &str) -> Option<SyntaxCheck> {
+        Some(SyntaxCheck {
+            command: &["bash", "-n"],
+            source: file("assertion.sh", tests.to_owned()),
+        })
+    }
+}
+
+/// Returns whether a statement has a command that is run for its status.
+fn compares(code: &str) -> bool {
+    code.split(['|', '&']).any(|command| {
+        let command = command.trim_start_matches([' ', '\t', '\n', '!']);
+        if command.starts_with("((") {
+            let assigns = command.replace("==", "").replace("!=", "").contains('=')
+                && !command.contains(['<', '>']);
+            return !assigns && !command.contains("++") && !command.contains("--");
+        }
+        let name = command.trim_start_matches('(').split_whitespace().next();
+        name.is_some_and(|name| COMPARISONS.contains(&name))
+    })
+}
+
+fn sets_errexit(code: &str) -> bool {
+    let mut words = code.trim_end_matches(';').split_whitespace();
+    words.next() == Some("set")
+        && words.any(|word| word == "errexit" || (word.starts_with('-') && word.contains('e')))
+}
+
+/// Returns whether the last command of a script always succeeds.
+fn ends_with_chore(pieces: &[&str]) -> bool {
+    let mut statements = pieces
+        .iter()
+        .map(|piece| statement(piece).trim().trim_end_matches(';'));
+    let last = statements.rfind(|code| !matches!(*code, "" | "}" | "fi" | "done" | "esac"));
+    last.is_some_and(|code| {
+        let last = code.rsplit("||").next().unwrap_or(code).trim_start();
+        matches!(first_word(last), "echo" | "printf" | "true") && !compares(last)
+    })
+}
+
+/// Returns the places at which `exit` or `return` can have another status than 0.
+fn failing_commands(outline: &Outline<'_>, tests: &str, name: &str) -> Vec<usize> {
+    let fails = |at: usize| {
+        let status = tests[outline.end(at)..]
+            .split(['\n', ';', '#', '&', '|'])
+            .next();
+        match status.map(str::trim) {
+            Some("0") => false,
+            // It passes the last status on.
+            Some("") | None => outline.before(at, 1) == "|",
+            Some(_) => true,
+        }
+    };
+    let places = 0..outline.tokens.len();
+    places
+        .filter(|at| outline.token(*at) == name && is_command(outline, *at) && fails(*at))
+        .collect()
+}
+
+/// Lets a condition on its own line end the script if it is false and nothing reads its status.
+fn with_fatal_conditions(code: &str) -> String {
+    let masked = mask(code);
+    let lines = Vec::from_iter(
+        masked
+            .lines()
+            .map(str::trim)
+            .filter(|line| !line.is_empty()),
+    );
+
+    let mut insertions = Insertions::default();
+    for pair in lines.windows(2) {
+        let line = pair[0];
+        let next = code[start_of(pair[1], &masked)..]
+            .lines()
+            .next()
+            .unwrap_or("");
+        let is_alone = line.starts_with(['[', '('])
+            && compares(line)
+            && line.ends_with(']')
+            && !line.contains("||");
+        let is_read = next.starts_with(['}', ')', ';'])
+            || next.contains("$?")
+            || matches!(
+                first_word(next),
+                "fi" | "else" | "elif" | "then" | "do" | "return"
+            );
+        if is_alone && !is_read {
+            insertions.add(end_of(line, &masked), " || exit 1");
+        }
+    }
+    insertions.apply(code)
+}

@@ -1,0 +1,50 @@
+//! Bytecode of the harnesses for Python. To compile one takes longer than most tests.
+
+use bytes::Bytes;
+use quorun_ledger::{JobSpec, Language, Limits};
+
+use super::{ASSERTIONS, CALLS};
+use crate::harness::{Harness, harness};
+use crate::plan::file;
+
+fn started_harness(language: &Language, spec: &JobSpec) -> Option<Harness> {
+    if spec.checker.calls().is_none() || language.compile.is_some() {
+        return None;
+    }
+    [CALLS, ASSERTIONS]
+        .into_iter()
+        .find(|harness| harness.path == spec.entrypoint)
+}
+
+/// Returns all that the bytecode of a job's harness depends on, if it has one for Python.
+#[must_use]
+pub fn key(language: &Language, spec: &JobSpec) -> Option<String> {
+    let harness = started_harness(language, spec)?;
+    let interpreter = (&language.image, &language.run, &language.env);
+    Some(format!("{} {interpreter:?}", harness.path))
+}
+
+/// Returns a program that prints the bytecode of a job's harness. It has no file of the job.
+#[must_use]
+pub fn compiler(language: &Language, spec: &JobSpec) -> Option<JobSpec> {
+    let harness = started_harness(language, spec)?;
+    Some(JobSpec {
+        files: vec![
+            file("main.py", harness!("bytecode.py").source),
+            harness.file(),
+        ],
+        entrypoint: "main.py".to_owned(),
+        args: vec![harness.path.to_owned()],
+        limits: Limits {
+            memory_kb: language.limits.memory_kb.max(spec.limits.memory_kb),
+            ..language.limits
+        },
+        ..JobSpec::default()
+    })
+}
+
+/// Lets a job start its harness from the output of the [`compiler`].
+pub fn install(spec: &mut JobSpec, bytecode: Bytes) {
+    harness!("start.py").replace_entrypoint(spec);
+    spec.files.push(file("__quorun__/bytecode", bytecode));
+}

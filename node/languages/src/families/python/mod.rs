@@ -1,0 +1,79 @@
+//! Python, on CPython or PyPy.
+
+pub mod bytecode;
+
+use quorun_ledger::Language;
+
+use crate::functions::{Functions, Target};
+use crate::harness::{Harness, harness};
+use crate::plan::{Plan, TooLarge, program_word};
+use crate::runtime::{End, Interpreter, Runtime};
+use crate::support::{Assertions, Support};
+
+const CALLS: Harness = harness!("call.py");
+const ASSERTIONS: Harness = harness!("check.py");
+/// Files that the harness for assertions loads on demand.
+const PARTS: &[Harness] = &[harness!("check_operators.py"), harness!("check_runners.py")];
+
+const SYNTAX_ERRORS: &[&str] = &["SyntaxError: ", "IndentationError: ", "TabError: "];
+
+/// Modules of `sandbox/extra/data/packages.in` that the standard image lacks.
+const DATA_MODULES: &str = "Crypto Levenshtein PyPDF2 astor blake3 cryptography cv2 django dns \
+    docx docxtpl faker fiona flask flask_login flask_mail flask_restful flask_sqlalchemy flask_wtf \
+    folium gensim geopandas geopy gmpy2 holidays jsonlines jwt keras librosa mechanize natsort nltk \
+    openpyxl prettytable psutil pydantic pyfakefs pyquery pytesseract pytest_mock requests_mock rsa \
+    seaborn selenium sendgrid shapely skimage sklearn soundfile statsmodels tabulate tensorflow \
+    textblob texttable toml werkzeug wikipedia wordcloud wordninja wtforms xlrd xlwt xmltodict";
+
+pub(super) const RUNTIME: Runtime = Runtime {
+    out_of_memory: &[(End::Exit(1), "\nMemoryError")],
+    is_uncaught: |line| {
+        line.text == "Traceback (most recent call last):"
+            || SYNTAX_ERRORS
+                .iter()
+                .any(|error| line.text.starts_with(error))
+    },
+    interpreter: Some(Interpreter {
+        names: &["python", "pypy"],
+        messages: SYNTAX_ERRORS,
+        check: &["-c", harness!("syntax.py").source],
+        checks_all: true,
+    }),
+};
+
+pub(crate) struct Python;
+
+impl Support for Python {
+    fn functions(&self, language: &Language) -> Option<&dyn Functions> {
+        program_word(language)?;
+        Some(self)
+    }
+
+    fn assertions(&self, language: &Language) -> Option<Assertions<'_>> {
+        program_word(language)?;
+        Some(Assertions::Loaded(install_assertions))
+    }
+}
+
+impl Functions for Python {
+    fn install(&self, plan: &mut Plan, _target: &Target<'_>) -> Result<(), TooLarge> {
+        // A template forks only for the entrypoint.
+        CALLS.replace_entrypoint(&mut plan.spec);
+        Ok(())
+    }
+}
+
+fn install_assertions(plan: &mut Plan) {
+    ASSERTIONS.replace_entrypoint(&mut plan.spec);
+    plan.spec.files.extend(PARTS.iter().map(|part| part.file()));
+}
+
+/// Returns a message that names the image with the module that a program failed to import.
+pub(crate) fn missing_library(stderr: &str) -> Option<String> {
+    let (_, rest) = stderr.rsplit_once("ModuleNotFoundError: No module named '")?;
+    let (name, _) = rest.split_once('\'')?;
+    let module = DATA_MODULES.split(' ').find(|known| *known == name)?;
+    Some(format!(
+        "{module} is in the language python-data, of the extra image `data`"
+    ))
+}

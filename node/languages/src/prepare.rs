@@ -1,0 +1,180 @@
+//! Turns a job as submitted into the plan that the executor runs.
+
+use quorun_ledger::Language;
+use quorun_ledger::job::{Calls, Cause, Party, Reason};
+use quorun_text::values::Value;
+
+use crate::family::Family;
+use crate::functions::{Functions, Target};
+use crate::joined::Joined;
+use crate::plan::{Plan, TooLarge};
+use crate::support::{Assertions, Support};
+
+/// Reason why a job cannot be run.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    /// The language of this name has no harness for functions.
+    #[error(
+        "functions can be tested in Python, JavaScript, TypeScript, Java, C++, Go, Rust and Ruby, not in {0}"
+    )]
+    NoFunctions(String),
+    /// The language of this name has no harness for assertions.
+    #[error("assertions can be run in the standard languages, not in {0}")]
+    NoAssertions(String),
+    /// The assertion would accept any result.
+    #[error(
+        "the assertion decides nothing: it has no way to fail; let it assert, throw, or exit with another code than 0"
+    )]
+    CannotFail,
+    /// A source cannot be rewritten.
+    #[error(transparent)]
+    TooLarge(#[from] TooLarge),
+}
+
+impl Refusal {
+    /// Returns the cause with which the job ends.
+    #[must_use]
+    pub fn cause(&self) -> Cause {
+        match self {
+            Self::CannotFail => Party::Checker.failed(Reason::InvalidResult),
+            Self::NoFunctions(_) | Self::NoAssertions(_) | Self::TooLarge(_) => {
+                Party::Program.failed(Reason::NotStarted)
+            }
+        }
+    }
+}
+
+fn support(language: &Language) -> Option<&'static dyn Support> {
+    Family::of(language).map(Family::support)
+}
+
+fn functions(language: &Language) -> Result<&'static dyn Functions, Refusal> {
+    support(language)
+        .and_then(|support| support.functions(language))
+        .ok_or_else(|| Refusal::NoFunctions(language.name.clone()))
+}
+
+fn assertions(language: &Language) -> Result<Assertions<'static>, Refusal> {
+    support(language)
+        .and_then(|support| support.assertions(language))
+        .ok_or_else(|| Refusal::NoAssertions(language.name.clone()))
+}
+
+/// Returns how the assertion is joined with the program, if it is.
+pub(crate) fn joined(language: &Language, calls: &Calls) -> Option<&'static dyn Joined> {
+    match assertions(language) {
+        Ok(Assertions::Joined(joined)) if calls.function.is_none() => Some(joined),
+        _ => None,
+    }
+}
+
+/// Returns whether an assertion becomes a part of the program's source. A job then has only one.
+#[must_use]
+pub fn joins_assertion(language: &Language, calls: &Calls) -> bool {
+    joined(language, calls).is_some()
+}
+
+/// Checks that programs of a language can be tested with these calls.
+///
+/// # Errors
+/// Returns a refusal that names the languages that can.
+pub fn check_calls(language: &Language, calls: &Calls) -> Result<(), Refusal> {
+    match calls.function {
+        Some(_) => functions(language).map(drop),
+        None => assertions(language).map(drop),
+    }
+}
+
+/// Validates the arguments of a function.
+///
+/// # Errors
+/// Returns the rest of a sentence that begins with their name.
+pub fn check_arguments(json: &[u8]) -> Result<(), String> {
+    match Value::parse(json)? {
+        Value::List(_) => Ok(()),
+        _ => Err("should be a list with one item for each parameter".to_owned()),
+    }
+}
+
+impl Plan {
+    /// Moves the sources to where the compiler looks for them, and chooses what is started.
+    pub fn arrange(&mut self) {
+        // A job with its own commands can be in another language than its definition.
+        if let Some(family) = Family::of_file(&self.spec.entrypoint) {
+            family.support().arrange(self);
+        }
+    }
+
+    /// Adds the harness or the flags that the job needs, and arranges its sources. `assertion` is
+    /// the text of the job's one case if it [`joins_assertion`], since that may be a stored file.
+    ///
+    /// # Errors
+    /// Returns the reason why the job cannot be run.
+    pub fn prepare(&mut self, assertion: Option<&str>) -> Result<(), Refusal> {
+        match self.spec.checker.calls().cloned() {
+            Some(calls) => self.install_harness(&calls, assertion)?,
+            None => self.add_flags(),
+        }
+        self.arrange();
+        Ok(())
+    }
+
+    fn install_harness(&mut self, calls: &Calls, assertion: Option<&str>) -> Result<(), Refusal> {
+        // The first argument of a harness names the function. For assertions, it is empty.
+        if let Some(function) = &calls.function {
+            let target = Target::new(function);
+            self.spec.args.insert(0, target.paths().join(","));
+            return Ok(functions(&self.language)?.install(self, &target)?);
+        }
+
+        match (assertions(&self.language)?, assertion) {
+            (Assertions::Loaded(install), _) => {
+                self.spec.args.insert(0, String::new());
+                install(self);
+            }
+            (Assertions::Joined(joined), Some(assertion)) => {
+                let tests = joined.tests(&calls.setup, assertion);
+                let marked = joined.mark(&tests).ok_or(Refusal::CannotFail)?;
+                joined.join(self, &tests, &marked)?;
+                if let Some(support) = support(&self.language) {
+                    self.add_interpreter_options(support.assert_options());
+                }
+            }
+            (Assertions::Joined(_), None) => {
+                return Err(Refusal::NoAssertions(self.language.name.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the flags that a whole program expects. They are left out where they cannot matter,
+    /// because a changed command finds no waiting interpreter and no earlier compilation.
+    fn add_flags(&mut self) {
+        let Some(support) = support(&self.language) else {
+            return;
+        };
+        if self.spec.plain_flags || self.spec.commands.is_some() {
+            return;
+        }
+
+        if self.spec.tests.is_empty() {
+            // Without test cases, the program's own `assert` decides its verdict.
+            let options = support.assert_options();
+            if !options.is_empty() && self.may_mention("assert") {
+                self.add_interpreter_options(options);
+            }
+        } else if self.may_mention("ONLINE_JUDGE") {
+            support.define_online_judge(self);
+        }
+    }
+
+    fn may_mention(&self, word: &str) -> bool {
+        self.spec
+            .files
+            .iter()
+            .any(|file| match file.content.inline() {
+                Some(bytes) => String::from_utf8_lossy(bytes).contains(word),
+                None => Family::of_file(&file.name).is_some(),
+            })
+    }
+}

@@ -1,0 +1,40 @@
+//! The trait that each family of languages implements.
+
+use quorun_ledger::Language;
+
+use crate::functions::Functions;
+use crate::joined::Joined;
+use crate::plan::Plan;
+
+/// What a family needs beyond its definition. By default, it needs nothing and has no harness.
+pub(crate) trait Support {
+    /// See [`Plan::arrange`].
+    fn arrange(&self, _plan: &mut Plan) {}
+
+    /// Returns the options of the interpreter that switch `assert` on, if it is off by default.
+    fn assert_options(&self) -> &'static [&'static str] {
+        &[]
+    }
+
+    /// Defines `ONLINE_JUDGE`, by which a contestant's program knows that it is being judged.
+    fn define_online_judge(&self, _plan: &mut Plan) {}
+
+    /// Returns how a function is called, if that is possible with the commands of a definition.
+    fn functions(&self, _language: &Language) -> Option<&dyn Functions> {
+        None
+    }
+
+    /// Returns how assertions are run, if that is possible with the commands of a definition.
+    fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {
+        None
+    }
+}
+
+/// The ways to run assertions.
+#[derive(Clone, Copy)]
+pub(crate) enum Assertions<'a> {
+    /// A harness loads the program, and evaluates assertions beside it. The function installs it.
+    Loaded(fn(&mut Plan)),
+    /// The job's one assertion becomes a part of the program's source.
+    Joined(&'a dyn Joined),
+}
