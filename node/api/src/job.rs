@@ -58,6 +58,10 @@ pub struct Job {
     pub files: Option<Vec<OutputFile>>,
     #[schema(required = true, format = DateTime)]
     pub finished_at: Option<String>,
+    /// Framework that has run the unit tests, or `command`. Not in lists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub framework: Option<String>,
     /// Test groups, if the job has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupResult>,

@@ -392,16 +392,23 @@ pub struct UnitTestsRequest {
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<FileRequest>)]
     pub hidden_files: FilesRequest,
-    /// pytest, unittest, junit, go, cargo, node, mocha, jest, minitest, catch2, doctest, googletest or unity; by default that of the language.
+    /// pytest, unittest, junit, go, cargo, node, mocha, jest, minitest, catch2, doctest, googletest or unity; by default the one that the files use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub framework: Option<String>,
-    /// Command that prints JUnit's XML or TAP, in place of a framework.
+    /// Command that builds and runs the tests, in place of a framework. It is judged by its `report`, or by `success`.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(value_type = Vec<String>, max_items = 64)]
     pub command: BoundedVec<String, 64>,
-    /// Name or pattern of the files to which the command writes its report instead.
+    /// Name or pattern of the files to which the command writes JUnit's XML, TAP or Gradescope's JSON; `-` for its standard output.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<String>,
+    /// Text that a command without a report prints at its end. The command passes if it prints this and exits with 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub success: Option<String>,
+    /// Paths of the files that a complete submission has. Tests that import anything else which is not installed are refused.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<String>, max_items = 256)]
+    pub submitted_files: BoundedVec<String, 256>,
     /// Weights by the names of tests, or of their classes or files; 1 by default.
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, u32>)]

@@ -83,6 +83,7 @@ pub(crate) fn result(
             order: Vec::new(),
             network: Vec::new(),
             saved: None,
+            framework: None,
         },
     }
 }

@@ -423,12 +423,20 @@ impl Gated for UnitTests {
             files: _,
             hidden: _,
             framework: _,
-            command: _,
-            report: _,
+            command,
+            report,
             weights: _,
             test_ms,
             subtests,
+            success,
+            submitted_files,
         } = self;
+        // An older node would decode these two, and then give every submission 0.
+        let needs_new_harness = report.as_deref() == Some(Self::STDOUT)
+            || command.iter().any(|word| word.contains(Self::TESTER));
+        if needs_new_harness || success.is_some() || !submitted_files.is_empty() {
+            return RULES_HEALTH;
+        }
         if_used(test_ms.is_some() || *subtests, RULES_RECORDS).max(RULES_KEEPING)
     }
 }
@@ -594,8 +602,11 @@ impl JobResult {
         let Self { outcome, output } = self;
         let Output {
             stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
-            groups, files, attempt_us: _, order: _, network, saved: _,
+            groups, files, attempt_us: _, order: _, network, saved: _, framework,
         } = output;
+        if rules < RULES_HEALTH {
+            *framework = None;
+        }
         restrict(outcome, rules);
         if let Some(compile) = compile {
             let Compile {

@@ -188,6 +188,8 @@ pub struct DraftUnitTests {
     pub weights: BTreeMap<String, u32>,
     pub test_ms: Option<u64>,
     pub subtests: bool,
+    pub success: Option<String>,
+    pub submitted_files: Vec<String>,
 }
 
 /// Options of test cases that call a function or are assertions.

@@ -40,6 +40,8 @@ impl Rules<'_> {
             weights,
             test_ms,
             subtests,
+            success,
+            submitted_files,
         } = asked;
         let read = |field, files: Vec<DraftFile>| {
             let converted = files
@@ -82,6 +84,23 @@ impl Rules<'_> {
                 "needs a command that writes it",
             ),
             (
+                success.is_some() && command.is_empty(),
+                "unit_tests.success",
+                "needs a command that prints it",
+            ),
+            (
+                success.is_some() && report.is_some(),
+                "unit_tests.success",
+                "cannot be combined with a report",
+            ),
+            (
+                success
+                    .as_ref()
+                    .is_some_and(|text| text.trim().is_empty() || text.contains(['\n', '\r'])),
+                "unit_tests.success",
+                "should be one line that is not empty; otherwise a submission could pass by exiting with 0",
+            ),
+            (
                 weights.contains_key(""),
                 "unit_tests.weights",
                 "has an empty name",
@@ -119,6 +138,8 @@ impl Rules<'_> {
         }
         words("unit_tests.command", &command)?;
         word("unit_tests.report", report.as_deref().unwrap_or_default())?;
+        word("unit_tests.success", success.as_deref().unwrap_or_default())?;
+        words("unit_tests.submitted_files", &submitted_files)?;
         for (name, weight) in &weights {
             word("unit_tests.weights", name)?;
             if *weight > MAX_WEIGHT {
@@ -138,6 +159,8 @@ impl Rules<'_> {
             weights,
             test_ms,
             subtests,
+            success,
+            submitted_files,
         })
     }
 

@@ -157,6 +157,7 @@ pub fn details_as(details: &Details, show: &ViewOptions) -> Job {
         compile_args: submitted.compile_args.clone(),
         connections: output.network.iter().map(results::connections).collect(),
         files: Some(results::files(files, show)),
+        framework: output.framework.as_deref().map(str::to_owned),
         groups,
         queue_position: waits.as_ref().map(|waits| waits.position),
         stderr,

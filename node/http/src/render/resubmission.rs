@@ -68,6 +68,8 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             weights: BoundedMap(tests.weights.clone()),
             test_ms: tests.test_ms,
             subtests: tests.subtests,
+            success: tests.success.clone(),
+            submitted_files: BoundedVec(tests.submitted_files.clone()),
         }));
     } else if spec.tests.is_empty() {
         (request.stdin, request.stdin_base64, request.stdin_sha256) = text(&spec.stdin);

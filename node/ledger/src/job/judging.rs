@@ -207,7 +207,7 @@ pub struct UnitTests {
     pub files: Vec<SourceFile>,
     /// Number of the hidden files.
     pub hidden: usize,
-    /// Name of the framework, unless it is that of the language.
+    /// Name of the framework, unless the files show it.
     pub framework: Option<String>,
     /// Command that takes the place of a framework.
     pub command: Vec<String>,
@@ -221,9 +221,20 @@ pub struct UnitTests {
     /// True if the subtests of a test are listed, and share its weight.
     #[serde(skip_serializing_if = "is_false")]
     pub subtests: bool,
+    /// Text that a command without a report prints at its end. Its exit code then decides.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub success: Option<String>,
+    /// Paths of the files that a complete submission has. Whatever else the tests lack is a library.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub submitted_files: Vec<String>,
 }
 
 impl UnitTests {
+    /// Value of `report` which declares that the command prints its report.
+    pub const STDOUT: &str = "-";
+    /// Program with which a command runs testers that have their own `main`.
+    pub const TESTER: &str = "quorun-tester";
+
     /// Returns the visible files and the hidden ones.
     #[must_use]
     pub fn by_visibility(&self) -> (&[SourceFile], &[SourceFile]) {
@@ -236,6 +247,8 @@ impl UnitTests {
             .command
             .iter()
             .chain(self.weights.keys())
+            .chain(&self.success)
+            .chain(&self.submitted_files)
             .map(String::len);
         self.files
             .iter()

@@ -243,6 +243,9 @@ pub struct Output {
     /// State of the session after a run in its machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saved: Option<Box<Saved>>,
+    /// Name of the framework that has run the unit tests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub framework: Option<Box<str>>,
 }
 
 impl Output {

@@ -259,6 +259,8 @@ fn unit_tests(request: UnitTestsRequest) -> Result<Box<DraftUnitTests>, Invalid>
         weights: request.weights.0,
         test_ms: request.test_ms,
         subtests: request.subtests,
+        success: request.success,
+        submitted_files: request.submitted_files.0,
     }))
 }
 
