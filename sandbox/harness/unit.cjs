@@ -1,5 +1,5 @@
 // Loads the test files that are its arguments for Node's runner, and is its reporter, which writes TAP to descriptor 3.
-const { execFileSync, spawnSync } = require("node:child_process");
+const { execFileSync } = require("node:child_process");
 const { readFileSync, writeFileSync } = require("node:fs");
 const { beforeEach } = require("node:test");
 const { setImmediate } = require("node:timers/promises");
@@ -26,10 +26,7 @@ async function load(files) {
         if (script !== file) {
             execFileSync("esbuild", [file, "--bundle", "--platform=node", "--log-level=error", `--outfile=${script}`]);
         }
-        await import(pathToFileURL(script)).catch((error) => {
-            if (spawnSync(process.execPath, ["--check", script]).status === 1) print(`# broken: ${file} has a syntax error`);
-            throw error;
-        });
+        await import(pathToFileURL(script));
     }
 }
 

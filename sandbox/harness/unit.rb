@@ -2,6 +2,9 @@
 
 require "minitest"
 
+# Its name in older tests.
+MiniTest = Minitest unless defined?(MiniTest)
+
 out = $stdout.dup
 out.sync = true
 $stdout.reopen($stderr)
@@ -9,12 +12,6 @@ def Minitest.autorun; end
 Minitest.seed = 1
 $LOAD_PATH.push(Dir.pwd, File.expand_path("lib"))
 files = ARGV.slice!(0..).map { |file| File.expand_path(file) }
-files.each do |file|
-  RubyVM::InstructionSequence.compile_file(file)
-rescue SyntaxError => e
-  out.puts "# broken: #{e.message.lines.first}"
-  abort e.message
-end
 files.each { |file| require file }
 
 # Returns whether a test's first statement skips it, whatever the submission does.

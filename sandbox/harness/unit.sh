@@ -1,66 +1,34 @@
 #!/bin/bash
 # Builds and runs unit tests. The first argument names a function below. Reports go to stdout, and all else to stderr.
 exec 3>&1 >&2
-programs=() names=() marked='' harnesses=$PWD/__quorun__
+programs=() names=() marked='' harnesses=$(cd "${0%/*}" && pwd)
 
 escaped() {
     local name=${1//\\/\\\\}
     printf %s "${name//#/\\#}"
 }
 
-# Sets `tree` to a process and its descendants, `cpu_ms` to their CPU time, and `is_busy` if one of them can run.
-inspect() { # PID
-    local file line fields pid at=0 children=() times=()
-    for file in /proc/[0-9]*/stat; do
-        read -r line 2> /dev/null < "$file" || continue
-        read -ra fields <<< "${line##*) }"
-        children[fields[1]]+=" ${line%% *}"
-        times[${line%% *}]=$((10 * (fields[11] + fields[12] + fields[13] + fields[14])))
-    done
-    tree=("$1") cpu_ms=0 is_busy=0
-    while ((at < ${#tree[@]})); do
-        pid=${tree[at++]}
-        read -ra fields <<< "${children[pid]}"
-        tree+=("${fields[@]}")
-        ((cpu_ms += times[pid]))
-        for file in "/proc/$pid"/task/*/stat; do
-            read -r line 2> /dev/null < "$file" && [[ ${line##*) } == [RD]* ]] && is_busy=1
-        done
-    done
-}
-
-# Passes on the report of a harness until that ends, or until a test has used its time. A test's time is what it computes
-# and what it sleeps, but not what it waits for a processor.
-follow() { # PID LIMIT_MS
-    local line rest status used_ms=0 before_ms=''
+# Passes on the report of a harness until that ends. Fails if a test has used its time.
+follow() { # PID [WALL_MS]
+    local line status timeout
     while true; do
-        # A short timeout for a whole line could pass just after its end, which would then be lost.
-        IFS= read -r -t 0.1 -N 1 -u 4 line
+        timeout=()
+        if ((is_running && $# > 1)); then timeout=(-t $((($2 + 999) / 1000))); fi
+        IFS= read -r "${timeout[@]}" -u 4 line
         status=$?
-        if [[ $line ]]; then
-            [[ $line != $'\n' ]] || continue
-            IFS= read -r -t 30 -u 4 rest
-            line+=$rest
-            case $line in
-                '# begin: '*) current=${line#'# begin: '} is_running=1 used_ms=0 before_ms='' begun=$((begun + 1)) ;;
-                '# end') is_complete=1 ;;
-                'ok '* | 'not ok '*) is_running=0 results=$((results + 1)) ;;&
-                *) printf '%s\n' "$line" >&3 ;;
-            esac
-        elif ((status <= 128)); then
-            return 0
-        elif ! kill -0 "$1" 2> /dev/null; then
-            # It may have written its last lines since the timeout. A process that it has left can keep the pipe open.
-            read -r -t 0 -u 4 || return 0
-        else
-            ((is_running)) || continue
-            inspect "$1"
-            used_ms=$((used_ms + (cpu_ms > ${before_ms:-cpu_ms} ? cpu_ms - before_ms : is_busy ? 0 : 100)))
-            before_ms=$cpu_ms
-            ((used_ms > $2)) || continue
-            kill -KILL "${tree[@]}" 2> /dev/null
+        if ((status > 128)); then
+            kill -KILL -- "-$1"
             return 1
         fi
+        ((status == 0)) || return 0
+
+        case $line in
+            '# begin: '*) current=${line#'# begin: '} is_running=1 begun=$((begun + 1)) ;;
+            '# late') return 1 ;;
+            '# end') is_complete=1 ;;
+            'ok '* | 'not ok '*) is_running=0 results=$((results + 1)) ;;&
+            *) printf '%s\n' "$line" >&3 ;;
+        esac
     done
 }
 
@@ -71,13 +39,18 @@ supervise() { # LIMIT_MS LIMIT_MS_AFTER_A_TIMEOUT COMMAND...
     begun=0 results=0 is_complete=0
     while true; do
         is_running=0
-        exec 4< <(QUORUN_BEGUN=$begun exec "${@:3}" 3>&- 4<&-)
+        # An image without Python gets a limit of wall-clock time. `timeout` only gives the harness a process group.
+        local timer=(python3 -IS "$harnesses/unit_timer.py" "$limit_ms") wall_ms=()
+        command -v python3 > /dev/null || timer=(timeout 1d) wall_ms=("$limit_ms")
+
+        exec 4< <(QUORUN_BEGUN=$begun exec "${timer[@]}" "${@:3}" 3>&- 4<&-)
         pid=$!
-        follow $pid "$limit_ms"
+        follow $pid "${wall_ms[@]}"
         is_late=$?
         wait $pid 2> /dev/null
         code=$?
         ((is_running)) || break
+
         echo "not ok - $current"
         if ((is_late)); then
             printf '# timeout\n# | it took more than %s ms\n' "$limit_ms"
@@ -253,73 +226,7 @@ run_unity() { # FILE...
     done
 }
 
-# Checks test files without a submission. Prints the first mistake, and then ends with 65. A tool can also fail for other
-# reasons, so only a message that names a line counts.
-check() { # FUNCTION FILE... -- WORD_OF_THE_COMPILE_COMMAND...
-    local function=$1 files=() flags=() printed
-    while shift && [[ $1 != -- ]]; do files+=("$1"); done
-    while shift && (($#)); do
-        if [[ $1 == -o ]]; then shift; else flags+=("$1"); fi
-    done
-    ((${#files[@]})) || exit 0
-    printed=$("$function" 2>&1) && exit 0
-    grep -am 1 -E '^[^:]+:[0-9]+(:[0-9]+)?: error' <<< "$printed" || exit 0
-    exit 65
-}
-
-check_go() {
-    gofmt -e "${files[@]}" 2>&1 > /dev/null | sed -E 's/:[0-9]+: /&error: /'
-    return "${PIPESTATUS[0]}"
-}
-
-check_java() { "${flags[@]}" -XDshould-stop.ifError=PARSE -XDshould-stop.ifNoError=PARSE "${files[@]}"; }
-
-# What an attribute leaves out is only parsed.
-check_rust() {
-    for file in "${files[@]}"; do
-        sed -i '1s/^/#![cfg(any())]/' "$file"
-        for edition in 2024 2021 2015 ''; do
-            [[ $edition ]] || { echo "$errors" && return 1; }
-            own=$(rustc --edition "$edition" --crate-name own --crate-type lib --emit metadata --error-format short "$file" 2>&1) && break
-            [[ $edition == 2015 ]] || errors=$own
-        done
-    done
-}
-
-check_script() {
-    own=$(esbuild --log-level=error --color=false --outdir="$harnesses/checked" "${files[@]}" 2>&1) && return
-    sed -nE '/\[ERROR\]/{N;N;s/.*\[ERROR\] (.*)\n\n *(.*):$/\2: error: \1/p}' <<< "$own"
-    return 1
-}
-
-# C cannot be parsed without its declarations, so this leaves out a file that needs a header of the submission.
-check_c() {
-    while IFS= read -r -d '' folder; do flags+=("-iquote$folder"); done < <(find . -type d -print0)
-    flags+=("-iquote$harnesses/absent")
-    # Such a header can have the name of one of the system.
-    grep -rhaoP --exclude-dir=__quorun__ '#\s*include\s*"(?!gtest/|gmock/|catch2/|doctest)\K[\w-]+(/[\w-]+)*(\.\w+)?(?=")' . \
-        | while IFS= read -r name; do install -D /dev/stdin "$harnesses/absent/$name" <<< '#error'; done
-    for file in "${files[@]}"; do
-        # The submission chooses the dialect, so the tests may be written in another.
-        ! "${flags[@]}" -M "$file" &> /dev/null \
-            || "${flags[@]}" -std=gnu17 -std=gnu++20 -fsyntax-only "$file" &> /dev/null \
-            || "${flags[@]}" -std=gnu2x -std=gnu++23 -fsyntax-only "$file" &> /dev/null \
-            || "${flags[@]}" -fsyntax-only "$file" || return
-    done
-}
-
 # Runs a harness that writes its report to descriptor 3, so that the submission's output stays out of it.
 apart() { exec "$@"; }
-
-# Runs a command that writes its report to the files that match a pattern.
-# shellcheck disable=SC2086
-with_report() { # PATTERN COMMAND...
-    local IFS=
-    rm -f -- $1
-    "${@:2}" 3>&-
-    code=$?
-    cat -- $1 >&3
-    exit $code
-}
 
 "$@"

@@ -1,4 +1,4 @@
-"""Stands in for the modules of gradescope-utils that tests import. The decorators leave their values for unit.py."""
+"""Stands in for the modules of gradescope-utils that tests import. The decorators leave their values for unit_python.py."""
 
 import functools
 import os

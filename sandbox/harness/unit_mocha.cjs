@@ -1,5 +1,4 @@
 // Runs the test files that are its arguments with Mocha, and writes TAP to descriptor 3.
-const { spawnSync } = require("node:child_process");
 const { writeFileSync } = require("node:fs");
 const { Mocha } = require("mocha");
 
@@ -44,11 +43,7 @@ async function main(files) {
     // The supervisor limits the time of each test, and does not count waiting for a processor.
     const mocha = new Mocha({ reporter: Reporter, timeout: 0 });
     files.forEach((file) => mocha.addFile(file));
-    await mocha.loadFilesAsync().catch((error) => {
-        const broken = files.find((file) => spawnSync(process.execPath, ["--check", file]).status === 1);
-        if (broken) print(`# broken: ${broken} has a syntax error`);
-        throw error;
-    });
+    await mocha.loadFilesAsync();
     if (mocha.suite.hasOnly()) mocha.suite.filterOnly();
     mocha.suite.eachTest((test) => pending.push(test));
     for (const test of pending) {

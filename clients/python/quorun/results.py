@@ -72,6 +72,8 @@ class Job(_Judged):
     tests: list[CaseResult]
     tests_passed: int | None
     tests_total: int | None
+    framework: str | None = None
+    """Framework that has run the unit tests, or `command`."""
     points: float | None = None
     max_points: float | None = None
 

@@ -60,6 +60,8 @@ export interface Job extends Judged {
   tests: CaseResult[];
   tests_passed: number | null;
   tests_total: number | null;
+  /** Framework that has run the unit tests, or `command`. */
+  framework?: string;
   max_points?: number;
 }
 

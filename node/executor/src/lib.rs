@@ -54,7 +54,6 @@ pub use executor::{Error, Executor, JobStreams, start};
 pub use files::{DOWNLOAD_LIMIT, JobFiles, NewFile, OutputStore, StoredFile, StoredFiles};
 pub use health::{Health, Unavailable};
 pub use input::Interaction;
-pub use judging::unit_tests::framework::{check_framework, framework_names};
 pub use options::{Kind, Labels, Options};
 pub use output_log::{CaseEnded, Chunk, LogChunk, OutputLog, OutputReader, Stream};
 pub use task::{Task, checker_files, largest_file_kb};

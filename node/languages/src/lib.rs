@@ -30,6 +30,7 @@
 mod blame;
 mod families;
 mod family;
+pub mod frameworks;
 mod functions;
 mod harness;
 mod insertions;

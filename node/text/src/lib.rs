@@ -12,7 +12,6 @@ pub mod pattern;
 pub mod report;
 pub mod sheet;
 pub mod statement;
-pub mod test_sources;
 pub mod values;
 
 use std::borrow::Cow;

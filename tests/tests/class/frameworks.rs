@@ -64,7 +64,9 @@ async fn compare(framework: &str, modes: &[bool], library: &[Value]) {
         } else {
             expected.retain(|name, _| !name.starts_with("part_"));
         }
-        check(&cluster.any().run(&request).await, &expected);
+        let job = cluster.any().run(&request).await;
+        assert_eq!(job["framework"], framework, "{job:#}");
+        check(&job, &expected);
     }
 }
 
@@ -99,6 +101,11 @@ fn check(job: &Value, expected: &BTreeMap<&str, &str>) {
 #[test]
 async fn pytest_agrees() {
     compare("pytest", &[false, true], &[]).await;
+}
+
+#[test]
+async fn unittest_agrees() {
+    compare("unittest", &[false, true], &[]).await;
 }
 
 #[test]
@@ -159,7 +166,7 @@ async fn jest_agrees() {
 #[test]
 async fn last_result_reaches_a_supervisor_that_had_to_wait() {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../sandbox/harness/unit.sh");
-    // The supervisor stands still while its poll times out and the harness ends.
+    // The timer stands still while its wait times out and the harness ends.
     let harness =
         "((QUORUN_BEGUN)) && exit; echo '# begin: a'; sleep 0.15; kill -STOP $PPID; sleep 0.2
         echo 'ok - a'; echo '# end'; (sleep 0.2; kill -CONT $PPID) > /dev/null 2>&1 &";
@@ -167,4 +174,18 @@ async fn last_result_reaches_a_supervisor_that_had_to_wait() {
         .args([script, "supervise", "60000", "60000", "bash", "-c", harness])
         .output();
     assert_eq!(ran.await.unwrap().stdout, b"ok - a\n1..1\n");
+}
+
+#[test]
+async fn sleeping_test_is_ended_with_and_without_python() {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../sandbox/harness/unit.sh");
+    let harness = "((QUORUN_BEGUN)) || { echo '# begin: a'; sleep 600; }; echo '# end'";
+    for prelude in [":", "command() { false; }; export -f command"] {
+        let ran = tokio::process::Command::new("bash")
+            .args(["-c", &format!("{prelude}; exec bash \"$@\""), "bash"])
+            .args([script, "supervise", "200", "200", "bash", "-c", harness])
+            .output();
+        let expected = b"not ok - a\n# timeout\n# | it took more than 200 ms\n1..1\n";
+        assert_eq!(ran.await.unwrap().stdout, expected);
+    }
 }

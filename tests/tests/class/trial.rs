@@ -85,13 +85,13 @@ async fn tests_that_cannot_compile_are_refused_without_a_solution() {
         (
             "files",
             "OwnTest.java",
-            "class OwnTest { void a() { Own.f(); } }",
+            "class OwnTest { @org.junit.Test public void a() { Own.f(); } }",
             "f(",
         ),
         (
             "hidden_files",
             "own_test.go",
-            "package own\nfunc a() { f() }",
+            "package own\nimport \"testing\"\nfunc TestA(*testing.T) { f() }",
             "f(",
         ),
         (
@@ -103,25 +103,27 @@ async fn tests_that_cannot_compile_are_refused_without_a_solution() {
         (
             "files",
             "own.test.ts",
-            "import { f } from './own';\nf();",
+            "import { f } from './own'; import test from 'node:test';\ntest('a', () => f());",
             "f(",
         ),
         (
             "files",
             "test_own.c",
-            "int f();\nint main(void) { return f(); }",
+            "#include \"unity.h\"\nint f();\nint main(void) { RUN_TEST(f()); }",
             "f(typo)",
         ),
         // The system has a header of this name too.
         (
             "files",
             "test_own.c",
-            "#include \"search.h\"\nint main(void) { return f(); }",
+            "#include \"unity.h\"\n#include \"search.h\"\nint main(void) { RUN_TEST(f()); }",
             "",
         ),
     ] {
         let put = async |source: &str| {
-            let problem = json!({ "unit_tests": { list: [{ "name": name, "content": source }] } });
+            let unity = json!({ "name": "unity.h", "content": "#define RUN_TEST(call) call" });
+            let files = json!([{ "name": name, "content": source }, unity]);
+            let problem = json!({ "unit_tests": { list: files } });
             client
                 .send(client.request(Method::PUT, &path).json(&problem))
                 .await

@@ -3,14 +3,19 @@
 use quorun_tests::{Client, SharedCluster};
 use serde_json::{Value, json};
 
-fn files(files: &[(&str, &str)]) -> Value {
+pub(super) fn files(files: &[(&str, &str)]) -> Value {
     files
         .iter()
         .map(|(name, content)| json!({ "name": name, "content": content }))
         .collect()
 }
 
-async fn judged(client: &Client, language: &str, own: &[(&str, &str)], tests: &Value) -> Value {
+pub(super) async fn judged(
+    client: &Client,
+    language: &str,
+    own: &[(&str, &str)],
+    tests: &Value,
+) -> Value {
     client.run(&json!({ "language": language, "files": files(own), "unit_tests": tests, "limits": { "wall_ms": 60_000 } })).await
 }
 
@@ -186,6 +191,9 @@ async fn subtests_share_the_weight_of_their_test() {
 async fn output_of_unity_is_read() {
     // Projects bring Unity themselves. This macro prints its lines.
     let test = r#"#include <stdio.h>
+        #if 0
+        #include "unity.h"
+        #endif
         int f(int), test_a = 1, test_b = 4242;
         #define RUN_TEST(n) printf(f(1) == n ? "t.c:1:" #n ":PASS\n" : "t.c:2:" #n ":FAIL: Expected %d\n", n)
         int main(void) {
@@ -387,14 +395,20 @@ async fn any_command_can_report() {
             0.5,
         ),
         ("echo 1..1; echo ok; exit 1", None, "runtime_error", 0.0),
-        ("echo ok", None, "runtime_error", 0.0),
+        ("echo ok", Some("-"), "runtime_error", 0.0),
+        (
+            r#"echo '{"score": 1, "tests": [{"score": 4, "max_score": 4}]}' > r"#,
+            Some("r"),
+            "wrong_answer",
+            0.25,
+        ),
         (
             &*format!("echo \"{passed}\" | tee 1.xml 2.xml"),
             Some("*.xml"),
             "accepted",
             1.0,
         ),
-        ("true", Some("*.xml"), "runtime_error", 0.0),
+        (". ./own.sh", Some("*.xml"), "runtime_error", 0.0),
     ] {
         let tests =
             json!({ "files": files(&[("t", script)]), "command": ["bash", "t"], "report": report });
@@ -412,6 +426,10 @@ async fn any_command_can_report() {
     }
     for (tests, field) in [
         (json!({}), "unit_tests.files"),
+        (
+            json!({ "files": files(&[("t", "")]), "command": ["t"], "success": "" }),
+            "unit_tests.success",
+        ),
         (json!({ "files": files(&[("main.py", "")]) }), "files"),
         (json!({ "files": files(&[("t.java", "")]) }), "language"),
         (
@@ -459,4 +477,15 @@ async fn hidden_run_counts() {
             "{job:#}"
         );
     }
+}
+
+#[test]
+async fn unittest_leaves_the_stream_that_tests_install() {
+    let cluster = SharedCluster::with_containers().await;
+    let test = "import io, sys, unittest, own\nseen = sys.stdout = io.StringIO()
+class T(unittest.TestCase):\n def test_a(self): own.f(); self.assertTrue(seen.getvalue())";
+    let tests = json!({ "files": files(&[("t.py", test)]) });
+    let own = [("own.py", "def f(): print()")];
+    let job = judged(cluster.any(), "python", &own, &tests).await;
+    assert_eq!(job["score"], 1.0, "{job:#}");
 }

@@ -7,9 +7,9 @@ use quorun_api::job::Job;
 use quorun_api::language::Language;
 use quorun_client::error::{self as errors, ErrorResponse};
 use quorun_client::{Client, parse};
+use quorun_languages::frameworks::inline_tests;
 use quorun_problems::handins::{self, Tree};
 use quorun_text::report::is_test_file;
-use quorun_text::test_sources::inline_tests;
 use serde_json::Value;
 
 use super::job::{LANGUAGES, Languages};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use quorun_languages::frameworks::inline_tests;
 use quorun_text::pattern::fixed;
 use quorun_text::report::is_test_file;
-use quorun_text::test_sources::inline_tests;
 
 use super::job;
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use quorun_languages::frameworks::{self, replaces};
 use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority};
 
 use super::draft::{Data, Draft};
 use super::error::Invalid;
 use super::judging::Judging;
 use super::rules::{Rules, not_printable, word, words};
-use super::unit_tests::replaces;
 use super::{callback, interactive};
 use crate::callbacks;
 use crate::languages::registry;
@@ -92,8 +92,8 @@ impl Rules<'_> {
             }
         }
         if let Some(tests) = judged_by.unit_tests() {
-            quorun_executor::check_framework(language, tests).map_err(|detail| {
-                Invalid::new("language", detail).with_value(language.name.as_str())
+            frameworks::check_language(language, tests).map_err(|fault| {
+                Invalid::new("language", fault.to_string()).with_value(language.name.as_str())
             })?;
             if files
                 .iter()

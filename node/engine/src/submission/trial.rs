@@ -6,8 +6,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorun_languages::Family;
+use quorun_languages::frameworks::{Runner, check_language, replaces};
 use quorun_ledger::{
-    JobId, JobSpec, Language, Manifest, Outcome, Output, Problem, ProblemContent, UnitTests,
+    JobId, JobSpec, Language, Manifest, Outcome, Output, Party, Problem, ProblemContent, UnitTests,
     Verdict,
 };
 use quorun_text::report::{is_named, is_test_file};
@@ -16,7 +18,6 @@ use super::draft::{Data, Draft, DraftFile};
 use super::error::{Error, Invalid};
 use super::rules::Rules;
 use super::service::Submissions;
-use super::unit_tests::replaces;
 use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
 
@@ -45,7 +46,7 @@ struct Tried {
 
 impl Submissions {
     /// Returns the jobs of a trial, the empty submission first. Without a solution, only unit tests
-    /// of a known language have one.
+    /// have one.
     pub(super) async fn trial_jobs(
         &self,
         caller: &Principal,
@@ -56,11 +57,12 @@ impl Submissions {
         let mut rules = self.rules();
         let language = match &solution {
             Some(own) => Some(rules.language(&own.language).map_err(of_solution)?),
-            None => language_of_tests(&rules, &manifest),
+            None => language_of_tests(&rules, &manifest)?,
         };
         let Some(empty) = language.map(empty_submission) else {
             return Ok(Vec::new());
         };
+
         let has_solution = solution.is_some();
         let problem = Problem {
             version: 0,
@@ -71,6 +73,7 @@ impl Submissions {
         rules
             .problems
             .insert(LABEL.to_owned(), (problem, Arc::clone(&manifest)));
+
         let mut specs = Vec::new();
         for mut draft in std::iter::once(empty).chain(solution.map(|own| *own)) {
             draft.problem = Some(LABEL.to_owned());
@@ -104,6 +107,7 @@ impl Submissions {
             "unit_tests"
         };
         let tests = specs.first().and_then(|spec| spec.checker.unit_tests());
+        let has_unit_tests = tests.is_some();
         // An empty submission may fail before the subtests that a weight names.
         let tests = tests.filter(|own| specs.len() > 1 || !own.subtests);
         let keys = Vec::from_iter(
@@ -111,6 +115,7 @@ impl Submissions {
                 .into_iter()
                 .flat_map(|own| own.weights.keys().cloned()),
         );
+
         let mut accepted = Vec::new();
         for (spec, permit) in specs.into_iter().zip(permits) {
             accepted.push(self.enqueue(permit, spec, None).await?);
@@ -137,10 +142,16 @@ impl Submissions {
                 )
             })?);
         }
+
         let Some(empty) = tried.first() else {
             return Ok(None);
         };
         let solution = tried.get(1);
+        if let Some(refusal) = tried.iter().rev().find_map(Tried::refusal)
+            && has_unit_tests
+        {
+            return Err(Invalid::new("unit_tests", refusal).into());
+        }
         if let Some(mistake) = mistake(empty, solution, &keys) {
             let of_solution = solution
                 .map(|own| format!(" Solution: {}.", own.describe()))
@@ -168,8 +179,9 @@ fn mistake(empty: &Tried, solution: Option<&Tried>, keys: &[String]) -> Option<S
             .filter_map(|test| test.name.as_ref().or(test.checker.as_ref())),
     );
     // Without a solution, a run can end before it has named its tests.
-    let are_known =
-        !tests.is_empty() && (solution.is_some() || empty.outcome.verdict == Verdict::WrongAnswer);
+    let has_listed = empty.outcome.verdict == Verdict::WrongAnswer
+        && empty.output.framework.as_deref() != Some("command");
+    let are_known = !tests.is_empty() && (solution.is_some() || has_listed);
     let unused = keys
         .iter()
         .find(|key| are_known && !names.iter().any(|name| is_named(name, key)));
@@ -182,6 +194,25 @@ fn mistake(empty: &Tried, solution: Option<&Tried>, keys: &[String]) -> Option<S
 }
 
 impl Tried {
+    /// Returns the cause and the remedy, if the job has refused its unit tests.
+    fn refusal(&self) -> Option<String> {
+        if self.outcome.cause()?.party != Party::Checker {
+            return None;
+        }
+        // A hidden case has the reason that would quote a hidden file.
+        let hidden = self
+            .output
+            .tests
+            .last()
+            .filter(|test| test.outcome.verdict == Verdict::InternalError);
+        let reason = hidden.and_then(|test| test.checker.as_ref());
+        Some(format!(
+            "{} (job {})",
+            reason.or(self.outcome.message.as_ref())?,
+            self.job
+        ))
+    }
+
     /// Returns the verdict, with the first thing that has gone wrong.
     fn describe(&self) -> String {
         let Self {
@@ -218,36 +249,55 @@ impl Tried {
     }
 }
 
-/// Returns the first language that the unit tests of a problem are for.
-fn language_of_tests<'a>(rules: &'a Rules<'_>, manifest: &Manifest) -> Option<&'a Language> {
-    let tests = manifest.judging.checker.unit_tests()?;
-    let name = manifest.languages.first().map(String::as_str);
-    let files = tests
-        .files
-        .iter()
-        .filter(|_| name.is_none() && tests.command.is_empty());
-    let extensions = Vec::from_iter(files.filter_map(|file| Some(file.name.rsplit_once('.')?.1)));
-    let all = rules
-        .languages
-        .all()
-        .filter(|known| rules.languages.is_offered(known));
-    all.map(|known| &known.language).find(|language| {
-        let has_extension = language
-            .extensions
+/// Returns the language in which the unit tests of a problem are tried, if the cluster offers it.
+/// Returns an error if they fit no language, so that each submission would be rejected.
+fn language_of_tests<'a>(
+    rules: &'a Rules<'_>,
+    manifest: &Manifest,
+) -> Result<Option<&'a Language>, Invalid> {
+    let Some(tests) = manifest.judging.checker.unit_tests() else {
+        return Ok(None);
+    };
+    let has_source = |language: &Language| {
+        let mut names = tests
+            .files
             .iter()
-            .any(|own| extensions.contains(&own.as_str()));
-        (name == Some(&*language.name) || has_extension)
-            && quorun_executor::check_framework(language, tests).is_ok()
-    })
+            .filter_map(|file| file.name.rsplit_once('.'));
+        names.any(|(_, end)| language.extensions.iter().any(|extension| extension == end))
+    };
+
+    let permitted = rules.languages.all().filter(|known| {
+        manifest.languages.is_empty() || manifest.languages.contains(&known.language.name)
+    });
+    let best = permitted.min_by_key(|known| {
+        let language = &known.language;
+        // A command's scripts say less about the image that it needs than its other sources.
+        let is_script = matches!(Family::of(language), Some(Family::Bash | Family::Python));
+        // Drawbacks, the worst first.
+        (
+            check_language(language, tests).is_err(),
+            !has_source(language),
+            Runner::choose(language, tests).is_err(),
+            !rules.languages.is_offered(known),
+            is_script == has_source(language),
+        )
+    });
+    let Some(best) = best else {
+        return Ok(None);
+    };
+
+    check_language(&best.language, tests)
+        .map_err(|fault| Invalid::new("unit_tests", fault.to_string()))?;
+    Ok(rules.languages.is_offered(best).then_some(&best.language))
 }
 
 fn empty_submission(language: &Language) -> Draft {
     let extension = language.source.rsplit('.').next().unwrap_or_default();
-    let comment = if matches!(extension, "py" | "rb" | "sh") {
-        "#\n"
-    } else {
-        "//\n"
-    };
+    let has_hash_comments = matches!(
+        Family::of(language),
+        Some(Family::Bash | Family::Perl | Family::Python | Family::Ruby)
+    );
+    let comment = if has_hash_comments { "#\n" } else { "//\n" };
     // No test has this name, and Go leaves the file out.
     let file = DraftFile::new(
         format!("_empty.{extension}"),

@@ -1,8 +1,7 @@
 //! Validation of unit tests.
 
-use quorun_executor::framework_names;
-use quorun_ledger::{Language, Limits, SourceFile, UnitTests};
-use quorun_text::test_sources::inline_tests;
+use quorun_languages::{Family, frameworks};
+use quorun_ledger::{Language, Limits, UnitTests};
 
 use super::draft::{Data, DraftFile, DraftUnitTests};
 use super::error::Invalid;
@@ -24,11 +23,6 @@ fn is_code(file: &DraftFile, command: &[String]) -> bool {
         || matches!(&file.data, Data::Text(text) if text.starts_with("#!"))
 }
 
-/// Returns whether a file of unit tests takes the place of the submitted one with this name.
-pub(super) fn replaces(file: &SourceFile, name: &str) -> bool {
-    file.name == name && inline_tests(name, file.content.inline().unwrap_or_default()).is_none()
-}
-
 impl Rules<'_> {
     pub(super) fn unit_tests(&self, asked: DraftUnitTests) -> Result<UnitTests, Invalid> {
         let DraftUnitTests {
@@ -43,6 +37,7 @@ impl Rules<'_> {
             success,
             submitted_files,
         } = asked;
+
         let read = |field, files: Vec<DraftFile>| {
             let converted = files
                 .into_iter()
@@ -58,6 +53,7 @@ impl Rules<'_> {
             read("unit_tests.hidden_files", hidden_files)?,
         ]
         .concat();
+
         let limit = self.ceilings.tests_bytes;
         if files
             .iter()
@@ -67,6 +63,7 @@ impl Rules<'_> {
         {
             return Err(Invalid::too_large("unit_tests", limit as u64).set_by("--max-tests-kb"));
         }
+
         for (is_wrong, field, detail) in [
             (
                 files.is_empty(),
@@ -125,17 +122,19 @@ impl Rules<'_> {
                 return Err(Invalid::new(field, format!("{field} {detail}")));
             }
         }
+
         let framework = framework.map(|name| name.to_ascii_lowercase());
         if let Some(name) = framework
             .as_deref()
-            .filter(|name| !framework_names().contains(name))
+            .filter(|name| !frameworks::names().contains(name))
         {
             return Err(Invalid::no_such(
                 "unit_tests.framework",
                 name,
-                &format!("one of {}", framework_names().join(", ")),
+                &format!("one of {}", frameworks::names().join(", ")),
             ));
         }
+
         words("unit_tests.command", &command)?;
         word("unit_tests.report", report.as_deref().unwrap_or_default())?;
         word("unit_tests.success", success.as_deref().unwrap_or_default())?;
@@ -150,6 +149,7 @@ impl Rules<'_> {
                 ));
             }
         }
+
         Ok(UnitTests {
             files,
             hidden,
@@ -171,7 +171,7 @@ impl Rules<'_> {
             own.cpu_ms = own.cpu_ms.max(20_000).min(most.cpu_ms);
             own.wall_ms = own.wall_ms.max(60_000).min(most.wall_ms);
             // The compiler needs it for the single header of Catch2.
-            if language.source.ends_with(".cpp") {
+            if Family::of(language) == Some(Family::Cpp) {
                 own.memory_kb = own.memory_kb.max(1 << 20).min(most.memory_kb);
             }
         }

@@ -1,6 +1,7 @@
 //! Runs a job to its end, if necessary in several sandboxes and with several tries.
 
 use futures::future::BoxFuture;
+use quorun_languages::frameworks::Runner;
 use quorun_languages::{Plan, assertion_trials};
 use quorun_ledger::job::{JobResult, Outcome, Output, UnitTests};
 use tokio::sync::oneshot;
@@ -14,7 +15,7 @@ use crate::job_run::{self, Helpers, JobRun, NextStep};
 use crate::judging::cases::Cases;
 use crate::judging::grader;
 use crate::judging::judge::Judge;
-use crate::judging::unit_tests::{Grading, Run};
+use crate::judging::unit_tests::{Grading, Round, Run, refusal};
 use crate::output_log::OutputLog;
 use crate::pool::Lease;
 use crate::program::JobProgram;
@@ -130,27 +131,51 @@ impl Executor {
         &self,
         task: &Task,
         tests: &UnitTests,
-        mut io: JobIo<'_>,
+        io: JobIo<'_>,
     ) -> Result<JobResult, Unavailable> {
-        let mut grading = Grading::new(tests);
-        for hidden in [false, true] {
-            let Some(all) = grading.task(task, hidden) else {
-                continue;
+        let runner = match Runner::choose(&task.language, tests) {
+            Ok(runner) => runner,
+            Err(fault) => return Ok(refusal(&fault)),
+        };
+        let rounds = Round::all(task, tests, runner);
+        let mut result = Box::pin(self.run_rounds(rounds, Grading::new(tests), io)).await?;
+        result.output.framework = Some(runner.name().into());
+        Ok(result)
+    }
+
+    async fn run_rounds(
+        &self,
+        rounds: Vec<Round<'_>>,
+        mut grading: Grading<'_>,
+        io: JobIo<'_>,
+    ) -> Result<JobResult, Unavailable> {
+        for round in rounds {
+            let (whole, left_out) = match round.whole() {
+                Ok(prepared) => prepared,
+                Err(error) => {
+                    grading.reject(&error);
+                    break;
+                }
             };
-            // Nobody may follow these runs.
-            io.output = OutputLog::default();
-            let mut whole = Run::from(self.run_with_retries(&all, &mut io).await?);
-            if let Some(check) = whole.check(task, tests, hidden) {
-                io.output = OutputLog::default();
-                whole.add_check(&self.run_with_retries(&check, &mut io).await?);
+            let run = Run::from(self.run_with_retries(&whole, &mut io.apart()).await?);
+
+            if let Some(control) = round.control(&run) {
+                let control = self.run_with_retries(&control, &mut io.apart()).await?;
+                if let Some(refusal) = round.refusal(&run, control) {
+                    return Ok(refusal);
+                }
             }
+
             let mut parts = Vec::new();
-            for part in whole.parts(task, tests, hidden) {
-                io.output = OutputLog::default();
-                let own = Run::from(self.run_with_retries(&part.task, &mut io).await?);
-                parts.push((part, own));
+            for part in round.parts(&run, &left_out) {
+                let result = self.run_with_retries(&part.task, &mut io.apart()).await?;
+                parts.push((part, Run::from(result)));
             }
-            grading.add(whole.with_parts(parts), hidden);
+
+            grading.add(run.with_parts(parts), left_out, round.is_hidden);
+            if grading.is_settled() {
+                break;
+            }
         }
         Ok(grading.finish())
     }

@@ -4,15 +4,11 @@
 //! submission ends the run. Each test file then gets a run of its own. The tests of a file that fails
 //! again are read from its source, because the score is a share of all tests.
 
-use quorun_ledger::job::{JobResult, Outcome, Output, UnitTests, Verdict};
-use quorun_text::report::{End, Report, ReportedTest};
-use quorun_text::test_sources::{Declared, declared};
+use quorun_languages::frameworks::Declared;
+use quorun_languages::frameworks::report::{End, Report, ReportedTest};
+use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
 
-use super::{files_of, framework, syntax};
 use crate::task::Task;
-
-/// Maximum number of test files that get runs of their own.
-const MAX_PARTS: usize = 16;
 
 /// The result of a task that prints a report.
 pub(crate) struct Run {
@@ -24,8 +20,8 @@ pub(crate) struct Run {
 /// One test file with all files that have no tests.
 pub(crate) struct Part {
     pub(crate) task: Task,
-    file: String,
-    tests: Declared,
+    pub(super) file: String,
+    pub(super) tests: Declared,
 }
 
 impl From<JobResult> for Run {
@@ -41,14 +37,18 @@ impl From<JobResult> for Run {
 
 impl Run {
     /// Returns whether an error has kept the tests from being compiled or loaded. A limit is none.
-    fn is_unloaded(&self) -> bool {
-        let compiler = self.output.compile.as_ref().and_then(|own| own.exit_code);
+    pub(super) fn is_unloaded(&self) -> bool {
+        let compiler = self
+            .output
+            .compile
+            .as_ref()
+            .and_then(|compile| compile.exit_code);
         let has_error = match self.outcome.verdict {
             Verdict::CompileError => compiler.is_some(),
             verdict => verdict == Verdict::RuntimeError,
         };
         let report = &self.report;
-        has_error && !report.is_whole && !report.is_too_long && report.fault.is_none()
+        has_error && !report.is_whole && !report.is_too_long
     }
 
     /// Returns whether the report has all tests, and explains the verdict.
@@ -58,72 +58,23 @@ impl Run {
             && (self.outcome.verdict == Verdict::Accepted || self.report.tests.iter().any(is_bad))
     }
 
-    /// Returns the task that shows whether the test files themselves have kept this run from beginning.
-    pub(crate) fn check(&self, task: &Task, tests: &UnitTests, hidden: bool) -> Option<Task> {
-        self.is_unloaded()
-            .then(|| syntax::checking(task, tests, files_of(tests, hidden)))?
-    }
-
-    /// Adds the result of that task.
-    pub(crate) fn add_check(&mut self, checked: &JobResult) {
-        self.report.fault = syntax::mistake(checked);
-    }
-
-    /// Returns the parts that are to be run after this run of all files.
-    pub(crate) fn parts(&self, task: &Task, tests: &UnitTests, hidden: bool) -> Vec<Part> {
-        if !self.is_unloaded() || !tests.command.is_empty() {
-            return Vec::new();
-        }
-        let mut helpers = Vec::new();
-        let mut sources = Vec::new();
-        for file in files_of(tests, hidden) {
-            match declared(
-                &file.name,
-                &String::from_utf8_lossy(file.content.inline().unwrap_or_default()),
-            ) {
-                Some(own) => sources.push((file, own)),
-                None => helpers.push(file),
-            }
-        }
-        if !(2..=MAX_PARTS).contains(&sources.len()) {
-            return Vec::new();
-        }
-        // Submitted copies of the other test files must stay out.
-        let Ok((_, left_out)) = framework::reporting(task, tests, &files_of(tests, hidden)) else {
-            return Vec::new();
-        };
-        let mut task = task.clone();
-        task.spec.files.retain(|file| !left_out.contains(file));
-        let parts = sources.into_iter().map(|(source, own)| {
-            let file = source.name.clone();
-            let files = [&helpers[..], &[source]].concat();
-            let (task, _) = framework::reporting(&task, tests, &files).ok()?;
-            Some(Part {
-                task,
-                file,
-                tests: own,
-            })
-        });
-        parts.collect::<Option<_>>().unwrap_or_default()
-    }
-
     /// Returns the runs of its parts as one, or itself if they show no more.
     pub(crate) fn with_parts(mut self, parts: Vec<(Part, Self)>) -> Self {
         let mut tests = Vec::<ReportedTest>::new();
         let mut outcomes = Vec::new();
         let mut stderr = self.output.stderr.to_vec();
+
         for (part, run) in parts {
             if run.is_judged() {
                 // Tests whose source shows none of them run with each part.
-                let is_own = |name: &str| {
-                    part.tests
-                        .names
-                        .iter()
-                        .any(|own| name.ends_with(own.rsplit('.').next().unwrap_or_default()))
+                let is_declared = |name: &str| {
+                    part.tests.names.iter().any(|declared| {
+                        name.ends_with(declared.rsplit('.').next().unwrap_or_default())
+                    })
                 };
                 let mut found = run.report.tests;
                 found.retain(|test| {
-                    is_own(&test.name) || tests.iter().all(|other| other.name != test.name)
+                    is_declared(&test.name) || tests.iter().all(|other| other.name != test.name)
                 });
                 tests.append(&mut found);
                 stderr.extend_from_slice(&run.output.stderr);
@@ -144,9 +95,11 @@ impl Run {
                 return run;
             }
         }
+
         // A limit that has ended a part is the job's verdict.
-        let is_limit =
-            |own: &Outcome| !matches!(own.verdict, Verdict::Accepted | Verdict::RuntimeError);
+        let is_limit = |outcome: &Outcome| {
+            !matches!(outcome.verdict, Verdict::Accepted | Verdict::RuntimeError)
+        };
         if let Some(outcome) = outcomes.into_iter().max_by_key(is_limit) {
             self.outcome = outcome;
             self.output.stderr = stderr.into();
@@ -166,8 +119,9 @@ impl Run {
             .compile
             .as_ref()
             .filter(|_| self.outcome.verdict == Verdict::CompileError);
-        let printed =
-            String::from_utf8_lossy(compiler.map_or(&self.output.stderr, |own| &own.stderr));
+        let printed = String::from_utf8_lossy(
+            compiler.map_or(&self.output.stderr, |compile| &compile.stderr),
+        );
         let line = printed.lines().find(|line| {
             ["rror", "undefined", "Cannot"]
                 .iter()

@@ -1,0 +1,149 @@
+//! The tasks that run one set of test files: all at once, without the submission, and file by file.
+
+use quorun_languages::TooLarge;
+use quorun_languages::frameworks::{Fault, Runner};
+use quorun_ledger::SourceFile;
+use quorun_ledger::job::{JobResult, Outcome, Output, TestCase, TestResult, UnitTests, Verdict};
+
+use super::run::{Part, Run};
+use crate::task::Task;
+
+/// Maximum number of test files that get runs of their own.
+const MAX_PARTS: usize = 16;
+
+/// The visible test files, or all of them.
+pub(crate) struct Round<'a> {
+    task: &'a Task,
+    runner: Runner<'a>,
+    files: Vec<SourceFile>,
+    pub(crate) is_hidden: bool,
+    is_last: bool,
+}
+
+impl<'a> Round<'a> {
+    /// Returns the rounds of a job, of which there are one or two.
+    pub(crate) fn all(task: &'a Task, tests: &UnitTests, runner: Runner<'a>) -> Vec<Self> {
+        let (visible, hidden) = tests.by_visibility();
+        let round = |files, is_hidden| Self {
+            task,
+            runner,
+            files,
+            is_hidden,
+            is_last: is_hidden || hidden.is_empty(),
+        };
+
+        let mut rounds = Vec::new();
+        if !visible.is_empty() {
+            rounds.push(round(visible.to_vec(), false));
+        }
+        if !hidden.is_empty() {
+            let mut files = visible.to_vec();
+            files.retain(|file| hidden.iter().all(|other| other.name != file.name));
+            files.extend_from_slice(hidden);
+            rounds.push(round(files, true));
+        }
+        rounds
+    }
+
+    /// Returns the task that runs all files, and the submitted files that it lacks.
+    pub(crate) fn whole(&self) -> Result<(Task, Vec<String>), TooLarge> {
+        let prepared = self.runner.prepare(self.task.plan(), &self.files)?;
+        Ok((self.task.with_plan(prepared.plan), prepared.left_out))
+    }
+
+    /// Returns the task of the control run, if the tests may be to blame for this run.
+    pub(crate) fn control(&self, run: &Run) -> Option<Task> {
+        // The visible files may be only helpers, so the next round decides.
+        let is_early = !self.is_last && run.report.tests.is_empty();
+        if is_early || has_no_verdict(&run.outcome) || !self.runner.is_doubtful(&run.report) {
+            return None;
+        }
+        Some(
+            self.task
+                .with_plan(self.runner.control(self.task.plan(), &self.files)),
+        )
+    }
+
+    /// Returns the job's result, if the control run shows that the submission cannot get a score.
+    pub(crate) fn refusal(&self, run: &Run, control: JobResult) -> Option<JobResult> {
+        if has_no_verdict(&control.outcome) {
+            return Some(JobResult {
+                outcome: control.outcome,
+                output: Output::default(),
+            });
+        }
+
+        let fault = match self.runner.obstacle(&self.task.spec.files, &control) {
+            Some(fault) => fault,
+            None if self.is_last => self.runner.emptiness(&self.files, &run.report, &control)?,
+            None => return None,
+        };
+        if !self.is_hidden || !matches!(fault, Fault::Broken(_)) {
+            return Some(refusal(&fault));
+        }
+
+        // The reason can quote a hidden file, so only their owner gets it.
+        let mut result = refusal(&Fault::Broken("a mistake in the hidden files".to_owned()));
+        let case = TestCase {
+            hidden: true,
+            ..TestCase::default()
+        };
+        result.output.tests.push(TestResult {
+            checker: Some(fault.to_string()),
+            ..TestResult::new(&case, result.outcome.clone())
+        });
+        Some(result)
+    }
+
+    /// Returns the parts that are to be run after this run of all files.
+    pub(crate) fn parts(&self, run: &Run, left_out: &[String]) -> Vec<Part> {
+        if !run.is_unloaded() {
+            return Vec::new();
+        }
+
+        let mut helpers = Vec::new();
+        let mut sources = Vec::new();
+        for file in &self.files {
+            match self.runner.declared(file) {
+                Some(tests) => sources.push((file, tests)),
+                None => helpers.push(file.clone()),
+            }
+        }
+        if !(2..=MAX_PARTS).contains(&sources.len()) {
+            return Vec::new();
+        }
+
+        // Submitted copies of the other test files must stay out.
+        let mut plan = self.task.plan();
+        plan.spec
+            .files
+            .retain(|file| !left_out.contains(&file.name));
+
+        let mut parts = Vec::new();
+        for (source, tests) in sources {
+            let files = [&helpers[..], std::slice::from_ref(source)].concat();
+            let Ok(prepared) = self.runner.prepare(plan.clone(), &files) else {
+                return Vec::new();
+            };
+            parts.push(Part {
+                task: self.task.with_plan(prepared.plan),
+                file: source.name.clone(),
+                tests,
+            });
+        }
+        parts
+    }
+}
+
+/// Returns the result of a job whose tests are refused. It has no score.
+pub(crate) fn refusal(fault: &Fault) -> JobResult {
+    JobResult {
+        outcome: Outcome::failed(fault.cause(), fault.to_string()),
+        output: Output::default(),
+    }
+}
+
+/// Returns whether an outcome says nothing about the program that was run.
+const fn has_no_verdict(outcome: &Outcome) -> bool {
+    matches!(outcome.verdict, Verdict::InternalError | Verdict::Cancelled)
+}

@@ -1,0 +1,175 @@
+//! `cargo test`, for Rust. Tests are in the folder `tests`, or inside a source. Those inside the
+//! teacher's source take the place of the submission's own.
+
+use std::collections::BTreeMap;
+
+use quorun_ledger::language::{COMPILE_ARGS_PLACEHOLDER, SOURCE_PLACEHOLDER};
+use quorun_ledger::{JobSpec, Language, SourceFile};
+use quorun_text::pattern::fixed;
+
+use super::control::Control;
+use super::declared::Syntax;
+use super::sources::argument;
+use super::{Fault, Framework, Sources, base_name, script};
+use crate::plan::{TooLarge, file, text};
+use crate::{Family, Plan};
+
+/// Attribute that leaves an item out.
+const NEVER: &str = "#[cfg(any())]";
+
+const SYNTAX: Syntax = Syntax {
+    declaration: r"(?m)^(?:\s*#\[.*\])*\s*#\[test\](?:\s*#\[.*\])*\s*(?:pub )?fn (\w+)",
+    mark: r"#\[ignore",
+    generator: r"fn \$",
+};
+
+pub(super) struct Cargo;
+
+impl Framework for Cargo {
+    fn name(&self) -> &'static str {
+        "cargo"
+    }
+
+    fn families(&self) -> &'static [Family] {
+        &[Family::Rust]
+    }
+
+    fn is_evident(&self, sources: &Sources<'_>) -> bool {
+        sources.mention(&["test]"])
+    }
+
+    fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
+        let is_target = |file: &SourceFile| {
+            file.name.split('/').any(|part| part == "tests")
+                || tests_inside(file).is_some()
+                || file.name == "Cargo.toml"
+                    && text(file).is_ok_and(|text| text.contains("[[test]]"))
+        };
+        self.is_evident(sources) && sources.files.iter().any(is_target)
+    }
+
+    fn syntax(&self) -> Option<&'static Syntax> {
+        Some(&SYNTAX)
+    }
+
+    fn would_use(&self, submitted: &str, _sources: &Sources<'_>) -> bool {
+        matches!(
+            submitted.split('/').next(),
+            Some("Cargo.toml" | "build.rs" | ".cargo" | "tests" | "target" | "quorun.test")
+        )
+    }
+
+    fn join(&self, plan: &mut Plan, sources: &Sources<'_>) -> Result<Vec<SourceFile>, TooLarge> {
+        let mut remaining = Vec::new();
+        let mut joined = BTreeMap::<usize, String>::new();
+        for source in sources.files {
+            match tests_inside(source).zip(counterpart(&source.name, &plan.spec, sources)) {
+                Some((tests, index)) => joined.entry(index).or_default().push_str(&tests),
+                None => remaining.push(source.clone()),
+            }
+        }
+        if joined.is_empty() {
+            return Ok(remaining);
+        }
+
+        for (index, source) in plan.spec.files.iter_mut().enumerate() {
+            if self.is_source(&source.name) {
+                let code = text(source)?
+                    .replace("#[cfg(test)]", NEVER)
+                    .replace("#[test]", NEVER);
+                let tests = joined.remove(&index).unwrap_or_default();
+                *source = file(&source.name, format!("{code}\n{tests}"));
+            }
+        }
+        Ok(remaining)
+    }
+
+    fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
+        // Without tests that were joined, those inside the sources are the submission's own.
+        let is_joined = sources.files.iter().any(|file| !spec.files.contains(file));
+        let targets = if is_joined { "--tests" } else { "--test=*" };
+
+        let build = [
+            "build_cargo",
+            SOURCE_PLACEHOLDER,
+            edition(language),
+            targets,
+            COMPILE_ARGS_PLACEHOLDER,
+        ];
+        language.compile = Some(script(&build));
+        language.run = script(&["run_cargo"]);
+    }
+
+    fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {
+        // Other sources can be data, such as examples that must not compile.
+        let is_built = |file: &&SourceFile| {
+            matches!(file.name.rsplit_once('/'), Some(("tests", _))) || tests_inside(file).is_some()
+        };
+        let built = sources.code.iter().copied().filter(is_built);
+        Control::Compile("check_rust", built.map(argument).collect())
+    }
+}
+
+/// Returns the edition that the compile command of a language names.
+fn edition(language: &Language) -> &str {
+    let compile = language.compile.iter().flatten();
+    let mut rest = compile.skip_while(|word| *word != "--edition");
+    rest.nth(1).map_or("2021", String::as_str)
+}
+
+/// Returns the index of the submitted file that stands for a source of the tests.
+fn counterpart(name: &str, spec: &JobSpec, sources: &Sources<'_>) -> Option<usize> {
+    let submitted = || spec.files.iter().map(|file| &file.name);
+    // Any other source is a helper of the tests.
+    let is_root = sources.code.len() == 1 || matches!(base_name(name), "lib.rs" | "main.rs");
+    submitted()
+        .position(|path| path == name)
+        .or_else(|| submitted().position(|path| base_name(path) == base_name(name)))
+        .or_else(|| submitted().position(|path| is_root && *path == spec.entrypoint))
+}
+
+pub(super) fn can_have_inline_tests(path: &str) -> bool {
+    Cargo.is_source(path) && !path.starts_with("tests/")
+}
+
+/// Rejects a stored source that can have tests inside. It would replace the submitted one.
+pub(super) fn check_readable(sources: &Sources<'_>) -> Result<(), Fault> {
+    for source in &sources.code {
+        if source.content.stored().is_some() && can_have_inline_tests(&source.name) {
+            return Err(Fault::TooLarge(source.name.clone()));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the modules with which a source in Rust tests its own items, if it has some. Each ends
+/// with the first brace at the beginning of a line.
+#[must_use]
+pub fn inline_tests(path: &str, content: &[u8]) -> Option<String> {
+    if !can_have_inline_tests(path) {
+        return None;
+    }
+    let module = fixed(r"(?ms)^#\[cfg\(test\)\]\s*mod \w+\s*\{.*?(?:^\}|\z)");
+    let text = String::from_utf8_lossy(content);
+    let modules = Vec::from_iter(module.find_iter(&text).map(|found| found.as_str())).join("\n");
+
+    let uses_items = modules.contains("super::") || modules.contains("crate::");
+    (uses_items && modules.contains("#[test]")).then_some(modules)
+}
+
+/// Like [`inline_tests`], for a file that [`check_readable`] has accepted.
+fn tests_inside(source: &SourceFile) -> Option<String> {
+    inline_tests(&source.name, source.content.inline()?)
+}
+
+/// Returns a test file without the code around its inline tests, which is the student's to mend.
+/// The lines keep their numbers.
+pub(super) fn only_tests(source: &SourceFile) -> SourceFile {
+    let (Some(tests), Ok(text)) = (tests_inside(source), text(source)) else {
+        return source.clone();
+    };
+    let before = text
+        .lines()
+        .take_while(|line| !line.starts_with("#[cfg(test)]"));
+    file(&source.name, "\n".repeat(before.count()) + &tests)
+}

@@ -1,0 +1,200 @@
+//! The control run, which has the tests and no submission, and what follows from its result.
+
+use quorun_ledger::SourceFile;
+use quorun_ledger::job::JobResult;
+use quorun_ledger::language::COMPILE_ARGS_PLACEHOLDER;
+
+use super::report::{End, Report};
+use super::runner::make_plain;
+use super::{Fault, Runner, Sources, cargo, command, has_counting_test, junit, libraries};
+use crate::Plan;
+use crate::harness::{Harness, harness};
+use crate::plan::words;
+
+const SCRIPT: Harness = harness!("unit_control.sh");
+/// Stem of the entrypoint, which a command can name. There is no such file.
+pub(super) const ABSENT: &str = "_absent";
+/// Maximum length of a tool's message in a fault, in bytes.
+const MAX_QUOTE: usize = 500;
+
+/// Words of a failed test that can mean a missing library. They only lead to a control run.
+const SYMPTOMS: [&str; 8] = [
+    "No module named",
+    "not found",
+    "Cannot find ",
+    "cannot load such file",
+    "No such file",
+    "does not exist",
+    "SyntaxError",
+    "skipped",
+];
+/// Words without which no test file leaves a test out, in lower case.
+const MARKS: [&str; 11] = [
+    "skip",
+    "todo",
+    "ignore",
+    "abled",
+    "xfail",
+    "expectedfailure",
+    "shouldfail",
+    "mayfail",
+    "xit(",
+    "xtest(",
+    "xdescribe(",
+];
+
+/// The way in which a control run examines test files.
+pub(super) enum Control {
+    /// The tests cannot be built without a submission. This function of `unit_control.sh` gives
+    /// the sources at these paths to their compiler.
+    Compile(&'static str, Vec<String>),
+    /// The tests run, after a check of some sources and programs.
+    Run {
+        python: String,
+        checked: Vec<String>,
+    },
+}
+
+impl Runner<'_> {
+    /// Returns whether a report may show a mistake of the tests, and not one of the submission.
+    #[must_use]
+    pub fn is_doubtful(self, report: &Report) -> bool {
+        let has_symptom = report
+            .tests
+            .iter()
+            .any(|test| SYMPTOMS.iter().any(|words| test.message.contains(words)));
+
+        // Such a harness also lists tests that it could not load.
+        let may_be_unloaded = self.framework.syntax().is_none()
+            && report.tests.iter().all(|test| test.end != End::Passed);
+
+        !report.is_whole || !has_counting_test(report, self.tests) || has_symptom || may_be_unloaded
+    }
+
+    /// Turns the plan of a submission into that of the control run of these test files.
+    #[must_use]
+    pub fn control(self, mut plan: Plan, files: &[SourceFile]) -> Plan {
+        let sources = Sources::new(self.framework, self.tests, files);
+        let extension = plan.language.source.rsplit('.').next().unwrap_or_default();
+        plan.spec.entrypoint = format!("{ABSENT}.{extension}");
+
+        match self.framework.control(&plan.language, &sources) {
+            Control::Compile(function, paths) => {
+                make_plain(&mut plan);
+                junit::set_classpath(&mut plan.language);
+                plan.spec.files = files.iter().map(cargo::only_tests).collect();
+
+                let compiler = plan.language.compile.take().into_iter().flatten();
+                let compiler = compiler.filter(|word| !word.contains('{'));
+                let arguments = paths.into_iter().chain(words(&["--"])).chain(compiler);
+                plan.spec.compile_args.splice(..0, arguments);
+
+                let command = [
+                    "bash",
+                    SCRIPT.path,
+                    "as_compiler",
+                    function,
+                    COMPILE_ARGS_PLACEHOLDER,
+                ];
+                plan.language.compile = Some(words(&command));
+                plan.language.run = words(&["true"]);
+            }
+            Control::Run { python, checked } => {
+                plan.spec.files = files.to_vec();
+                self.install(&mut plan, &sources);
+                plan.spec.files.push(harness!("unit_imports.py").file());
+
+                let command = words(&["bash", SCRIPT.path, "before_tests", &python]);
+                plan.language
+                    .run
+                    .splice(..0, [command, checked, words(&["--"])].concat());
+            }
+        }
+
+        plan.spec.files.push(SCRIPT.file());
+        plan
+    }
+
+    /// Returns the mistake or the missing library that a control run has found. A library can also
+    /// be among the `submitted` files, since they have those that a problem includes.
+    #[must_use]
+    pub fn obstacle(self, submitted: &[SourceFile], control: &JobResult) -> Option<Fault> {
+        let output = &control.output;
+        let compiler = output.compile.iter().map(|compile| &compile.stderr);
+        let streams = compiler.chain([&output.stdout, &output.stderr]);
+        let printed =
+            Vec::from_iter(streams.map(|bytes| String::from_utf8_lossy(bytes))).join("\n");
+
+        // A missing library comes first, because further errors follow from it.
+        let missing = libraries::missing(&printed);
+        if let Some(import) = missing
+            .iter()
+            .find(|import| import.is_library(self.tests, submitted))
+        {
+            return Some(import.fault());
+        }
+        if let Some(program) = command::missing_program(self.tests, control) {
+            return Some(Fault::Program(program));
+        }
+
+        let mut lines = printed.lines();
+        let reason = lines.find_map(|line| line.strip_prefix("# quorun: broken "))?;
+        Some(Fault::Broken(
+            reason[..reason.floor_char_boundary(MAX_QUOTE)].to_owned(),
+        ))
+    }
+
+    /// Returns a fault if no test of a report counts, and the test files or their control run
+    /// confirm that. The report alone is no evidence, because the submission can have written it.
+    #[must_use]
+    pub fn emptiness(
+        self,
+        files: &[SourceFile],
+        report: &Report,
+        control: &JobResult,
+    ) -> Option<Fault> {
+        let sources = Sources::new(self.framework, self.tests, files);
+        if report.lacks_maximum && !sources.mention(&["max_score"]) {
+            return Some(Fault::NoMaximum);
+        }
+
+        let alone = Report::parse(&String::from_utf8_lossy(&control.output.stdout));
+        if alone.is_whole && has_counting_test(&alone, self.tests) {
+            return None;
+        }
+        if report.is_whole {
+            let is_confirmed = alone.is_whole || self.explains_left_out(&sources, report);
+            if is_confirmed && !has_counting_test(report, self.tests) {
+                return Some(Fault::NoneCounts);
+            }
+            return None;
+        }
+
+        let has_no_test = alone.is_empty
+            || report.is_empty && self.framework.lists_tests_first()
+            || sources.stored().is_none() && !self.framework.may_have_tests(&sources);
+        if self.tests.command.is_empty() {
+            has_no_test.then(|| Fault::NoTest(self.name()))
+        } else {
+            let is_silent = report.tests.is_empty() && command::is_silent(control);
+            (has_no_test || is_silent).then_some(Fault::NoReport)
+        }
+    }
+
+    /// Returns whether a report has all declared tests, and leaves some out only if the files can.
+    fn explains_left_out(self, sources: &Sources<'_>, report: &Report) -> bool {
+        let has_marks = sources.stored().is_some()
+            || sources.has_line(|line| {
+                let line = line.to_lowercase().replace("exit(", "");
+                MARKS.iter().any(|mark| line.contains(mark))
+            });
+        let is_explained = report.tests.iter().all(|test| match test.end {
+            End::LeftOut => has_marks,
+            _ => test.weight.is_none(),
+        });
+
+        let declared = sources.files.iter().filter_map(|file| self.declared(file));
+        let count: usize = declared.map(|declared| declared.names.len()).sum();
+        is_explained && report.tests.len() >= count
+    }
+}

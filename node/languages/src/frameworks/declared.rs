@@ -1,0 +1,47 @@
+//! The tests that a source declares. They are read only if it cannot be built, and so cannot list
+//! them itself.
+
+use quorun_text::pattern::fixed;
+
+/// The way in which the sources of a framework declare tests, as regular expressions.
+pub(super) struct Syntax {
+    /// Matches a test, whose name is in the groups, or with the group `suite` what the next tests
+    /// belong to.
+    pub(super) declaration: &'static str,
+    /// Matches within a declaration if its file skips the test.
+    pub(super) mark: &'static str,
+    /// Matches if a source makes tests that it does not name.
+    pub(super) generator: &'static str,
+}
+
+/// The tests that a source declares.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Declared {
+    /// Names of those that it does not skip.
+    pub names: Vec<String>,
+    /// False if it makes further ones when it runs.
+    pub is_whole: bool,
+}
+
+impl Syntax {
+    /// Returns the tests of a source, or nothing if it shows none.
+    pub(super) fn read(&self, text: &str) -> Option<Declared> {
+        let mark = fixed(self.mark);
+        let mut suite = None;
+        let mut names = Vec::new();
+        for found in fixed(self.declaration).captures_iter(text) {
+            if let Some(name) = found.name("suite") {
+                suite = Some(name);
+            } else if !mark.is_match(&found[0]) {
+                let parts = suite.into_iter().chain(found.iter().skip(1).flatten());
+                names.push(Vec::from_iter(parts.map(|part| part.as_str())).join("."));
+            }
+        }
+
+        if names.is_empty() {
+            return None;
+        }
+        let is_whole = !fixed(self.generator).is_match(text);
+        Some(Declared { names, is_whole })
+    }
+}

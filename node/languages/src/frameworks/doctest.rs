@@ -1,0 +1,44 @@
+//! doctest, for C++.
+
+use quorun_ledger::Language;
+
+use super::control::Control;
+use super::declared::Syntax;
+use super::{Framework, Sources, native};
+use crate::{Family, Plan};
+
+pub(super) struct Doctest;
+
+impl Framework for Doctest {
+    fn name(&self) -> &'static str {
+        "doctest"
+    }
+
+    fn families(&self) -> &'static [Family] {
+        &[Family::Cpp]
+    }
+
+    fn is_evident(&self, sources: &Sources<'_>) -> bool {
+        native::include(sources, &["doctest.h"])
+    }
+
+    fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
+        native::may_have_tests(sources, &["TEST_CASE", "SCENARIO"])
+    }
+
+    fn syntax(&self) -> Option<&'static Syntax> {
+        Some(&native::SYNTAX)
+    }
+
+    fn would_use(&self, submitted: &str, sources: &Sources<'_>) -> bool {
+        native::would_use(submitted, sources)
+    }
+
+    fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
+        native::prepare(self, plan, sources, "run_doctest");
+    }
+
+    fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {
+        Control::Compile("check_c", sources.paths())
+    }
+}

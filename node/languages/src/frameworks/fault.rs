@@ -1,0 +1,83 @@
+//! Reasons to refuse unit tests. Each message has the cause and a remedy.
+
+use quorun_ledger::job::{Cause, Party, Reason};
+
+const OWN_COMMAND: &str = "give your own `command` (--command): `quorun-tester FILE` for a tester \
+    that fails by its exit code, or any other with its `report` (--report) or with `success` \
+    (--success), a text that it prints only if all has passed";
+
+/// A mistake of the tests, which no submission can mend.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Fault {
+    /// No framework runs these files for programs of this language.
+    #[error("the unit tests are not for {0}; choose their language (--lang), or {OWN_COMMAND}")]
+    OtherLanguage(String),
+    /// The image of this language has no Jest.
+    #[error(
+        "tests for Jest need the language jest, not {0}; if they are for another framework, name it"
+    )]
+    NeedsJest(String),
+    /// The files show none of these frameworks of their language.
+    #[error("the test files have no test of {}; if they do, name the `framework` (--framework); otherwise {OWN_COMMAND}", .0.join(" or "))]
+    NoFramework(Vec<&'static str>),
+    /// The text of this stored file is needed.
+    #[error("the test file {0} is too large to be read; split it, or {OWN_COMMAND}")]
+    TooLarge(String),
+    /// A tool has found this mistake.
+    #[error(
+        "the unit tests cannot run: {0}; correct the test files, or the `command` (--command) that runs them"
+    )]
+    Broken(String),
+    /// The tests need this library.
+    #[error(
+        "the unit tests need {0}, which is not installed; send it among the test files, or use a \
+         language whose image has it; if it is a part of the submission, name its file in \
+         `submitted_files` (--submitted-file)"
+    )]
+    Library(String),
+    /// The command needs this program.
+    #[error(
+        "the command needs the program {0}, which is not installed; use a language whose image \
+         has it (--lang), or send it among the test files and call it by its path"
+    )]
+    Program(String),
+    /// This framework finds no test.
+    #[error(
+        "{0} finds no test in the test files; name another `framework` (--framework), or {OWN_COMMAND}"
+    )]
+    NoTest(&'static str),
+    /// No test has a weight.
+    #[error(
+        "no test counts: each is skipped, or has the weight 0; remove the marks (--run-skipped), or change the `weights`"
+    )]
+    NoneCounts,
+    /// The command leaves no report with tests.
+    #[error(
+        "the command reports no test in JUnit's XML, TAP or Gradescope's JSON; name the files of \
+         its `report` (--report; `-` if it is printed), or set `success` (--success) to a text \
+         that it prints only if all has passed, or use the command `quorun-tester FILE` for a \
+         tester that fails by its exit code"
+    )]
+    NoReport,
+    /// Gradescope's JSON has points, but no maximum.
+    #[error("the report has points, but no maximum; list its `tests`, each with a `max_score`")]
+    NoMaximum,
+}
+
+impl Fault {
+    /// Returns the cause of the job's `internal_error`.
+    #[must_use]
+    pub const fn cause(&self) -> Cause {
+        Party::Checker.failed(match self {
+            Self::TooLarge(_) | Self::Broken(_) => Reason::NotCompiled,
+            Self::OtherLanguage(_) | Self::NeedsJest(_) | Self::Library(_) | Self::Program(_) => {
+                Reason::NotStarted
+            }
+            Self::NoFramework(_)
+            | Self::NoTest(_)
+            | Self::NoneCounts
+            | Self::NoReport
+            | Self::NoMaximum => Reason::InvalidResult,
+        })
+    }
+}

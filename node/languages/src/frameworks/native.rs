@@ -1,0 +1,156 @@
+//! What the frameworks of C and C++ share: tests and submission become one program.
+
+use std::collections::BTreeSet;
+
+use quorun_ledger::SourceFile;
+use quorun_ledger::language::SOURCES_PLACEHOLDER;
+
+use super::declared::Syntax;
+use super::sources::argument;
+use super::{Framework, Sources, base_name, script};
+use crate::plan::{file, text, words};
+use crate::{Family, Plan};
+
+pub(super) const SYNTAX: Syntax = Syntax {
+    declaration: concat!(
+        r#"(?m)^\s*(?:RUN_TEST\(\s*(\w+)|(?:TEST_CASE|SCENARIO)\s*\(\s*"([^"\n]*)"(?:\s*\*\s*doctest::skip)?"#,
+        r"|TEST(?:_F)?\(\s*(\w+),\s*(\w+))",
+    ),
+    mark: r"DISABLED_|doctest::skip",
+    generator: r"\b(?:TEST_P|TYPED_TEST|TEMPLATE_\w+|TEST_CASE_\w+)\s*\(",
+};
+
+/// Returns the test sources together with their headers.
+fn with_headers<'a>(sources: &Sources<'a>) -> Sources<'a> {
+    let is_header = |file: &&SourceFile| {
+        [".h", ".hh", ".hpp", ".hxx"]
+            .iter()
+            .any(|end| file.name.ends_with(end))
+    };
+    let mut code = sources.code.clone();
+    code.extend(sources.files.iter().filter(is_header));
+    Sources { code, ..*sources }
+}
+
+/// Returns the paths that the test files include.
+fn included(sources: &Sources<'_>) -> Vec<String> {
+    let mut paths = Vec::new();
+    for text in with_headers(sources).texts() {
+        let directives = text.lines().filter_map(|line| {
+            line.trim_start_matches([' ', '\t', '\u{feff}'])
+                .strip_prefix('#')
+        });
+        for directive in directives.filter(|line| line.trim_start().starts_with("include")) {
+            paths.extend(directive.split(['"', '<', '>']).nth(1).map(str::to_owned));
+        }
+    }
+    paths
+}
+
+/// Returns whether the test files include a path of which a part begins like one of these.
+pub(super) fn include(sources: &Sources<'_>, headers: &[&str]) -> bool {
+    included(sources).iter().any(|path| {
+        let path = format!("/{path}");
+        headers
+            .iter()
+            .any(|header| path.contains(&format!("/{header}")))
+    })
+}
+
+pub(super) fn may_have_tests(sources: &Sources<'_>, macros: &[&str]) -> bool {
+    with_headers(sources).mention(macros)
+}
+
+pub(super) fn would_use(submitted: &str, sources: &Sources<'_>) -> bool {
+    let name = base_name(submitted);
+    let stem = name.split('.').next().unwrap_or(name);
+    sources.has_file(name) || stem.starts_with("test_") || stem.ends_with("_test")
+}
+
+/// Compiles all sources, and runs the program with this function of `unit.sh`.
+pub(super) fn prepare(
+    framework: &dyn Framework,
+    Plan { language, spec }: &mut Plan,
+    sources: &Sources<'_>,
+    function: &str,
+) {
+    let is_submitted = |file: &SourceFile| sources.files.iter().all(|test| test.name != file.name);
+    let included = included(sources);
+
+    // Tests in C++ can be for a submission in C.
+    let is_all_c = !spec
+        .files
+        .iter()
+        .any(|file| is_submitted(file) && framework.is_source(&file.name));
+    let has_c_linkage = spec
+        .files
+        .iter()
+        .any(|file| text(file).is_ok_and(|text| text.contains("extern \"C\"")));
+
+    let mut arguments = Vec::new();
+    let mut moved = Vec::new();
+    for source in &mut spec.files {
+        let is_c = is_all_c && Family::of_file(&source.name) == Some(Family::C);
+        if !is_c && !framework.is_source(&source.name) {
+            continue;
+        }
+        if is_submitted(source) {
+            moved.extend(rename_main(source));
+            if included
+                .iter()
+                .any(|path| base_name(path) == base_name(&source.name))
+            {
+                continue;
+            }
+        }
+        if is_c && has_c_linkage {
+            arguments.extend(words(&["-xc", &argument(source), "-xnone"]));
+        } else {
+            arguments.push(argument(source));
+        }
+    }
+    spec.files.append(&mut moved);
+
+    let folders = spec
+        .files
+        .iter()
+        .map(|file| file.name.rsplit_once('/').map_or("", |(folder, _)| folder));
+    let folders = BTreeSet::from_iter(folders);
+    arguments.extend(folders.iter().map(|folder| format!("-iquote./{folder}")));
+    // Optimizing the macros of these frameworks takes far longer than running them.
+    arguments.push("-O0".to_owned());
+    spec.compile_args.splice(..0, arguments);
+
+    if let Some(compile) = &mut language.compile {
+        compile.retain(|word| word != SOURCES_PLACEHOLDER);
+    }
+    language.run = script(&[function]);
+}
+
+/// Gives the `main` of a submitted source another name, because the tests have their own. A stored
+/// source cannot be changed, so it is returned under another name, and included from its old one.
+fn rename_main(source: &mut SourceFile) -> Option<SourceFile> {
+    let mut moved = None;
+    let body = if let Some(bytes) = source.content.inline() {
+        bytes
+            .strip_prefix("\u{feff}".as_bytes())
+            .unwrap_or(bytes)
+            .to_vec()
+    } else {
+        let name = format!("{}.stored", source.name);
+        let directive = format!("#include \"{}\"", base_name(&name));
+        moved = Some(SourceFile {
+            name,
+            content: source.content.clone(),
+        });
+        directive.into_bytes()
+    };
+
+    let parts: [&[u8]; 3] = [
+        b"#define main submitted_main\n#line 1\n",
+        &body,
+        b"\n#undef main\n",
+    ];
+    *source = file(&source.name, parts.concat());
+    moved
+}

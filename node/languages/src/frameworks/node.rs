@@ -1,0 +1,63 @@
+//! `node:test`, for JavaScript and TypeScript.
+
+use quorun_ledger::Language;
+
+use super::control::Control;
+use super::declared::Syntax;
+use super::{Framework, Sources, script};
+use crate::harness::harness;
+use crate::{Family, Plan};
+
+/// Mocha and Jest declare their tests in the same way.
+pub(super) const SYNTAX: Syntax = Syntax {
+    declaration: concat!(
+        r#"(?m)^\s*(?:describe\(\s*['"`](?P<suite>[^'"`\n]*)"#,
+        r#"|(?:test|it)\(\s*(?:'([^'\n]*)'|"([^"\n]*)"|`([^`\n]*)`))"#,
+    ),
+    mark: r"^$",
+    generator: r#"(?m)\.each\b|^\s*(?:test|it|describe)\(\s*(?:[^'"`\s]|`[^`]*\$\{|(?:'[^']*'|"[^"]*")\s*\+)"#,
+};
+
+pub(super) struct Node;
+
+impl Framework for Node {
+    fn name(&self) -> &'static str {
+        "node"
+    }
+
+    fn families(&self) -> &'static [Family] {
+        &[Family::JavaScript, Family::TypeScript]
+    }
+
+    fn is_evident(&self, sources: &Sources<'_>) -> bool {
+        sources.mention(&["node:test"])
+    }
+
+    fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
+        self.is_evident(sources) && may_have_tests(sources)
+    }
+
+    fn syntax(&self) -> Option<&'static Syntax> {
+        Some(&SYNTAX)
+    }
+
+    fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
+        let runner = harness!("unit.cjs");
+        spec.files.push(runner.file());
+        spec.args.extend(sources.scripts().paths());
+
+        let reporter = format!("--test-reporter=./{}", runner.path);
+        language.compile = None;
+        language.run = script(&["apart", "node", &reporter, runner.path]);
+    }
+
+    fn control(&self, _language: &Language, sources: &Sources<'_>) -> Control {
+        Control::Compile("check_script", sources.scripts().paths())
+    }
+}
+
+/// Returns whether the files use one of the functions that declare a test.
+pub(super) fn may_have_tests(sources: &Sources<'_>) -> bool {
+    sources.call(&["it", "test", "specify"])
+        || sources.mention(&[".it(", "it.", "test(", "test.", "test as "])
+}

@@ -1,0 +1,47 @@
+//! pytest, for Python. It also runs classes of unittest that stand beside its own tests.
+
+use quorun_ledger::Language;
+
+use super::control::Control;
+use super::{Framework, Sources, base_name, python};
+use crate::harness::harness;
+use crate::{Family, Plan};
+
+pub(super) struct Pytest;
+
+impl Framework for Pytest {
+    fn name(&self) -> &'static str {
+        "pytest"
+    }
+
+    fn families(&self) -> &'static [Family] {
+        &[Family::Python]
+    }
+
+    fn is_evident(&self, sources: &Sources<'_>) -> bool {
+        // Functions that only print their results would pass with any submission.
+        let only_prints =
+            sources.call(&["print"]) && !sources.mention(&["assert", "raise ", "TestCase"]);
+        python::use_pytest(sources) || sources.mention(&["def test"]) && !only_prints
+    }
+
+    fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
+        python::use_pytest(sources) || sources.mention(&["def test", "TestCase"])
+    }
+
+    fn tests_any_language(&self) -> bool {
+        true
+    }
+
+    fn would_use(&self, submitted: &str, _sources: &Sources<'_>) -> bool {
+        base_name(submitted) == python::CONFTEST
+    }
+
+    fn prepare(&self, plan: &mut Plan, sources: &Sources<'_>) {
+        python::prepare(plan, sources, harness!("unit_pytest.py"));
+    }
+
+    fn control(&self, language: &Language, sources: &Sources<'_>) -> Control {
+        python::control(language, sources)
+    }
+}

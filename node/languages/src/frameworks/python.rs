@@ -1,0 +1,51 @@
+//! What pytest and unittest share.
+
+use quorun_ledger::Language;
+
+use super::Sources;
+use super::control::Control;
+use crate::harness::{Harness, harness};
+use crate::plan::words;
+use crate::{Family, Plan};
+
+/// File that pytest loads beside the tests.
+pub(super) const CONFTEST: &str = "conftest.py";
+
+fn interpreter(language: &Language) -> &str {
+    match language.run.first() {
+        Some(program) if Family::of(language) == Some(Family::Python) => program,
+        _ => "python3",
+    }
+}
+
+/// Returns whether the files import pytest, or configure it.
+pub(super) fn use_pytest(sources: &Sources<'_>) -> bool {
+    let is_import = |line: &str| {
+        let mut words = line.trim_start().split([' ', ',', '.', ';']);
+        matches!(words.next(), Some("import" | "from")) && words.any(|word| word == "pytest")
+    };
+    sources.has_file(CONFTEST) || sources.scripts().has_line(is_import)
+}
+
+pub(super) fn prepare(Plan { language, spec }: &mut Plan, sources: &Sources<'_>, runner: Harness) {
+    let harnesses = [
+        runner,
+        harness!("unit_python.py"),
+        harness!("unit_gradescope.py"),
+    ];
+    spec.files.extend(harnesses.map(Harness::file));
+    spec.args.extend(sources.scripts().paths());
+    language.run = words(&[interpreter(language), runner.path]);
+
+    // The tests build a program in another language themselves.
+    if Family::of(language) != Some(Family::Python) {
+        language.compile = None;
+    }
+}
+
+pub(super) fn control(language: &Language, sources: &Sources<'_>) -> Control {
+    Control::Run {
+        python: interpreter(language).to_owned(),
+        checked: sources.scripts().paths(),
+    }
+}

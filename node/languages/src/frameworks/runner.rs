@@ -1,0 +1,169 @@
+//! The choice of a framework, and the plan that runs it.
+
+use std::path::Path;
+
+use quorun_ledger::job::Checker;
+use quorun_ledger::{Language, SourceFile, UnitTests};
+
+use super::command::Command;
+use super::jest::{Jest, has_jest};
+use super::{Declared, FRAMEWORKS, Fault, Framework, SCRIPT, Sources, cargo, script};
+use crate::harness::harness;
+use crate::plan::{file, text};
+use crate::{Plan, TooLarge};
+
+/// Least time of a test without `test_ms`, in milliseconds.
+const TEST_MS: u64 = 10_000;
+/// Folder of the harnesses, and the file in it that tells them which files belong to the tests.
+const HARNESSES: &str = "__quorun__";
+const TEST_FILES: &str = "__quorun__/test_files";
+
+/// Unit tests with their framework.
+#[derive(Clone, Copy)]
+pub struct Runner<'a> {
+    pub(super) framework: &'static dyn Framework,
+    pub(super) tests: &'a UnitTests,
+}
+
+/// A run of test files.
+pub struct Prepared {
+    /// Program that prints the report.
+    pub plan: Plan,
+    /// Names of the submitted files that have given way to the tests.
+    pub left_out: Vec<String>,
+}
+
+impl<'a> Runner<'a> {
+    /// Chooses the framework that a field names, or that the files show. There is no default.
+    ///
+    /// # Errors
+    /// Returns the reason if there is none for programs of this language.
+    pub fn choose(language: &Language, tests: &'a UnitTests) -> Result<Self, Fault> {
+        if !tests.command.is_empty() {
+            return Ok(Self {
+                framework: &Command,
+                tests,
+            });
+        }
+
+        let mut named = tests.framework.as_deref();
+        if named.is_none() && has_jest(language) {
+            named = Some(Jest.name());
+        }
+
+        let mut candidates = Vec::new();
+        for framework in FRAMEWORKS {
+            let has_language = framework.is_source(&language.source);
+            let fits = match named {
+                Some(name) => {
+                    name == framework.name() && (has_language || framework.tests_any_language())
+                }
+                None => has_language,
+            };
+            let sources = Sources::new(framework, tests, &tests.files);
+            if fits && !sources.code.is_empty() {
+                candidates.push((framework, sources));
+            }
+        }
+
+        let chosen = candidates
+            .iter()
+            .find(|(framework, sources)| named.is_some() || framework.is_evident(sources));
+        let Some((framework, sources)) = chosen else {
+            let names = candidates.iter().map(|(framework, _)| framework.name());
+            return Err(
+                match candidates.first().map(|(_, sources)| sources.stored()) {
+                    None => Fault::OtherLanguage(language.name.clone()),
+                    Some(Some(stored)) => Fault::TooLarge(stored.name.clone()),
+                    Some(None) => Fault::NoFramework(names.collect()),
+                },
+            );
+        };
+
+        if framework.name() == Jest.name() && !has_jest(language) {
+            return Err(Fault::NeedsJest(language.name.clone()));
+        }
+        cargo::check_readable(sources)?;
+        Ok(Self {
+            framework: *framework,
+            tests,
+        })
+    }
+
+    /// Returns the name of the framework.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        self.framework.name()
+    }
+
+    /// Returns the tests that a file declares, if it can be read and shows any.
+    #[must_use]
+    pub fn declared(self, file: &SourceFile) -> Option<Declared> {
+        if !self.framework.is_source(&file.name) {
+            return None;
+        }
+        self.framework.syntax()?.read(&text(file).ok()?)
+    }
+
+    /// Turns the plan of a submission into one that runs these test files.
+    ///
+    /// # Errors
+    /// Returns an error if tests must be joined with a submitted source that is stored.
+    pub fn prepare(self, mut plan: Plan, files: &[SourceFile]) -> Result<Prepared, TooLarge> {
+        let sources = Sources::new(self.framework, self.tests, files);
+        let files = self.framework.join(&mut plan, &sources)?;
+
+        let left_out = plan.spec.files.extract_if(.., |submitted| {
+            let path = Path::new(&submitted.name);
+            let collides = |name: &str| path.starts_with(name) || Path::new(name).starts_with(path);
+            collides(HARNESSES)
+                || files.iter().any(|file| collides(&file.name))
+                || self.framework.would_use(&submitted.name, &sources)
+        });
+        let left_out = left_out.map(|file| file.name).collect();
+
+        plan.spec.files.extend(files);
+        self.install(&mut plan, &sources);
+        Ok(Prepared { plan, left_out })
+    }
+
+    /// Adds the harnesses and the commands to a plan that has all other files.
+    pub(super) fn install(self, plan: &mut Plan, sources: &Sources<'_>) {
+        make_plain(plan);
+        let names = sources.files.iter().map(|file| format!("{}\n", file.name));
+        plan.spec
+            .files
+            .push(file(TEST_FILES, String::from_iter(names)));
+
+        self.framework.prepare(plan, sources);
+        if self.tests.command.is_empty() {
+            self.supervise(plan);
+        }
+    }
+
+    /// Lets the tests go on after one that crashes or uses its time.
+    fn supervise(self, Plan { language, spec }: &mut Plan) {
+        spec.files.push(SCRIPT.file());
+        spec.files.push(harness!("unit_timer.py").file());
+        if self.tests.subtests {
+            spec.files.push(harness!("unit_subtests.py").file());
+            language.env.insert("QUORUN_SUBTESTS".into(), "1".into());
+        }
+
+        // Without a limit of their own, tests get less after the first timeout, so that the run's
+        // time lasts.
+        let test_ms = self.tests.test_ms;
+        let first_ms = test_ms.unwrap_or(TEST_MS.max(spec.limits.cpu_ms / 2));
+        let later_ms = test_ms.unwrap_or(first_ms / 10);
+        let supervisor = script(&["supervise", &first_ms.to_string(), &later_ms.to_string()]);
+        language.run.splice(..0, supervisor);
+    }
+}
+
+/// Lets a plan run without a checker and without a template.
+pub(super) fn make_plain(Plan { language, spec }: &mut Plan) {
+    spec.checker = Checker::default();
+    spec.fresh_interpreter = true;
+    language.zygote.clear();
+    language.preload.clear();
+}

@@ -1,0 +1,282 @@
+use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
+use quorun_ledger::{Content, FileHash, StoredContent};
+
+use super::*;
+use crate::file;
+
+const UNITTEST: &str = "import unittest\nclass T(unittest.TestCase):\n def test_a(self): pass\n";
+const INLINE: &str = "#[cfg(test)]\nmod tests {\n use super::*;\n #[test] fn a() {}\n}";
+
+fn unit_tests(files: &[(&str, &str)]) -> UnitTests {
+    let files = files
+        .iter()
+        .map(|(name, text)| file(name, (*text).to_owned()));
+    UnitTests {
+        files: files.collect(),
+        ..UnitTests::default()
+    }
+}
+
+fn choose<'a>(language: &str, tests: &'a UnitTests) -> Result<Runner<'a>, Fault> {
+    Runner::choose(&Plan::example(language, &[("a", "")]).language, tests)
+}
+
+fn prepare(plan: Plan, tests: &UnitTests) -> Result<Prepared, TooLarge> {
+    Runner::choose(&plan.language, tests)
+        .unwrap()
+        .prepare(plan, &tests.files)
+}
+
+fn stored() -> Content {
+    Content::Stored(StoredContent {
+        hash: FileHash::new([1; 32]),
+        size: 2 << 20,
+    })
+}
+
+fn control_result(stdout: &str, stderr: &str) -> JobResult {
+    JobResult {
+        outcome: Outcome::without_run(Verdict::RuntimeError, ""),
+        output: Output {
+            stdout: stdout.to_owned().into(),
+            stderr: stderr.to_owned().into(),
+            ..Output::default()
+        },
+    }
+}
+
+#[test]
+fn framework_is_chosen_only_on_evidence() {
+    let mixed = format!("{UNITTEST}def test_b(): pass");
+    let marked = format!("import os, pytest\n{UNITTEST}");
+    for (language, name, text, expected) in [
+        ("python", "t.py", UNITTEST, Some("unittest")),
+        ("python", "t.py", &mixed, Some("pytest")),
+        ("python", "t.py", &marked, Some("pytest")),
+        ("python", "t.py", "assert f()", None),
+        ("python", "t.py", "def test_a(): print(f() == 1)", None),
+        ("java", "T.java", "@org.junit.Test", Some("junit")),
+        ("java", "T.java", "import org.junit.Assert;", None),
+        ("cpp", "t.cc", "# include \"a/catch.hpp\"", Some("catch2")),
+        ("cpp", "t.cc", "#include <cassert> // not catch.hpp", None),
+        ("c", "t.c", "#include \"unity.h\"", Some("unity")),
+        ("c", "t.c", "#include \"community.h\"", None),
+        ("javascript", "t.js", "it('a', f)", Some("mocha")),
+        ("javascript", "t.js", "assert(a.split(1)); exit(1)", None),
+        ("ruby", "t.rb", "require 'test/unit'", None),
+        ("go", "t.go", "func main() {}", None),
+        ("rust", "t.rs", "fn main() {}", None),
+    ] {
+        let tests = unit_tests(&[(name, text)]);
+        assert_eq!(
+            choose(language, &tests).ok().map(Runner::name),
+            expected,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn field_overrides_the_evidence() {
+    let mut tests = unit_tests(&[("t.py", UNITTEST)]);
+    assert_eq!(
+        choose("c", &tests).err(),
+        Some(Fault::OtherLanguage("c".into()))
+    );
+    tests.framework = Some("pytest".into());
+    assert_eq!(choose("c", &tests).map(Runner::name), Ok("pytest"));
+}
+
+#[test]
+fn stored_rust_is_refused_with_inline_tests() {
+    let mut tests = unit_tests(&[("a.rs", INLINE)]);
+    let mut plan = Plan::example("rust", &[("a.rs", "")]);
+    plan.spec.files[0].content = stored();
+    assert_eq!(prepare(plan, &tests).err().unwrap().name, "a.rs");
+
+    tests.files[0].content = stored();
+    assert!(!replaces(&tests.files[0], "a.rs"));
+    for framework in [None, Some("cargo".to_owned())] {
+        tests.framework = framework;
+        assert_eq!(
+            choose("rust", &tests).err(),
+            Some(Fault::TooLarge("a.rs".into()))
+        );
+    }
+}
+
+#[test]
+fn stored_c_loses_its_main() {
+    let mut plan = Plan::example("c", &[("src/a.c", "")]);
+    plan.spec.files[0].content = stored();
+    let tests = unit_tests(&[("t.c", "#include \"unity.h\"")]);
+    let files = prepare(plan, &tests).unwrap().plan.spec.files;
+
+    let text = crate::plan::text(&files[0]).unwrap();
+    assert!(text.starts_with("#define main") && text.contains("#include \"a.c.stored\""));
+    assert!(files.contains(&SourceFile {
+        name: "src/a.c.stored".into(),
+        content: stored()
+    }));
+}
+
+#[test]
+fn each_submitted_source_is_compiled_once_in_its_language() {
+    let plan = Plan::example("cpp", &[("a.c", ""), ("b.c", ""), ("a_test.cc", "")]);
+    let text = "#include <gtest/gtest.h>\n#include \"b.c\"\nextern \"C\" int f();";
+    let Prepared { plan, left_out } = prepare(plan, &unit_tests(&[("t.cc", text)])).unwrap();
+    assert_eq!(
+        plan.spec.compile_args[..4],
+        ["-xc", "./a.c", "-xnone", "./t.cc"]
+    );
+    assert_eq!(left_out, ["a_test.cc"]);
+}
+
+#[test]
+fn control_run_has_nothing_of_the_submission() {
+    for (language, test) in [("python", ("t.py", UNITTEST)), ("rust", ("t.rs", INLINE))] {
+        let tests = unit_tests(&[test]);
+        let plan = Plan::example(language, &[("STUDENT.rs", "STUDENT")]);
+        let control = choose(language, &tests)
+            .unwrap()
+            .control(plan, &tests.files);
+        assert!(!format!("{control:?}").contains("STUDENT"));
+    }
+}
+
+#[test]
+fn library_is_told_from_the_submission() {
+    let python = |name: &str| format!("No module named '{name}'");
+    let java = |name: &str| format!("error: package x does not exist\nimport {name};");
+    let mut tests = unit_tests(&[
+        ("t.py", UNITTEST),
+        ("lib/helper.py", ""),
+        ("requirements.txt", "Odd-Lib==1"),
+        (
+            "pom.xml",
+            "<groupId>edu.a</groupId><dependency><groupId>io.odd</groupId>",
+        ),
+        ("T.java", "package org.apache.course;"),
+    ]);
+    let included = [file("flask/__init__.py", "")];
+
+    for (printed, submitted, is_library) in [
+        (python("hypothesis"), None, true),
+        (python("hypothesis"), Some("hypothesis.py"), false),
+        (python("odd_lib"), None, true),
+        (python("flask"), None, false),
+        (python("area"), None, false),
+        (python("area"), Some("other.py"), true),
+        (python("src"), Some("src/area.py"), false),
+        (python("helper"), Some("area.py"), false),
+        (java("io.odd.Check"), None, true),
+        (java("static org.mockito.Mockito.*"), None, true),
+        (java("org.apache.course.a.B"), None, false),
+        (java("edu.a.Area"), None, false),
+        (java("edu.a.*"), Some("src/edu/a/Area.java"), false),
+        ("Cannot find module 'odd'".into(), None, true),
+        ("Cannot find module './odd'".into(), None, false),
+    ] {
+        tests.submitted_files = Vec::from_iter(submitted.map(str::to_owned));
+        let fault = choose("python", &tests)
+            .unwrap()
+            .obstacle(&included, &control_result("", &printed));
+        assert_eq!(fault.is_some(), is_library, "{printed} {submitted:?}");
+    }
+}
+
+#[test]
+fn function_of_the_submission_is_no_missing_program() {
+    let mut tests = unit_tests(&[("t", "")]);
+    tests.command = words(&["bash", "-c", ". a.sh; add"]);
+    let fault = |stderr: &str| {
+        choose("bash", &tests)
+            .unwrap()
+            .obstacle(&[], &control_result("", stderr))
+    };
+
+    let line = "bash: line 1: add: command not found";
+    assert_eq!(fault(line), Some(Fault::Program("add".into())));
+    assert_eq!(fault(&format!("a.sh: No such file\n{line}")), None);
+}
+
+#[test]
+fn empty_report_needs_confirmation() {
+    let left_out = "1..1\nok - TestA # TODO";
+    let fault = |source: &str, report: &str, control: &str| {
+        let tests = unit_tests(&[("a_test.go", source)]);
+        let runner = choose("go", &tests).unwrap();
+        runner.emptiness(
+            &tests.files,
+            &Report::parse(report),
+            &control_result(control, ""),
+        )
+    };
+
+    let test = "func TestA(t *testing.T) {";
+    for forged in ["", "1..0", left_out, "# test: a\n# weight: 0\nok - a"] {
+        assert_eq!(fault(test, forged, ""), None, "{forged}");
+    }
+    assert_eq!(
+        fault(&format!("// {test}"), "", ""),
+        Some(Fault::NoTest("go"))
+    );
+    assert_eq!(fault(test, "", "1..0"), Some(Fault::NoTest("go")));
+
+    let skipped = format!("{test} t.Skip()");
+    assert_eq!(fault(&skipped, left_out, ""), Some(Fault::NoneCounts));
+    assert_eq!(fault(&skipped, left_out, "1..1\nnot ok"), None);
+}
+
+fn names(path: &str, text: &str) -> String {
+    let framework = FRAMEWORKS
+        .into_iter()
+        .find(|framework| framework.is_source(path));
+    let declared = framework.unwrap().syntax().unwrap().read(text).unwrap();
+    declared.names.join(" ") + if declared.is_whole { "" } else { " …" }
+}
+
+#[test]
+fn skipped_tests_are_not_declared() {
+    let go = "func TestMain(m *testing.M) {}\nfunc TestA(t *testing.T) {}\nfunc TestB(t *testing.T) {\n\t// Later\n\tt.Skip()";
+    assert_eq!(names("a.go", go), "TestA");
+    let rust = "#[test]\n#[should_panic]\nfn a() {}\n#[ignore]\n#[test]\nfn b() {}\nfn c() {}\n#[test] fn d() {}";
+    assert_eq!(names("a.rs", rust), "a d");
+    let java = "class T {\n @Test void a() {}\n @Disabled\n @Test\n void b() {}\n @RepeatedTest(2)\n public void c() {}";
+    assert_eq!(names("T.java", java), "T.a T.c");
+    assert_eq!(
+        names("a.rb", "class T\n def test_a\n end\n def test_b\n  skip\n"),
+        "T.test_a"
+    );
+    assert_eq!(
+        names(
+            "a.js",
+            "describe('s', () => {\n it(\"a b\", f)\n it.skip('c')"
+        ),
+        "s.a b"
+    );
+    assert_eq!(
+        names(
+            "a.cpp",
+            "TEST(S, a) {}\nTEST(S, DISABLED_b) {}\nTEST_CASE(\"c\")"
+        ),
+        "S.a c"
+    );
+}
+
+#[test]
+fn generated_tests_have_no_number() {
+    assert_eq!(
+        names("a.js", "test('a', f)\nfor (n of all)\n test(`b ${n}`, f)"),
+        "a b ${n} …"
+    );
+    assert_eq!(node::SYNTAX.read("exports.a = 1"), None);
+}
+
+#[test]
+fn inline_tests_are_only_their_module() {
+    let module = "#[cfg(test)]\nmod tests {\n use super::*;\n #[test]\n fn a() {\n }\n}";
+    let source = format!("fn f() {{\n}}\n{module}\nfn main() {{\n}}");
+    assert_eq!(inline_tests("a.rs", source.as_bytes()).unwrap(), module);
+    assert_eq!(inline_tests("tests/a.rs", source.as_bytes()), None);
+}

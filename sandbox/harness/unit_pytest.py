@@ -1,0 +1,143 @@
+"""Runs the test files that are its arguments with pytest, and prints TAP. All other output goes to stderr."""
+
+from __future__ import annotations
+
+import os
+import sys
+import unittest
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+# Before the submission's folder can hide them.
+import pytest
+import unit_python
+from unit_python import Test
+
+
+class Module(pytest.Module):
+    """Test file that lists its tests even if it cannot import the submission. Each of them then fails."""
+
+    failure = ""
+
+    def _getobj(self) -> Any:
+        try:
+            return super()._getobj()  # type: ignore[no-untyped-call]
+        except (Exception, SystemExit) as error:  # noqa: BLE001
+            self.failure = unit_python.describe(error.__cause__ or error)
+            print(error, file=sys.__stderr__)
+        with unit_python.lenient_imports():
+            return super()._getobj()  # type: ignore[no-untyped-call]
+
+
+def is_marked(item: Any, test: Test, report: Any) -> bool:
+    """Returns whether the test's own file has skipped it, or expects its failure."""
+    if report.when == "setup" and item.get_closest_marker("skip"):
+        return True
+    if hasattr(report, "wasxfail"):
+        has_mark = item.get_closest_marker("xfail")
+    else:
+        has_mark = report.when == "setup" and item.get_closest_marker("skipif")
+    return bool(has_mark or test.has_unittest_mark) and not unit_python.has_own_conditions(item.path)
+
+
+def check_fixtures(item: Any) -> None:
+    """Reports a fixture that neither the tests nor a plugin define."""
+    if not hasattr(item, "_fixtureinfo") or any(item.get_closest_marker(mark) for mark in ("skip", "skipif", "xfail")):
+        return
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    for name in sorted({*item.fixturenames} - {"request", *item._fixtureinfo.name2fixturedefs, *parameters}):
+        unit_python.report_broken(f"pytest has no fixture '{name}' for {item.nodeid}")
+
+
+class Reporter:
+    """Plugin that reports each test at its end, so that a later hang loses nothing."""
+
+    running: Test
+
+    def __init__(self) -> None:
+        self.tests: dict[int, Test] = {}
+        self.pending: int | None = None
+
+    @pytest.fixture
+    def subtests(self) -> Any:
+        """Stands in for the fixture of pytest 9 and of the plugin pytest-subtests."""
+        return SimpleNamespace(test=self.subtest)
+
+    def subtest(self, msg: Any = None, **values: Any) -> Any:
+        return self.running.subtest(msg, values)
+
+    def pytest_pycollect_makemodule(self, module_path: Path, parent: Any) -> Any:
+        return Module.from_parent(parent, path=module_path)
+
+    def pytest_collectreport(self, report: Any) -> None:
+        if report.skipped:
+            pytest.exit(f"{report.nodeid} is skipped, so the number of its tests is unknown")
+
+    def pytest_collection_modifyitems(self, items: list[Any]) -> None:
+        # This hook is not reached if the collection is interrupted.
+        self.pending = len(items)
+
+    def pytest_collection_finish(self, session: Any) -> None:
+        if session.testsfailed or self.pending is None:
+            self.pending = None
+            return
+
+        for item in session.items:
+            check_fixtures(item)
+            self.tests[id(item)] = Test(item.nodeid, getattr(item, "function", None), getattr(item, "cls", None))
+
+        remaining = set(unit_python.announce(list(self.tests.values())))
+        session.items[:] = [item for item in session.items if self.tests[id(item)] in remaining]
+        self.pending = len(session.items)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(self, item: Any) -> Iterator[None]:
+        self.running = self.tests[id(item)]
+        if item.get_closest_marker("xfail"):
+            self.running.lists_subtests = False
+
+        self.running.report_begin()
+        ended: Any = yield
+        if not ended.excinfo:
+            self.running.report_end()
+            self.pending = (self.pending or 0) - 1
+
+    def pytest_runtest_setup(self, item: Any) -> None:
+        failure = getattr(item.getparent(Module), "failure", "")
+        if failure and not self.running.has_unittest_mark:
+            pytest.fail(failure, pytrace=False)
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(self, item: Any) -> Iterator[None]:
+        made: Any = yield
+        report = made.get_result()
+        test = self.running
+        if report.failed:
+            crash = getattr(report.longrepr, "reprcrash", None)
+            test.fail(crash.message if crash else str(report.longrepr))
+            if test.is_secret():
+                # This keeps it out of pytest's own output.
+                report.outcome = "passed" if report.when == "call" else "skipped"
+                report.longrepr = ("", 0, "")
+        elif report.skipped or hasattr(report, "wasxfail"):
+            test.is_left_out = is_marked(item, test, report)
+            if report.skipped and not test.is_left_out:
+                test.failures.append("skipped")
+
+
+def main() -> int:
+    unit_python.prepare()
+    reporter = Reporter()
+    if unit_python.LISTS_SUBTESTS:
+        unittest.TestCase.subTest = staticmethod(reporter.subtest)  # type: ignore[assignment]
+
+    options = ["-qc", os.devnull, "--rootdir=.", "--confcutdir=.", "--tb=short", "-p", "no:cacheprovider"]
+    code = pytest.main([*options, *sys.argv[1:]], [reporter])
+    if reporter.pending == 0:
+        unit_python.report.write("# end\n")
+    return int(code)
+
+
+sys.exit(main())

@@ -1,0 +1,188 @@
+"""What the harnesses of pytest and unittest share: their report in TAP, and the loading of test files."""
+
+from __future__ import annotations
+
+import ast
+import builtins
+import contextlib
+import functools
+import os
+import re
+import subprocess
+import sys
+import traceback
+import unittest
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import unit_gradescope
+
+BEGUN = int(os.environ["QUORUN_BEGUN"])
+LISTS_SUBTESTS = "QUORUN_SUBTESTS" in os.environ
+TEST_FILES = {os.path.abspath(name) for name in Path("__quorun__/test_files").read_text(encoding="utf-8").splitlines()}
+CONDITIONAL = {"skipif", "skipIf", "skipUnless", "xfail"}
+# Names whose values do not depend on the submission.
+PLATFORM = {"os", "platform", "shutil", "sys"}
+
+report = os.fdopen(os.dup(1), "w", buffering=1, encoding="utf-8", errors="replace")
+
+
+def escaped(name: str) -> str:
+    return name.replace("\\", "\\\\").replace("#", "\\#").replace("\n", " ")
+
+
+def describe(error: BaseException) -> str:
+    return "".join(traceback.format_exception_only(type(error), error)).strip()
+
+
+def report_broken(reason: str) -> None:
+    """Names a mistake of the tests. It counts only in the run without a submission."""
+    report.write(f"# quorun: broken {reason}\n")
+
+
+class Test:
+    """A test, and what has become of it so far."""
+
+    def __init__(self, name: str, function: Any, owner: Any) -> None:
+        self.name = escaped(name)
+        self.gradescope: dict[str, Any] = getattr(function, "gradescope", {})
+        marks = "__unittest_skip__", "__unittest_expecting_failure__"
+        self.has_unittest_mark = any(getattr(marked, mark, False) for marked in (function, owner) for mark in marks)
+        self.lists_subtests = LISTS_SUBTESTS and not self.has_unittest_mark and not self.gradescope.get("partial")
+        self.failures: list[str] = []
+        self.is_left_out = False
+        # The name of each subtest so far, with its message if it has failed.
+        self.subtests: list[tuple[str, str | None]] = []
+
+    def is_secret(self) -> bool:
+        return bool(self.gradescope.get("hidden") or self.gradescope.get("message"))
+
+    def fail(self, message: str) -> None:
+        self.failures.append(self.gradescope.get("message") or message)
+
+    @contextlib.contextmanager
+    def subtest(self, title: Any, values: dict[str, Any]) -> Iterator[None]:
+        """Records the result of a subtest, or lets its failure end the test that counts as a whole."""
+        __tracebackhide__ = True
+        if not self.lists_subtests:
+            yield
+            return
+
+        words = [*([] if title is None else [str(title)]), *(f"{key}={value!r}" for key, value in values.items())]
+        # An address would give the subtest another name in each run.
+        name = re.sub(r" at 0x[0-9a-f]+", "", ", ".join(words))[:200] or str(len(self.subtests) + 1)
+
+        # Only the first level is listed.
+        self.lists_subtests = False
+        try:
+            yield
+        except unittest.SkipTest:
+            self.subtests.append((name, "skipped"))
+        except (SystemExit, KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:  # noqa: BLE001
+            self.subtests.append((name, self.gradescope.get("message") or describe(error)))
+        else:
+            self.subtests.append((name, None))
+        finally:
+            self.lists_subtests = True
+
+    def report_begin(self) -> None:
+        report.write(f"# begin: {self.name}\n")
+
+    def report_end(self) -> None:
+        share = None
+        if self.gradescope.get("weight") and "set_score" in self.gradescope:
+            share = self.gradescope["set_score"] / self.gradescope["weight"]
+            if share < 1:
+                self.failures.append(f"{self.gradescope['set_score']} of {self.gradescope['weight']} points")
+
+        directive = " # TODO" if self.is_left_out and not self.failures else ""
+        lines = [f"{'not ' if self.failures else ''}ok - {self.name}{directive}"]
+        if share is not None:
+            lines.append(f"# score: {min(max(share, 0), 1)}")
+        lines += [f"# | {line}" for line in "\n".join(self.failures)[:2000].splitlines()]
+
+        if share is None and not self.failures:
+            for name, message in self.subtests:
+                lines.append(f"# subtest: {'' if message is None else 'not '}ok - {escaped(name)}")
+                lines += [f"# | {line}" for line in (message or "")[:500].splitlines()]
+        report.write("\n".join(lines) + "\n")
+
+
+def announce(tests: list[Test]) -> list[Test]:
+    """Lists the tests in the report. Returns those that are still to be run."""
+    tests = [test for test in tests if not test.gradescope.get("leaderboard")]
+    if BEGUN:
+        return tests[BEGUN:]
+
+    has_weights = any("weight" in test.gradescope for test in tests)
+    for test in tests:
+        report.write(f"# test: {test.name}\n")
+        if has_weights:
+            report.write(f"# weight: {test.gradescope.get('weight', 0)}\n")
+        if test.gradescope.get("hidden"):
+            report.write("# hidden\n")
+    return tests
+
+
+@contextlib.contextmanager
+def lenient_imports() -> Iterator[None]:
+    """Gives test files a mock for what they cannot import, so that their tests can be listed."""
+    from unittest import mock
+
+    real = builtins.__import__
+
+    def lenient(name: str, scope: Any = None, local: Any = None, names: Any = (), level: int = 0, **options: Any) -> Any:
+        if options or (scope or {}).get("__file__") not in TEST_FILES:
+            return real(name, options.get("globals", scope), local, options.get("fromlist", names), level)
+        try:
+            module = real(name, scope, local, names, level)
+        except (Exception, SystemExit):  # noqa: BLE001
+            return mock.MagicMock()
+        return module if all(wanted == "*" or hasattr(module, wanted) for wanted in names or ()) else mock.MagicMock()
+
+    loaded = set(sys.modules)
+    try:
+        with mock.patch("builtins.__import__", lenient):
+            yield
+    finally:
+        # Another test file must not pass with the mocks of a helper.
+        for name in set(sys.modules) - loaded:
+            if getattr(sys.modules[name], "__file__", None) in TEST_FILES:
+                del sys.modules[name]
+
+
+@functools.cache
+def has_own_conditions(path: Path) -> bool:
+    """Returns whether a file skips a test under a condition that could ask the submission."""
+    calls = (node for node in ast.walk(ast.parse(path.read_bytes())) if isinstance(node, ast.Call))
+    for call in calls:
+        if getattr(call.func, "attr", getattr(call.func, "id", "")) in CONDITIONAL:
+            conditions = call.args[:1] + [keyword.value for keyword in call.keywords if keyword.arg == "condition"]
+            nodes = (node for condition in conditions for node in ast.walk(condition))
+            if any(isinstance(node, ast.Name) and node.id not in PLATFORM for node in nodes):
+                return True
+    return False
+
+
+def build_programs(tests: bytes) -> None:
+    """Makes each program `./NAME` that tests name, if there is a source `NAME.c` or one in C++."""
+    for name in sorted({found.decode() for found in re.findall(rb"""["']\./(\w[\w-]*)["' ]""", tests)}):
+        if not Path(name).exists() and any(Path(f"{name}.{end}").exists() for end in ("c", "cc", "cpp")):
+            subprocess.run(["make", "-s", name, "LDLIBS=-lm"], check=False)
+
+
+def prepare() -> list[Path]:
+    """Sends all output to stderr, and provides what tests expect. Returns the test files among the arguments."""
+    os.dup2(2, 1)
+    paths = [Path(name) for name in sys.argv[1:] if name.endswith(".py")]
+    for path in paths:
+        build_programs(path.read_bytes())
+
+    unit_gradescope.install()
+    # Tests from the time of Python 2 import it under this name.
+    sys.modules["subprocess32"] = subprocess
+    sys.path += [os.getcwd(), os.path.abspath("src")]
+    return paths

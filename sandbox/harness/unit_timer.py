@@ -1,0 +1,110 @@
+"""Runs a harness and passes on its report. If a test uses up its time, ends the harness and prints `# late`.
+
+Usage: unit_timer.py LIMIT_MS COMMAND...
+
+A test's time is what it computes and what it sleeps, in all of its processes. The wait for a processor does not count, so
+that load changes no verdict. No timer of the kernel measures that sum, so a test that lasts is sampled.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import signal
+import subprocess
+import sys
+import time
+
+STEP_MS = 100
+TICK_MS = 1000 // os.sysconf("SC_CLK_TCK")
+
+
+def read_stats(folder: str) -> dict[int, list[bytes]]:
+    """Returns the fields of `stat` behind the name, for each process or thread in a folder of /proc. Any can end meanwhile."""
+    stats = {}
+    with contextlib.suppress(OSError):
+        for name in filter(str.isdigit, os.listdir(folder)):
+            with contextlib.suppress(OSError, IndexError), open(f"{folder}/{name}/stat", "rb") as file:
+                stats[int(name)] = file.read().rsplit(b")", 1)[1].split()
+    return stats
+
+
+class Tree:
+    """A process and its descendants at one moment."""
+
+    def __init__(self, root: int) -> None:
+        stats = read_stats("/proc")
+        self.pids: list[int] = []
+        generation = [root]
+        while generation:
+            self.pids += generation
+            generation = [pid for pid, fields in stats.items() if int(fields[1]) in generation]
+        self.cpu_ms = TICK_MS * sum(int(ticks) for pid in self.pids for ticks in stats.get(pid, [])[11:15])
+
+    def is_asleep(self) -> bool:
+        return all(fields[0] not in (b"R", b"D") for pid in self.pids for fields in read_stats(f"/proc/{pid}/task").values())
+
+    def kill(self) -> None:
+        for pid in self.pids:
+            with contextlib.suppress(OSError):
+                os.kill(pid, signal.SIGKILL)
+
+
+class Clock:
+    """The time that one test has used."""
+
+    def __init__(self) -> None:
+        self.used_ms = 0
+        self.cpu_ms: int | None = None
+        self.due = time.monotonic() + STEP_MS / 1000
+
+    def sample(self, tree: Tree) -> None:
+        if self.cpu_ms is not None and tree.cpu_ms > self.cpu_ms:
+            self.used_ms += tree.cpu_ms - self.cpu_ms
+        elif tree.is_asleep():
+            self.used_ms += STEP_MS
+        self.cpu_ms = tree.cpu_ms
+        self.due = time.monotonic() + STEP_MS / 1000
+
+
+def follow(harness: subprocess.Popen[bytes], report: int, limit_ms: int) -> None:
+    clock = None
+    unfinished = b""
+    while True:
+        # This comes before the pipe is read, so that no last line is lost. A process that the harness has left can keep it open.
+        has_ended = harness.poll() is not None
+        if select.select([report], [], [], 0 if has_ended else STEP_MS / 1000)[0]:
+            received = os.read(report, 1 << 16)
+            if not received:
+                return
+            *lines, unfinished = (unfinished + received).split(b"\n")
+            for line in lines:
+                sys.stdout.buffer.write(line + b"\n")
+                if line.startswith(b"# begin: "):
+                    clock = Clock()
+                elif line.startswith((b"ok ", b"not ok ")):
+                    clock = None
+            sys.stdout.buffer.flush()
+        elif has_ended:
+            return
+
+        if clock and time.monotonic() >= clock.due:
+            tree = Tree(harness.pid)
+            clock.sample(tree)
+            if clock.used_ms > limit_ms:
+                tree.kill()
+                print("# late", flush=True)
+                return
+
+
+def main(limit_ms: str, *command: str) -> int:
+    report, writing_end = os.pipe()
+    harness = subprocess.Popen(command, stdout=writing_end)
+    os.close(writing_end)
+    follow(harness, report, int(limit_ms))
+    code = harness.wait()
+    return code if code >= 0 else 128 - code
+
+
+sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,268 @@
+"""Runs the test files that are its arguments with unittest, and prints TAP. All other output goes to stderr.
+
+The tests are those that `python3 -m unittest` finds. Many files prepare them under `if __name__ == "__main__"`.
+So that block runs too, and the tests take the place of the first suite that it starts.
+"""
+
+from __future__ import annotations
+
+import ast
+import contextlib
+import importlib.util
+import io
+import sys
+import traceback
+import unittest
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import unit_python
+from unit_python import Test
+
+# Maximum output of a test, and the part that is shown after a failure, in bytes.
+MAX_OUTPUT = 16 << 20
+MAX_SHOWN = 4000
+
+
+@contextlib.contextmanager
+def replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
+    original = getattr(owner, name)
+    setattr(owner, name, value)
+    try:
+        yield
+    finally:
+        setattr(owner, name, original)
+
+
+class Capture(io.TextIOWrapper):
+    """Output of one test. Tests can read it as with `--buffer`, but it does not displace a stream that they install."""
+
+    def __init__(self) -> None:
+        self.content = io.BytesIO()
+        super().__init__(self.content, encoding="utf-8", errors="replace", write_through=True)
+
+    def write(self, text: str) -> int:
+        # A loop that prints must not use the memory of the other tests.
+        if self.content.tell() > MAX_OUTPUT:
+            raise OSError(f"the test has printed more than {MAX_OUTPUT >> 20} MiB")
+        return super().write(text)
+
+    def getvalue(self) -> str:
+        return "" if self.closed else self.content.getvalue().decode(errors="replace")
+
+    def fileno(self) -> int:
+        return 2
+
+    def clear(self) -> None:
+        if not self.closed:
+            self.seek(0)
+            self.truncate()
+
+
+captures = Capture(), Capture()
+
+
+def cases_of(suite: Any) -> Iterator[Any]:
+    for member in suite:
+        yield from cases_of(member) if isinstance(member, unittest.TestSuite) else [member]
+
+
+def load(path: Path) -> ModuleType:
+    """Imports a test file, as a part of its package if it is in one."""
+    root = path.parent
+    while root != Path() and (root / "__init__.py").exists():
+        root = root.parent
+    if sys.path[0] != str(root.absolute()):
+        sys.path.insert(0, str(root.absolute()))
+
+    package = ".".join(path.parent.relative_to(root).parts)
+    if package:
+        importlib.import_module(package)
+    name = package if package and path.stem == "__init__" else f"{package}.{path.stem}".lstrip(".")
+    if getattr(sys.modules.get(name), "__file__", None) == str(path.absolute()):
+        return sys.modules[name]
+
+    spec: Any = importlib.util.spec_from_file_location(name, path.absolute())
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    try:
+        # A file can call it outside a main block.
+        with replaced(unittest.TestProgram, "runTests", lambda _: None):
+            spec.loader.exec_module(module)
+    except BaseException:
+        del sys.modules[name]
+        raise
+    return module
+
+
+class TestFile:
+    """A test file. It lists its tests even if it cannot import the submission, and each of them then fails."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path.absolute()
+        self.failure = ""
+        sys.argv[:] = [str(path)]
+        try:
+            self.module = load(path)
+        except (Exception, SystemExit) as error:  # noqa: BLE001
+            self.failure = unit_python.describe(error)
+            traceback.print_exc(limit=-2, file=sys.__stderr__)
+            with unit_python.lenient_imports():
+                self.module = load(path)
+
+        self.cases: dict[Test, Any] = {}
+        for case in cases_of(unittest.TestLoader().loadTestsFromModule(self.module)):
+            owner = type(case)
+            is_wrapper = owner.__module__ in ("doctest", "unittest.case")
+            name = case.id() if is_wrapper else f"{owner.__name__}::{case._testMethodName}"
+            self.cases[Test(f"{path}::{name}", getattr(case, case._testMethodName), owner)] = case
+
+    def is_marked(self, test: Test) -> bool:
+        return test.has_unittest_mark and not unit_python.has_own_conditions(self.path)
+
+    def run_main_block(self) -> None:
+        conditions = "__name__ == '__main__'", "'__main__' == __name__"
+        sys.modules["__main__"] = self.module
+        sys.argv[:] = [str(self.path)]
+        for statement in ast.parse(self.path.read_bytes()).body:
+            if isinstance(statement, ast.If) and ast.unparse(statement.test) in conditions:
+                exec(compile(ast.Module(statement.body, []), self.path, "exec"), vars(self.module))  # noqa: S102
+
+
+class Finished(BaseException):
+    """Leaves a main block after the tests, since the rest would only show their results."""
+
+
+class Result(unittest.TestResult):
+    """Reports each test of a file at its end. The fixtures before a test count as a part of it."""
+
+    def __init__(self, file: TestFile, tests: list[Test]) -> None:
+        super().__init__()
+        self._stdout_buffer, self._stderr_buffer = captures
+        self.file = file
+        self.pending = tests
+        # Latest failure of a fixture, after which unittest passes over tests.
+        self.cause = file.failure or "it has not run"
+        # Failures of fixtures after their tests.
+        self.late: list[Test] = []
+
+    def run(self) -> None:
+        self.pending[0].report_begin()
+        if not self.file.failure:
+            self.run_suite()
+        self.reach(None)
+
+    def run_suite(self) -> None:
+        suite = unittest.TestSuite(self.file.cases[test] for test in self.pending)
+        real_run = unittest.TestSuite.run
+        has_started = False
+
+        def run_instead(_: Any, result: Any) -> None:
+            nonlocal has_started
+            has_started = True
+            self.buffer = getattr(result, "buffer", False)
+            with replaced(unittest.TestSuite, "run", real_run):
+                suite.run(self)
+            raise Finished
+
+        try:
+            with contextlib.suppress(Finished), replaced(unittest.TestSuite, "run", run_instead):
+                self.file.run_main_block()
+        except (Exception, SystemExit):
+            if has_started and self.pending:
+                raise
+            # The tests may not need the block.
+            traceback.print_exc(limit=-1, file=sys.__stderr__)
+        if not has_started:
+            suite.run(self)
+
+    def finish_first(self) -> None:
+        self.pending.pop(0).report_end()
+        if self.pending:
+            self.pending[0].report_begin()
+
+    def reach(self, case: Any) -> None:
+        """Reports the tests before this one, which have not run."""
+        while self.pending and self.file.cases[self.pending[0]] is not case:
+            test = self.pending[0]
+            test.is_left_out = self.file.is_marked(test)
+            if not test.is_left_out:
+                test.fail(self.cause)
+            self.finish_first()
+
+    def startTest(self, test: Any) -> None:
+        self.reach(test)
+        running = self.pending[0]
+        if running.lists_subtests:
+            test.subTest = lambda msg=None, **values: running.subtest(msg, values)
+        for capture in captures:
+            capture.clear()
+        super().startTest(test)
+
+    def stopTest(self, test: Any) -> None:
+        super().stopTest(test)
+        # unittest also gets here if an interrupt leaves the test without a result.
+        if isinstance(sys.exc_info()[1], KeyboardInterrupt):
+            return
+        self.finish_first()
+
+    def addError(self, test: Any, err: Any) -> None:
+        message = unit_python.describe(err[1])
+        if isinstance(test, unittest.TestCase):
+            self.pending[0].fail(message)
+            if self.pending[0].is_secret():
+                return
+        elif str(test).startswith("setUp"):
+            self.cause = message
+        else:
+            self.late.append(Test(str(test), None, None))
+            self.late[-1].fail(message)
+
+        details = self._exc_info_to_string(err, test)  # type: ignore[attr-defined]
+        if not self.buffer:
+            details += "".join(capture.getvalue() for capture in captures)
+        print(f"FAIL: {test}\n{details[:MAX_SHOWN]}", file=sys.__stderr__)
+
+    addFailure = addError
+
+    def addSubTest(self, test: Any, subtest: Any, err: Any) -> None:
+        if err:
+            self.addError(subtest, err)
+
+    def addSkip(self, test: Any, reason: str) -> None:
+        if not isinstance(test, unittest.TestCase):
+            self.cause = "skipped"
+        elif self.file.is_marked(self.pending[0]):
+            self.pending[0].is_left_out = True
+        else:
+            self.pending[0].fail("skipped")
+
+    def addExpectedFailure(self, test: Any, err: Any) -> None:
+        self.pending[0].is_left_out = True
+
+    def addUnexpectedSuccess(self, test: Any) -> None:
+        self.pending[0].fail("unexpected success")
+
+
+def main() -> None:
+    # Python 3.13 has removed it, and older main blocks call it.
+    vars(unittest).setdefault("makeSuite", unittest.defaultTestLoader.loadTestsFromTestCase)
+    files = [TestFile(path) for path in unit_python.prepare()]
+    remaining = unit_python.announce([test for file in files for test in file.cases])
+
+    late = []
+    for file in files:
+        tests = [test for test in remaining if test in file.cases]
+        if tests:
+            result = Result(file, tests)
+            result.run()
+            late += result.late
+
+    for test in late:
+        test.report_end()
+    unit_python.report.write("# end\n")
+
+
+with contextlib.redirect_stdout(captures[0]), contextlib.redirect_stderr(captures[1]):
+    main()
