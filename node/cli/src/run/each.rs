@@ -1,5 +1,6 @@
 //! `quorun run --each`: judges the programs of a class by the same tests.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
@@ -199,6 +200,10 @@ impl Batch<'_> {
         let format = if self.args.csv { sheet } else { report };
         out::write(format(done, self.judging).as_bytes())?;
 
+        let jobs = done.iter().flat_map(|file| &file.result);
+        for framework in BTreeSet::from_iter(jobs.flat_map(|job| &job.framework)) {
+            eprintln!("quorun: framework: {}", printable::line(framework));
+        }
         for file in done {
             for note in &file.notes {
                 eprintln!("{}", printable::line(&format!("{}: {note}", file.name)));

@@ -555,6 +555,9 @@ pub fn show_end(job: &Job, judging: &Value) -> anyhow::Result<()> {
         eprint!("{}", outcome::words(job));
         return Ok(());
     }
+    if let Some(framework) = &job.framework {
+        eprintln!("quorun: framework: {}", printable::line(framework));
+    }
     eprint!("{}", printable::lines(&outcome::compiler(job)));
     eprint!("{}", cases::failures(job));
     eprint!(
