@@ -93,6 +93,7 @@ fn names_do_not_make_a_check() {
         ),
         ("bash", "if [[ $(candies 4) != 12 ]]; then echo exit 1; fi"),
         ("bash", "set -e\nif [[ $(f 4) != 12 ]]; then echo no; fi"),
+        ("bash", "set -e\n[[ $(f 4) != 12 ]] && echo no\necho done"),
         ("bash", "[[ $(f 4) != 12 ]] && echo no\necho done"),
         ("bash", "if [[ $(f 4) != 12 ]]; then ((failed++)); fi"),
     ] {
@@ -121,6 +122,7 @@ fn each_way_to_fail_gets_a_mark() {
         ("rust", "#[test] #[should_panic] fn a() { f(-1); }"),
         ("php", "f(4) == 12 or DIE('no');"),
         ("perl", "exit(f(4) != 12);"),
+        ("bash", "[[ $(f 4) == 12 ]] || [[ $(f 4) == 12.0 ]]"),
         ("bash", "f 4 | grep -qx 12"),
         ("bash", "set -o errexit\nf 4"),
     ] {

@@ -73,7 +73,7 @@ impl Joined for Bash {
         let outline = outline(&masked);
         let pieces = pieces(&masked);
         let is_strict = pieces.iter().any(|piece| sets_errexit(statement(piece)));
-        let status_counts = is_strict || !ends_with_chore(&pieces);
+        let last_status_counts = !ends_with_chore(&pieces);
         let has_case = outline.tokens.contains(&"esac");
         let mut marks = Marks::for_script(&outline, CHECKED);
 
@@ -102,9 +102,14 @@ impl Joined for Bash {
                 && !CHORES.contains(&word)
                 && !outline.defines(word)
                 && written.split_whitespace().nth(1).is_some();
+
+            let alternative = code.rsplit("||").next().unwrap_or(code);
+            let last_command = alternative.rsplit("&&").next().unwrap_or(alternative);
+            // `set -e` sees only the end of a list, or the status of the function around it.
+            let status_counts = last_status_counts || (is_strict && outline.scope(at).is_some());
+            let ends_script = is_strict && (compares(last_command) || (is_call && !is_list));
             let decides = !KEYWORDS.contains(&word)
-                && !code.contains("||")
-                && ((status_counts && compares(code)) || (is_strict && is_call));
+                && (ends_script || (status_counts && compares(alternative)));
             let is_branch = matches!(word, "if" | "case") || is_list || compares(code);
 
             if decides && can_mark {
@@ -117,7 +122,7 @@ impl Joined for Bash {
         }
 
         let mut failures = failing_commands(&outline, tests, "exit");
-        if status_counts {
+        if is_strict || last_status_counts {
             failures.extend(failing_commands(&outline, tests, "return"));
         }
         for at in failures {
