@@ -277,9 +277,7 @@ impl Batch<'_> {
         } else {
             self.print(&done)?;
         }
-        if class_fails && done.iter().any(|file| file.code() != NOT_RUN) {
-            return Ok(CLASS_FAILS.into());
-        }
+
         if let Some(key) = self.unused_weight(&done) {
             return Err(errors::usage(&anyhow!(
                 "the weight of {key} names no test, so these scores lack it"
@@ -288,6 +286,9 @@ impl Batch<'_> {
         let not_judged = done.iter().filter(|job| job.code() == NOT_RUN).count();
         if not_judged > 0 && !json {
             eprintln!("{not_judged} not judged");
+        }
+        if class_fails && not_judged == 0 {
+            return Ok(CLASS_FAILS.into());
         }
         Ok(done.iter().map(JudgedFile::code).max().unwrap_or(0).into())
     }

@@ -8,7 +8,7 @@ use anyhow::{Context, anyhow};
 use http::Method;
 use quorun_api::job::Job;
 use quorun_api::problems::{Problem, Trial};
-use quorun_client::error::{ErrorResponse, usage};
+use quorun_client::error::{ErrorResponse, to_json, usage};
 use quorun_client::{Client, parse};
 use serde_json::{Value, json};
 
@@ -131,7 +131,10 @@ pub async fn before_class(
         declared["unit_tests"]["submitted_files"] = json!(paths_of_class(class));
     }
     let mut stored = store(grader, &path, declared).await;
-    if is_refused(&stored, "unit_tests.submitted_files") {
+    let has_older_nodes = stored
+        .as_ref()
+        .is_err_and(|error| to_json(error)["type"] == "urn:quorun:error:older-nodes");
+    if has_older_nodes || is_refused(&stored, "unit_tests.submitted_files") {
         // The nodes are older than this field, or it cannot hold the paths of this class.
         stored = store(grader, &path, problem).await;
     }
