@@ -71,6 +71,10 @@ class Reporter:
     def pytest_pycollect_makemodule(self, module_path: Path, parent: Any) -> Any:
         return Module.from_parent(parent, path=module_path)
 
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_pycollect_makeitem(self, name: str, obj: Any) -> list[Any] | None:
+        return [] if unit_python.is_submitted(name, obj) else None
+
     def pytest_collectreport(self, report: Any) -> None:
         if report.skipped:
             pytest.exit(f"{report.nodeid} is skipped, so the number of its tests is unknown")

@@ -14,6 +14,7 @@ import traceback
 import unittest
 from collections.abc import Iterator
 from pathlib import Path
+from types import FunctionType
 from typing import Any
 
 import unit_gradescope
@@ -21,6 +22,7 @@ import unit_gradescope
 BEGUN = int(os.environ["QUORUN_BEGUN"])
 LISTS_SUBTESTS = "QUORUN_SUBTESTS" in os.environ
 TEST_FILES = {os.path.abspath(name) for name in Path("__quorun__/test_files").read_text(encoding="utf-8").splitlines()}
+ROOT = os.getcwd() + os.sep
 CONDITIONAL = {"skipif", "skipIf", "skipUnless", "xfail"}
 # Names whose values do not depend on the submission.
 PLATFORM = {"os", "platform", "shutil", "sys"}
@@ -34,6 +36,14 @@ def escaped(name: str) -> str:
 
 def describe(error: BaseException) -> str:
     return "".join(traceback.format_exception_only(type(error), error)).strip()
+
+
+def is_submitted(name: str, member: Any) -> bool:
+    """Returns whether a test file has imported a class or a function from the submission. It must not count as a test."""
+    if not isinstance(member, (type, FunctionType)) or member.__name__ != name:
+        return False
+    path = getattr(sys.modules.get(member.__module__), "__file__", None)
+    return path is not None and os.path.abspath(path).startswith(ROOT) and os.path.abspath(path) not in TEST_FILES
 
 
 def report_broken(reason: str) -> None:

@@ -111,8 +111,11 @@ class TestFile:
             with unit_python.lenient_imports():
                 self.module = load(path)
 
+        searched = ModuleType(self.module.__name__)
+        vars(searched).update(member for member in vars(self.module).items() if not unit_python.is_submitted(*member))
+
         self.cases: dict[Test, Any] = {}
-        for case in cases_of(unittest.TestLoader().loadTestsFromModule(self.module)):
+        for case in cases_of(unittest.TestLoader().loadTestsFromModule(searched)):
             owner = type(case)
             is_wrapper = owner.__module__ in ("doctest", "unittest.case")
             name = case.id() if is_wrapper else f"{owner.__name__}::{case._testMethodName}"

@@ -231,3 +231,49 @@ async fn tester_must_end_by_itself() {
         );
     }
 }
+
+#[test]
+async fn hidden_tester_decides_beside_visible_data() {
+    let cluster = SharedCluster::with_containers().await;
+    let tests = json!({
+        "files": files(&[("data", "1")]),
+        "hidden_files": files(&[("examples", ">>> import own\n>>> own.n\n1\n")]),
+        "command": ["python3", "-m", "doctest", "-v", "examples"],
+        "success": "Test passed.",
+    });
+    for (own, score) in [("n = 1", 1.0), ("n = 2", 0.0), ("exit(0)", 0.0)] {
+        let job = judged(cluster.any(), "python", &[("own.py", own)], &tests).await;
+        assert_eq!(job["score"], score, "{job:#}");
+    }
+}
+
+#[test]
+async fn tests_of_the_submission_do_not_count() {
+    let cluster = SharedCluster::with_containers().await;
+    let test = "from own import *\nclass T(TestCase):\n def test_a(self): self.fail()";
+    let own =
+        "from unittest import TestCase, TestSuite\nclass Own(TestCase):\n def test_b(self): pass
+def test_c(): pass\ndef load_tests(*_): return TestSuite([Own('test_b')])";
+    for framework in ["pytest", "unittest"] {
+        let tests = json!({ "files": files(&[("t.py", test)]), "framework": framework });
+        let job = judged(cluster.any(), "python", &[("own.py", own)], &tests).await;
+        assert!(job["score"] == 0.0 && job["tests_total"] == 1, "{job:#}");
+    }
+}
+
+#[test]
+async fn tester_in_javascript_must_get_what_it_awaits() {
+    let cluster = SharedCluster::with_containers().await;
+    let tester = "(async () => require('assert')(await require('./own')))()";
+    let tests =
+        json!({ "files": files(&[("t.js", tester)]), "command": ["quorun-tester", "t.js"] });
+    for (value, score) in [
+        ("new Promise((f) => setImmediate(f, 1))", 1.0),
+        ("new Promise(() => {})", 0.0),
+        ("0; process.on('uncaughtException', () => {})", 0.0),
+    ] {
+        let own = format!("module.exports = {value}");
+        let job = judged(cluster.any(), "javascript", &[("own.js", &own)], &tests).await;
+        assert_eq!(job["score"], score, "{own}: {job:#}");
+    }
+}

@@ -15,7 +15,7 @@ use crate::job_run::{self, Helpers, JobRun, NextStep};
 use crate::judging::cases::Cases;
 use crate::judging::grader;
 use crate::judging::judge::Judge;
-use crate::judging::unit_tests::{Grading, Round, Run, refusal};
+use crate::judging::unit_tests::{Grading, Round, refusal};
 use crate::output_log::OutputLog;
 use crate::pool::Lease;
 use crate::program::JobProgram;
@@ -157,7 +157,7 @@ impl Executor {
                     break;
                 }
             };
-            let run = Run::from(self.run_with_retries(&whole, &mut io.apart()).await?);
+            let run = round.read(self.run_with_retries(&whole, &mut io.apart()).await?);
 
             if let Some(control) = round.control(&run) {
                 let control = self.run_with_retries(&control, &mut io.apart()).await?;
@@ -169,7 +169,7 @@ impl Executor {
             let mut parts = Vec::new();
             for part in round.parts(&run, &left_out) {
                 let result = self.run_with_retries(&part.task, &mut io.apart()).await?;
-                parts.push((part, Run::from(result)));
+                parts.push((part, round.read(result)));
             }
 
             grading.add(run.with_parts(parts), left_out, round.is_hidden);

@@ -60,14 +60,7 @@ impl Framework for Command {
     /// should say which it is, but stored problems and older clients leave that field out.
     fn may_have_tests(&self, sources: &Sources<'_>) -> bool {
         let tests = sources.tests;
-        let has_sign = |line: &str| {
-            let line = line.to_lowercase();
-            SIGNS_OF_REPORT.iter().any(|sign| line.contains(sign))
-        };
-        tests.report.is_some()
-            || tests.success.is_some()
-            || tests.command.iter().any(|word| has_sign(word))
-            || sources.has_line(has_sign)
+        tests.report.is_some() || tests.success.is_some() || mentions(sources, &SIGNS_OF_REPORT)
     }
 
     fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
@@ -126,6 +119,28 @@ impl Framework for Command {
             checked,
         }
     }
+}
+
+/// Returns whether the command or its files have one of these texts, in any case.
+fn mentions(sources: &Sources<'_>, texts: &[&str]) -> bool {
+    let has_text = |line: &str| {
+        let line = line.to_lowercase();
+        texts.iter().any(|text| line.contains(text))
+    };
+    sources.tests.command.iter().any(|word| has_text(word)) || sources.has_line(has_text)
+}
+
+/// Returns whether the tests can mark one of them as not counting.
+pub(super) fn can_leave_out(sources: &Sources<'_>) -> bool {
+    sources.stored().is_some()
+        || mentions(sources, &["xfail", "expectedfailure", "todo", "disabled_"])
+}
+
+/// Returns whether a command's files write Gradescope's JSON without any maximum.
+pub(super) fn writes_only_scores(sources: &Sources<'_>) -> bool {
+    !sources.tests.command.is_empty()
+        && mentions(sources, &["\"score", "'score'"])
+        && !mentions(sources, &["max_score"])
 }
 
 /// Returns the words of the command, and those of a line that it gives to a shell.

@@ -56,6 +56,24 @@ pub(super) enum Control {
 }
 
 impl Runner<'_> {
+    /// Reads the report of a run. The harnesses leave out only what the test files mark, but a
+    /// command's tool also obeys the submission.
+    #[must_use]
+    pub fn read_report(self, stdout: &[u8]) -> Report {
+        let mut report = Report::parse(&String::from_utf8_lossy(stdout));
+        let sources = Sources::new(self.framework, self.tests, &self.tests.files);
+        if !self.tests.command.is_empty() && !command::can_leave_out(&sources) {
+            for test in report
+                .tests
+                .iter_mut()
+                .filter(|test| test.end == End::LeftOut)
+            {
+                test.end = End::Failed;
+            }
+        }
+        report
+    }
+
     /// Returns whether a report may show a mistake of the tests, and not one of the submission.
     #[must_use]
     pub fn is_doubtful(self, report: &Report) -> bool {
@@ -65,8 +83,7 @@ impl Runner<'_> {
             .any(|test| SYMPTOMS.iter().any(|words| test.message.contains(words)));
 
         // Such a harness also lists tests that it could not load.
-        let may_be_unloaded = self.framework.syntax().is_none()
-            && report.tests.iter().all(|test| test.end != End::Passed);
+        let may_be_unloaded = self.framework.syntax().is_none() && !report.has_success();
 
         !report.is_whole || !has_counting_test(report, self.tests) || has_symptom || may_be_unloaded
     }
@@ -149,12 +166,13 @@ impl Runner<'_> {
     #[must_use]
     pub fn emptiness(
         self,
+        submitted: &[SourceFile],
         files: &[SourceFile],
         report: &Report,
         control: &JobResult,
     ) -> Option<Fault> {
         let sources = Sources::new(self.framework, self.tests, files);
-        if report.lacks_maximum && !sources.mention(&["max_score"]) {
+        if report.lacks_maximum && command::writes_only_scores(&sources) {
             return Some(Fault::NoMaximum);
         }
 
@@ -171,7 +189,7 @@ impl Runner<'_> {
         }
 
         let has_no_test = alone.is_empty
-            || report.is_empty && self.framework.lists_tests_first()
+            || report.is_empty && self.framework.lists_tests_first(submitted)
             || sources.stored().is_none() && !self.framework.may_have_tests(&sources);
         if self.tests.command.is_empty() {
             has_no_test.then(|| Fault::NoTest(self.name()))

@@ -1,12 +1,13 @@
 //! JUnit 5 and 4, for Java.
 
-use quorun_ledger::Language;
+use quorun_ledger::{Language, SourceFile};
+use quorun_text::pattern::fixed;
 
 use super::control::Control;
 use super::declared::Syntax;
 use super::{Framework, Sources, base_name};
 use crate::harness::harness;
-use crate::plan::words;
+use crate::plan::{text, words};
 use crate::{Family, Plan};
 
 const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:\
@@ -52,8 +53,16 @@ impl Framework for Junit {
         Some(&SYNTAX)
     }
 
-    fn lists_tests_first(&self) -> bool {
-        true
+    /// A submitted type can shadow one of JUnit's.
+    fn lists_tests_first(&self, submitted: &[SourceFile]) -> bool {
+        let shadow = fixed(r"@\s*interface|\bTestCase\b|junit|\\u");
+        submitted.iter().all(|file| {
+            if self.is_source(&file.name) {
+                text(file).is_ok_and(|text| !shadow.is_match(&text))
+            } else {
+                !file.name.ends_with(".jar")
+            }
+        })
     }
 
     fn would_use(&self, submitted: &str, sources: &Sources<'_>) -> bool {

@@ -132,7 +132,9 @@ impl Import<'_> {
             return false;
         }
 
-        !tests.submitted_files.is_empty()
+        // A path need not show the package of its class.
+        let is_whole_package = self.kind == Kind::Java && !self.name.contains(char::is_uppercase);
+        !tests.submitted_files.is_empty() && !is_whole_package
             || matches!(self.kind, Kind::Library | Kind::Node)
             || tests.files.iter().any(|file| self.is_dependency_in(file))
             || self.is_well_known()

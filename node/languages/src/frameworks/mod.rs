@@ -94,8 +94,8 @@ trait Framework: Sync {
     /// Returns false if the files lack what each of its tests needs.
     fn may_have_tests(&self, sources: &Sources<'_>) -> bool;
 
-    /// Returns whether it finds its tests before any code of the submission runs.
-    fn lists_tests_first(&self) -> bool {
+    /// Returns whether it finds its tests before these submitted files can hide any.
+    fn lists_tests_first(&self, _submitted: &[SourceFile]) -> bool {
         false
     }
 

@@ -70,11 +70,16 @@ impl<'a> Runner<'a> {
             .iter()
             .find(|(framework, sources)| named.is_some() || framework.is_evident(sources));
         let Some((framework, sources)) = chosen else {
+            // Sources in this language can be helpers of tests in another.
+            let is_evident =
+                |other: &dyn Framework| other.is_evident(&Sources::new(other, tests, &tests.files));
+            let has_others = FRAMEWORKS.into_iter().any(is_evident);
             let names = candidates.iter().map(|(framework, _)| framework.name());
             return Err(
                 match candidates.first().map(|(_, sources)| sources.stored()) {
                     None => Fault::OtherLanguage(language.name.clone()),
                     Some(Some(stored)) => Fault::TooLarge(stored.name.clone()),
+                    Some(None) if has_others => Fault::OtherLanguage(language.name.clone()),
                     Some(None) => Fault::NoFramework(names.collect()),
                 },
             );

@@ -172,6 +172,7 @@ fn library_is_told_from_the_submission() {
         (java("io.odd.Check"), None, true),
         (java("static org.mockito.Mockito.*"), None, true),
         (java("org.apache.course.a.B"), None, false),
+        (java("shapes.*"), Some("Circle.java"), false),
         (java("edu.a.Area"), None, false),
         (java("edu.a.*"), Some("src/edu/a/Area.java"), false),
         ("Cannot find module 'odd'".into(), None, true),
@@ -207,6 +208,7 @@ fn empty_report_needs_confirmation() {
         let tests = unit_tests(&[("a_test.go", source)]);
         let runner = choose("go", &tests).unwrap();
         runner.emptiness(
+            &[],
             &tests.files,
             &Report::parse(report),
             &control_result(control, ""),
@@ -214,7 +216,13 @@ fn empty_report_needs_confirmation() {
     };
 
     let test = "func TestA(t *testing.T) {";
-    for forged in ["", "1..0", left_out, "# test: a\n# weight: 0\nok - a"] {
+    for forged in [
+        "",
+        "1..0",
+        "{\"score\": 1}",
+        left_out,
+        "# test: a\n# weight: 0\nok - a",
+    ] {
         assert_eq!(fault(test, forged, ""), None, "{forged}");
     }
     assert_eq!(
@@ -226,6 +234,44 @@ fn empty_report_needs_confirmation() {
     let skipped = format!("{test} t.Skip()");
     assert_eq!(fault(&skipped, left_out, ""), Some(Fault::NoneCounts));
     assert_eq!(fault(&skipped, left_out, "1..1\nnot ok"), None);
+}
+
+#[test]
+fn helper_does_not_make_tests_for_its_language() {
+    let tests = unit_tests(&[("t.py", UNITTEST), ("helper.c", "")]);
+    assert_eq!(
+        choose("c", &tests).err(),
+        Some(Fault::OtherLanguage("c".into()))
+    );
+}
+
+#[test]
+fn submission_that_hides_junit_tests_is_to_blame() {
+    let tests = unit_tests(&[("T.java", "import org.junit.*; @Test")]);
+    let runner = choose("java", &tests).unwrap();
+    for (source, expected) in [
+        ("class A {}", Some(Fault::NoTest("junit"))),
+        ("@interface Test {}", None),
+    ] {
+        let fault = runner.emptiness(
+            &[file("A.java", source)],
+            &tests.files,
+            &Report::parse("1..0"),
+            &control_result("", ""),
+        );
+        assert_eq!(fault, expected);
+    }
+}
+
+#[test]
+fn command_leaves_tests_out_only_with_marks() {
+    let report = b"<testcase><skipped type='pytest.xfail'/></testcase>";
+    for (source, has_failed) in [("@pytest.mark.xfail", false), ("", true)] {
+        let mut tests = unit_tests(&[("t.py", source)]);
+        tests.command = words(&["pytest"]);
+        let report = choose("python", &tests).unwrap().read_report(report);
+        assert_eq!(report.tests[0].end.is_failure(), has_failed);
+    }
 }
 
 fn names(path: &str, text: &str) -> String {

@@ -9,7 +9,7 @@ use quorun_ledger::job::{
 };
 use quorun_text::report::{is_named, is_test_file};
 
-use super::Run;
+use super::run::Run;
 use crate::judging::cases::{MAX_CASE_OUTPUT, beginning};
 
 /// Maximum length of the name of a test, and of its message, in bytes.
@@ -64,8 +64,33 @@ impl<'a> Grading<'a> {
     }
 
     /// Returns whether the score is 0, whatever a further round would show.
-    pub(crate) const fn is_settled(&self) -> bool {
-        !self.is_whole && !self.cases.is_empty()
+    pub(crate) fn is_settled(&self) -> bool {
+        !self.is_whole && self.has_success()
+    }
+
+    fn has_success(&self) -> bool {
+        self.result
+            .output
+            .tests
+            .iter()
+            .any(|test| test.score() > Score::NONE)
+    }
+
+    /// Returns whether the round so far says nothing beside this one, because the visible files
+    /// were only helpers. A command reports failures even then.
+    fn is_superseded_by(&self, report: &Report) -> bool {
+        if self.cases.is_empty() {
+            return true;
+        }
+        if self.tests.command.is_empty() || self.has_success() || !report.has_success() {
+            return false;
+        }
+
+        // A visible test that a hidden file has replaced must keep its failure.
+        let (visible, hidden) = self.tests.by_visibility();
+        visible
+            .iter()
+            .all(|file| hidden.iter().all(|other| other.name != file.name))
     }
 
     /// Fails a submission that cannot be joined with its tests.
@@ -84,8 +109,7 @@ impl<'a> Grading<'a> {
         if self.cases.is_empty() && self.replaced.is_empty() {
             self.replaced = left_out;
         }
-        // The visible files may have been only helpers.
-        if self.cases.is_empty() && report.is_whole {
+        if report.is_whole && self.is_superseded_by(&report) {
             *self = Self {
                 replaced: std::mem::take(&mut self.replaced),
                 ..Self::new(self.tests)
@@ -116,7 +140,7 @@ impl<'a> Grading<'a> {
             shown.stderr_truncated =
                 output.stderr_truncated || shown.stderr.len() < output.stderr.len();
             shown.compile = output.compile;
-        } else if !self.is_whole {
+        } else if !report.is_whole || !is_explained {
             self.add_hidden_failure(&outcome, output);
             let reason = outcome.message.as_deref().unwrap_or("the run has failed");
             outcome.message = Some(format!("with the hidden files: {reason}"));
@@ -145,7 +169,9 @@ impl<'a> Grading<'a> {
     /// Keeps the deciding verdict, and the largest measurements.
     fn add_outcome(&mut self, outcome: &Outcome) {
         let before = &self.result.outcome;
-        let deciding = if before.verdict == Verdict::Accepted || !self.is_whole {
+        let deciding = if before.verdict == Verdict::Accepted
+            || !self.is_whole && outcome.verdict != Verdict::Accepted
+        {
             outcome
         } else {
             before

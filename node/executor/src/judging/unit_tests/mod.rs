@@ -11,4 +11,3 @@ mod run;
 
 pub(crate) use self::grading::Grading;
 pub(crate) use self::round::{Round, refusal};
-pub(crate) use self::run::Run;

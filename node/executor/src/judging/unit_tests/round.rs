@@ -51,10 +51,20 @@ impl<'a> Round<'a> {
         Ok((self.task.with_plan(prepared.plan), prepared.left_out))
     }
 
+    /// Reads the result of that task, or of a part.
+    pub(crate) fn read(&self, JobResult { outcome, output }: JobResult) -> Run {
+        let report = self.runner.read_report(&output.stdout);
+        Run {
+            outcome,
+            output,
+            report,
+        }
+    }
+
     /// Returns the task of the control run, if the tests may be to blame for this run.
     pub(crate) fn control(&self, run: &Run) -> Option<Task> {
         // The visible files may be only helpers, so the next round decides.
-        let is_early = !self.is_last && run.report.tests.is_empty();
+        let is_early = !self.is_last && !run.report.has_success();
         if is_early || has_no_verdict(&run.outcome) || !self.runner.is_doubtful(&run.report) {
             return None;
         }
@@ -75,7 +85,10 @@ impl<'a> Round<'a> {
 
         let fault = match self.runner.obstacle(&self.task.spec.files, &control) {
             Some(fault) => fault,
-            None if self.is_last => self.runner.emptiness(&self.files, &run.report, &control)?,
+            None if self.is_last => {
+                self.runner
+                    .emptiness(&self.task.spec.files, &self.files, &run.report, &control)?
+            }
             None => return None,
         };
         if !self.is_hidden || !matches!(fault, Fault::Broken(_)) {

@@ -6,7 +6,7 @@
 
 use quorun_languages::frameworks::Declared;
 use quorun_languages::frameworks::report::{End, Report, ReportedTest};
-use quorun_ledger::job::{JobResult, Outcome, Output, Verdict};
+use quorun_ledger::job::{Outcome, Output, Verdict};
 
 use crate::task::Task;
 
@@ -22,17 +22,6 @@ pub(crate) struct Part {
     pub(crate) task: Task,
     pub(super) file: String,
     pub(super) tests: Declared,
-}
-
-impl From<JobResult> for Run {
-    fn from(JobResult { outcome, output }: JobResult) -> Self {
-        let report = Report::parse(&String::from_utf8_lossy(&output.stdout));
-        Self {
-            outcome,
-            output,
-            report,
-        }
-    }
 }
 
 impl Run {

@@ -129,6 +129,14 @@ impl Report {
         Self::read(tap::read, rest)
     }
 
+    /// Returns whether a test has passed, or has earned a part of its points.
+    #[must_use]
+    pub fn has_success(&self) -> bool {
+        self.tests
+            .iter()
+            .any(|test| test.end == End::Passed || test.score > Some(0.0))
+    }
+
     fn read(format: Format, text: &str) -> Self {
         let mut report = Self::default();
         let has_ended = format(&mut report, text).is_some();
