@@ -113,18 +113,26 @@ def is_failing_branch(node: ast.AST) -> bool:
     return isinstance(node, ast.If) and any(map(fails, node.body + node.orelse))
 
 
-def passes_on(handler: ast.ExceptHandler, scope: list[ast.stmt]) -> bool:
-    """Returns whether a handler leaves the decision to other code: it returns, or sets a variable that a check behind it reads."""
+def is_result_read(name: str, tree: ast.Module) -> bool:
+    """Returns whether the tests do more with the result of a helper than to drop or print it."""
+    dropped = [node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)]
+    dropped += [item for node in dropped if isinstance(node, ast.Call) and called(node) == "print" for item in node.args]
+    mentions = sum(name in (getattr(node, "id", None), getattr(node, "attr", None)) for node in ast.walk(tree))
+    return not name.startswith("test") and mentions > sum(called(node) == name for node in dropped)
+
+
+def passes_on(handler: ast.ExceptHandler, scope: Any, tree: ast.Module) -> bool:
+    """Returns whether a handler leaves the decision to other code: by a result that is read, or a variable that a later check reads."""
     changed = set()
     for node in nodes_of(handler.body):
-        if isinstance(node, ast.Return):
+        if isinstance(node, ast.Return) and scope is not tree and is_result_read(scope.name, tree):
             return True
         if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
             changed.add(node.id)
         elif isinstance(node, ast.Attribute) and node.attr == "append":
             changed.add(ast.unparse(node.value))
 
-    behind = (node for node in nodes_of(scope, ast.Try) if getattr(node, "lineno", 0) > handler.lineno)
+    behind = (node for node in nodes_of(scope.body, ast.Try) if getattr(node, "lineno", 0) > handler.lineno)
     checks = (getattr(node, "test", node) for node in behind if is_assertion(node) or is_failing_branch(node))
     return bool(changed) and any(getattr(node, "id", None) in changed for check in checks for node in ast.walk(check))
 
@@ -142,8 +150,11 @@ class Code(ast.NodeTransformer):
         """Whether each test has an assertion, by the name at the top level and its own name."""
         self.failing = {node.name for node in tree.body if isinstance(node, FUNCTIONS) and fails(node.body[-1])}
         """Functions that end with a failure."""
-        self.scope = tree.body
-        """Body of the function or module that is being visited."""
+        self.tree = tree
+        self.scope: ast.AST = tree
+        """The function or module that is being visited."""
+        self.effects: set[object] = set()
+        """Expressions whose values the tests do not examine."""
 
         for place, statement in enumerate(tree.body):
             if isinstance(statement, (*FUNCTIONS, ast.ClassDef)):
@@ -154,8 +165,9 @@ class Code(ast.NodeTransformer):
             elif isinstance(statement, ast.ImportFrom) and statement.module:
                 self.imported.add(statement.module)
             elif isinstance(statement, ast.Expr) and isinstance(statement.value, (ast.BoolOp, ast.Compare, ast.UnaryOp)):
+                self.effects.update(getattr(statement.value, "values", [])[1:])
                 tree.body[place] = ast.copy_location(ast.Assert(statement.value), statement)
-            elif isinstance(statement, ast.Expr) and len(tree.body) == 1:
+            elif isinstance(statement, ast.Expr) and len(tree.body) == 1 and not is_exit(statement.value):
                 statement.value = hook("value", statement, statement.value)
 
         require(self.imported)
@@ -188,7 +200,7 @@ class Code(ast.NodeTransformer):
         """Lets the statements of a block that can decide on a failure report themselves."""
         for place, statement in reversed(list(enumerate(block))):
             if isinstance(statement, ast.Assert) and is_assertion(statement):
-                block.insert(place, notice("asserted", statement))
+                block.insert(place + 1, notice("asserted", statement))
             elif isinstance(statement, ast.If):
                 is_guard = getattr(getattr(statement.test, "left", None), "id", "") == "__name__"
                 if not is_guard and self.can_fail(branches(block, place)):
@@ -217,7 +229,7 @@ class Code(ast.NodeTransformer):
             if self.can_fail([node for node in nodes_of(handler.body) if isinstance(node, ast.stmt)]):
                 # The body must not raise.
                 body.append(notice("checked", statement))
-            if not passes_on(handler, self.scope):
+            if not passes_on(handler, self.scope, self.tree):
                 kinds = {getattr(kind, "id", "") for kind in getattr(handler.type, "elts", [handler.type])}
                 is_wide = handler.type is None or bool(kinds & {"AssertionError", "BaseException", "Exception"})
                 if is_wide:
@@ -226,12 +238,19 @@ class Code(ast.NodeTransformer):
 
     def visit_FunctionDef(self, node: Any) -> Any:
         outer = self.scope
-        self.scope = node.body
+        self.scope = node
         self.generic_visit(node)
         self.scope = outer
         return node
 
     visit_AsyncFunctionDef = visit_FunctionDef
+
+    def visit_Expr(self, node: Any) -> Any:
+        value = node.value
+        self.effects.update([value.body, value.orelse] if isinstance(value, ast.IfExp) else [value, *getattr(value, "values", [])])
+        return self.generic_visit(node)
+
+    visit_Return = visit_Expr
 
     def visit_Constant(self, node: ast.Constant) -> ast.expr:
         return node
@@ -273,7 +292,8 @@ class Code(ast.NodeTransformer):
 
     def visit_Call(self, node: ast.Call) -> ast.expr:
         self.generic_visit(node)
-        if is_exit(node):
+        # A function of the task may have the name `exit` or `quit`.
+        if is_exit(node) and (node in self.effects or isinstance(node.func, ast.Attribute)):
             return self.marked_exit(node)
 
         name = called(node)
@@ -388,7 +408,7 @@ class Tests:
         self.checks += 1
 
     def asserted(self, function: object = None) -> object:
-        """Counts an `assert`, or the call of a function `assert…`. One of the tests' own reports the checks that it really makes."""
+        """Counts an `assert` that has held, or the call of a function `assert…`. One of the tests' own reports its checks itself."""
         code = getattr(function, "__code__", None)
         if code is None or not self.is_own(code.co_filename):
             self.checked()
