@@ -17,14 +17,6 @@ use crate::sandboxes::RunResult;
 use crate::slots::SpareSlot;
 use crate::task::Task;
 
-/// Returns how many slots a job may borrow. Its first case runs alone, so two cases need none.
-pub(crate) fn max_spare_slots(task: &Task) -> usize {
-    match task.spec.parallel {
-        Some(parallel) if task.spec.tests.len() > 2 => parallel.saturating_sub(1) as usize,
-        _ => 0,
-    }
-}
-
 impl Executor {
     /// Runs test cases on up to `most` spare slots, once the job's own run has sent the program. Ends
     /// after the job.

@@ -52,6 +52,14 @@ impl JobIo<'_> {
     }
 }
 
+/// Returns how many slots a job may borrow. Its first case runs alone, so two cases need none.
+fn max_spare_slots(task: &Task) -> usize {
+    match task.spec.parallel {
+        Some(parallel) if task.spec.tests.len() > 2 => parallel.saturating_sub(1) as usize,
+        _ => 0,
+    }
+}
+
 impl Executor {
     /// Runs a task to its end. Errors are reported as a result with the verdict `internal_error`.
     ///
@@ -283,7 +291,7 @@ impl Executor {
                 Err(run_result) => run_result,
             };
         }
-        let spare = crate::spare::max_spare_slots(task);
+        let spare = max_spare_slots(task);
         // Boxed, to keep the future of a job small for its callers.
         let run_result = if spare == 0 {
             Box::pin(self.run_task(&cases, &mut judge, input, first, Helpers::None)).await
