@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorun_tests::{Cluster, Executor, Plan, SharedCluster, eventually, program};
+use quorun_tests::{Cluster, Executor, Plan, eventually, program};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -248,7 +248,7 @@ async fn interrupted_evaluation_runs_nothing_twice() {
 
 #[test]
 async fn failure_counts_only_if_the_problem_can_be_passed() {
-    let cluster = SharedCluster::join().await;
+    let cluster = Cluster::start(Plan::new(Executor::Process).nodes(1)).await;
     let folder = tempfile::tempdir().unwrap();
     let problem = |id: u32| {
         let test = format!("assert f() == {id}");
