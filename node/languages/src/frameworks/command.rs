@@ -111,7 +111,11 @@ impl Framework for Command {
         }
 
         // Such a command finds more than a check before it would.
-        if command_words(sources.tests).any(|word| word.contains("PATH=") || word == "install") {
+        if command_words(sources.tests).any(|word| {
+            ["PATH=", "install", "/python", "/activate"]
+                .iter()
+                .any(|sign| word.contains(sign))
+        }) {
             checked.clear();
         }
         Control::Run {

@@ -18,7 +18,7 @@ pub enum Fault {
     )]
     NeedsJest(String),
     /// The files show none of these frameworks of their language.
-    #[error("the test files have no test of {}; if they do, name the `framework` (--framework); otherwise {OWN_COMMAND}", .0.join(" or "))]
+    #[error("the test files show no known framework ({}); if they use one, name the `framework` (--framework); otherwise {OWN_COMMAND}", .0.join(" or "))]
     NoFramework(Vec<&'static str>),
     /// The text of this stored file is needed.
     #[error("the test file {0} is too large to be read; split it, or {OWN_COMMAND}")]
