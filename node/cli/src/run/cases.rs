@@ -133,10 +133,14 @@ pub fn first_failure(job: &Job, judging: &Value) -> String {
         return String::new();
     }
     let mut tests = job.tests.iter().flatten().enumerate();
+    if let (Some(Verdict::InternalError), Some(message)) = (job.verdict, &job.message) {
+        // Other failed cases are not the reason.
+        return match tests.find(|(_, test)| test.verdict == job.verdict) {
+            Some((n, test)) => format!("{message}; {}", failure(n, test, judging)),
+            None => message.clone(),
+        };
+    }
     let Some((n, test)) = tests.find(|(_, test)| failed(test)) else {
-        if let (Some(Verdict::InternalError), Some(message)) = (job.verdict, &job.message) {
-            return message.clone();
-        }
         let compile = job.compile.iter().flatten();
         let compile = compile.filter(|_| job.verdict == Some(Verdict::CompileError));
         let printed = compile.flat_map(|c| [&c.stderr, &c.stdout]).flatten();

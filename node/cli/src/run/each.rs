@@ -227,7 +227,7 @@ impl Batch<'_> {
 
         let advice = if self.lacks_evidence(done, empty) {
             done.iter_mut().for_each(JudgedFile::withhold_score);
-            "Nobody gets a score. Show with --solution that the tests can pass, or run their own tool with --command"
+            "Nobody gets a score. Correct the tests or their --command, or show with --solution that they can pass"
         } else {
             "Check the task and its tests before you use these scores"
         };

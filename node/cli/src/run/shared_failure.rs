@@ -8,10 +8,17 @@ use serde_json::Value;
 
 use super::cases;
 use super::grader::earns_nothing;
+use crate::outcome;
 
 /// Describes how a class fails as a whole, if it does. Either most hand-ins fail alike in something
 /// that nobody passes, or nobody earns more than the `empty` submission.
 pub fn describe(jobs: &[&Job], empty: Option<&Job>, judging: &Value) -> Option<String> {
+    // A job without a score has its own cause, such as an overloaded node.
+    let jobs = Vec::from_iter(
+        jobs.iter()
+            .copied()
+            .filter(|job| outcome::score(job).is_some()),
+    );
     if jobs.len() < 2
         || jobs
             .iter()
@@ -28,7 +35,7 @@ pub fn describe(jobs: &[&Job], empty: Option<&Job>, judging: &Value) -> Option<S
     let passed = BTreeSet::from_iter(passed.map(|(index, test)| test.name.as_ref().ok_or(index)));
 
     let mut counts = BTreeMap::<(usize, String), usize>::new();
-    for job in jobs {
+    for job in &jobs {
         let tests = job.tests.iter().flatten().enumerate();
         let failed = Vec::from_iter(tests.filter(|(_, test)| cases::failed(test)));
         if failed.is_empty() {
@@ -103,6 +110,18 @@ mod tests {
             let text = described(class).unwrap();
             assert!(text.ends_with(end), "{text}");
         }
+    }
+
+    #[test]
+    fn internal_errors_are_not_counted() {
+        let lost = Job {
+            verdict: Some(Verdict::InternalError),
+            ..job("x")
+        };
+        assert_eq!(
+            describe(&[&lost, &lost, &job("x")], None, &Value::Null),
+            None
+        );
     }
 
     #[test]
