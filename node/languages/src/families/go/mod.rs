@@ -62,7 +62,11 @@ impl Functions for Go {
             target.function
         );
         plan.set_program(format!("{package}func main() {{ {call} }}\n{nodes}"));
-        add_to_package(plan, "quorun-call.go", harness!("call.go"));
+
+        let harness = harness!("call.go");
+        add_to_package(plan, "quorun-call.go", harness);
+        // This copy creates the folder in which the harness writes its records.
+        plan.spec.files.push(harness.file());
         Ok(())
     }
 }
