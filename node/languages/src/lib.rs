@@ -39,6 +39,7 @@ mod plan;
 mod prepare;
 mod runtime;
 pub mod runtime_errors;
+pub mod signature;
 mod support;
 #[cfg(test)]
 mod tests;
@@ -49,4 +50,4 @@ pub use families::java::server as java_server;
 pub use families::python::bytecode as python_bytecode;
 pub use family::Family;
 pub use plan::{Plan, TooLarge, file};
-pub use prepare::{Refusal, check_arguments, check_calls, joins_assertion};
+pub use prepare::{Refusal, check_arguments, check_calls, joins_assertion, starter};

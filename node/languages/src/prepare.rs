@@ -8,6 +8,7 @@ use crate::family::Family;
 use crate::functions::{Functions, Target};
 use crate::joined::Joined;
 use crate::plan::{Plan, TooLarge};
+use crate::signature::{Signature, Typed};
 use crate::support::{Assertions, Support};
 
 /// Reason why a job cannot be run.
@@ -18,6 +19,14 @@ pub enum Refusal {
         "functions can be tested in Python, JavaScript, TypeScript, Java, C++, Go, Rust and Ruby, not in {0}"
     )]
     NoFunctions(String),
+    /// The language of this name has no harness for signatures.
+    #[error(
+        "a signature can be called in Python, JavaScript, TypeScript, Java, C++, C, Go, Rust, Ruby, PHP, C# and Kotlin, not in {0}"
+    )]
+    NoSignatures(String),
+    /// The language of this name cannot express the signature, for this reason.
+    #[error("this signature cannot be called in {0}: {1}")]
+    Inexpressible(String, String),
     /// The language of this name has no harness for assertions.
     #[error("assertions can be run in the standard languages, not in {0}")]
     NoAssertions(String),
@@ -37,9 +46,11 @@ impl Refusal {
     pub fn cause(&self) -> Cause {
         match self {
             Self::CannotFail => Party::Checker.failed(Reason::InvalidResult),
-            Self::NoFunctions(_) | Self::NoAssertions(_) | Self::TooLarge(_) => {
-                Party::Program.failed(Reason::NotStarted)
-            }
+            Self::NoFunctions(_)
+            | Self::NoSignatures(_)
+            | Self::Inexpressible(..)
+            | Self::NoAssertions(_)
+            | Self::TooLarge(_) => Party::Program.failed(Reason::NotStarted),
         }
     }
 }
@@ -52,6 +63,24 @@ fn functions(language: &Language) -> Result<&'static dyn Functions, Refusal> {
     support(language)
         .and_then(|support| support.functions(language))
         .ok_or_else(|| Refusal::NoFunctions(language.name.clone()))
+}
+
+fn typed(language: &Language, signature: &Signature) -> Result<&'static dyn Typed, Refusal> {
+    let typed = support(language)
+        .and_then(|support| support.typed(language))
+        .ok_or_else(|| Refusal::NoSignatures(language.name.clone()))?;
+    match typed.check(signature) {
+        Ok(()) => Ok(typed),
+        Err(reason) => Err(Refusal::Inexpressible(language.name.clone(), reason)),
+    }
+}
+
+/// Returns the code with which a learner begins a problem.
+///
+/// # Errors
+/// Returns the reason why the signature cannot be called in this language.
+pub fn starter(language: &Language, signature: &Signature) -> Result<String, Refusal> {
+    Ok(typed(language, signature)?.starter(signature))
 }
 
 fn assertions(language: &Language) -> Result<Assertions<'static>, Refusal> {
@@ -117,6 +146,14 @@ impl Plan {
         }
         self.arrange();
         Ok(())
+    }
+
+    /// Adds the harness that makes the calls of a signature.
+    ///
+    /// # Errors
+    /// Returns the reason why the job cannot be run.
+    pub fn install_signature(&mut self, signature: &Signature) -> Result<(), Refusal> {
+        typed(&self.language, signature)?.install(self, signature)
     }
 
     fn install_harness(&mut self, calls: &Calls, assertion: Option<&str>) -> Result<(), Refusal> {

@@ -5,6 +5,7 @@ use quorun_ledger::Language;
 use crate::functions::Functions;
 use crate::joined::Joined;
 use crate::plan::Plan;
+use crate::signature::Typed;
 
 /// What a family needs beyond its definition. By default, it needs nothing and has no harness.
 pub(crate) trait Support {
@@ -21,6 +22,11 @@ pub(crate) trait Support {
 
     /// Returns how a function is called, if that is possible with the commands of a definition.
     fn functions(&self, _language: &Language) -> Option<&dyn Functions> {
+        None
+    }
+
+    /// Returns how a signature is called, if that is possible with the commands of a definition.
+    fn typed(&self, _language: &Language) -> Option<&dyn Typed> {
         None
     }
 
