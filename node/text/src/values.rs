@@ -4,20 +4,24 @@
 //! a text, and the numbers of a [`Value`] keep their digits.
 
 use std::cmp::Ordering;
+use std::fmt;
 
 use serde_json::value::RawValue;
 
 /// Maximum number of numbers, strings, lists and other items in a value. It bounds the memory.
-const MAX_ITEMS: usize = 2_000_000;
+pub const MAX_ITEMS: usize = 2_000_000;
 /// Maximum depth of nested lists and maps.
 const MAX_DEPTH: usize = 200;
 /// Maximum number of items that are compared each with each, because sorting has not paired them.
 const MAX_UNPAIRED: usize = 100;
+/// Maximum number of items that a comparison visits. It suffices for one depth of lists in any order,
+/// and keeps the work from multiplying with each further one.
+const MAX_STEPS: usize = (MAX_UNPAIRED + 1) * MAX_ITEMS;
 /// Number from which on an `f64` does not hold every integer.
 const INEXACT: f64 = (1_u64 << 53) as f64;
 
 /// A JSON value.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Value<'a> {
     /// `null`, `true` or `false`.
     Constant(&'a str),
@@ -32,7 +36,7 @@ pub enum Value<'a> {
 }
 
 /// A number as it was written.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Number<'a> {
     digits: &'a str,
     rounded: f64,
@@ -100,48 +104,153 @@ impl<'a> Value<'a> {
         .value(0)
     }
 
-    /// Returns whether a value equals this expected one. With `any_order`, the outermost list may have
-    /// another order.
+    /// Returns whether this is `null`.
     #[must_use]
-    pub fn accepts(self, other: Self, tolerance: f64, any_order: bool) -> bool {
-        match (self, other) {
-            (Self::List(own), Self::List(other)) if any_order => same_items(own, other, tolerance),
-            (own, other) => own.equals(&other, tolerance),
+    pub fn is_null(&self) -> bool {
+        matches!(self, Self::Constant("null"))
+    }
+
+    /// Returns the text of a string.
+    #[must_use]
+    pub fn text(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) => Some(text),
+            _ => None,
         }
     }
 
-    fn equals(&self, other: &Self, tolerance: f64) -> bool {
-        match (self, other) {
-            (Self::Number(own), Self::Number(other)) => own.accepts(other, tolerance),
-            (Self::List(own), Self::List(other)) => {
-                let mut pairs = own.iter().zip(other);
-                own.len() == other.len() && pairs.all(|(a, b)| a.equals(b, tolerance))
+    /// Returns a number that is an integer of 64 bits, also if it is written as `2.0` or `1e9`.
+    #[must_use]
+    pub fn integer(&self) -> Option<i64> {
+        match self {
+            Self::Number(number) if number.is_integer => number.digits.parse().ok(),
+            Self::Number(Number { rounded, .. })
+                if rounded.fract() == 0.0 && rounded.abs() < INEXACT =>
+            {
+                Some(*rounded as i64)
             }
-            (Self::Map(own), Self::Map(other)) => {
-                let mut pairs = own.iter().zip(other);
-                own.len() == other.len()
-                    && pairs.all(|(a, b)| a.0 == b.0 && a.1.equals(&b.1, tolerance))
+            _ => None,
+        }
+    }
+
+    /// Returns a number that is within the range of an `f64`.
+    #[must_use]
+    pub const fn float(&self) -> Option<f64> {
+        match self {
+            Self::Number(number) if number.rounded.is_finite() => Some(number.rounded),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a value equals this expected one. The lists at `unordered_depths` may have
+    /// another order. The value itself has the depth 0, and each list or map adds 1 for its items.
+    #[must_use]
+    pub fn accepts(mut self, mut other: Self, tolerance: f64, unordered_depths: &[usize]) -> bool {
+        let mut comparison = Comparison {
+            tolerance,
+            unordered_depths,
+            steps_left: MAX_STEPS,
+        };
+        comparison.sort(&mut self, 0);
+        comparison.sort(&mut other, 0);
+        comparison.equals(&self, &other, 0)
+    }
+}
+
+/// Writes JSON without white space.
+impl fmt::Display for Value<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let comma = |index| if index == 0 { "" } else { "," };
+        match self {
+            Self::Constant(word) => f.write_str(word),
+            Self::Number(number) => f.write_str(number.digits),
+            Self::Text(text) => f.write_str(&serde_json::to_string(text).map_err(|_| fmt::Error)?),
+            Self::List(items) => {
+                f.write_str("[")?;
+                for (index, item) in items.iter().enumerate() {
+                    write!(f, "{}{item}", comma(index))?;
+                }
+                f.write_str("]")
             }
-            _ => self == other,
+            Self::Map(entries) => {
+                f.write_str("{")?;
+                for (index, (key, value)) in entries.iter().enumerate() {
+                    write!(f, "{}{key}:{value}", comma(index))?;
+                }
+                f.write_str("}")
+            }
         }
     }
 }
 
-fn same_items<'a>(mut expected: Vec<Value<'a>>, mut found: Vec<Value<'a>>, tolerance: f64) -> bool {
-    if expected.len() != found.len() {
-        return false;
+struct Comparison<'a> {
+    tolerance: f64,
+    unordered_depths: &'a [usize],
+    steps_left: usize,
+}
+
+impl Comparison<'_> {
+    /// Sorts the lists whose order does not count, the inner ones first.
+    fn sort(&self, value: &mut Value<'_>, depth: usize) {
+        if self.unordered_depths.iter().all(|other| *other < depth) {
+            return;
+        }
+        match value {
+            Value::List(items) => {
+                for item in items.iter_mut() {
+                    self.sort(item, depth + 1);
+                }
+                if self.unordered_depths.contains(&depth) {
+                    items.sort_unstable();
+                }
+            }
+            Value::Map(entries) => {
+                for (_, item) in entries {
+                    self.sort(item, depth + 1);
+                }
+            }
+            _ => {}
+        }
     }
-    expected.sort_unstable();
-    found.sort_unstable();
-    // Lists whose first numbers differ within the tolerance can sort differently.
-    let pairs = expected.iter().zip(&found);
-    let (expected, mut found): (Vec<_>, Vec<_>) =
-        pairs.filter(|(a, b)| !a.equals(b, tolerance)).unzip();
-    expected.len() <= MAX_UNPAIRED
-        && expected.iter().all(|item: &&Value<'a>| {
-            let place = found.iter().position(|other| item.equals(other, tolerance));
-            place.map(|place| found.swap_remove(place)).is_some()
-        })
+
+    fn equals(&mut self, expected: &Value<'_>, found: &Value<'_>, depth: usize) -> bool {
+        if self.steps_left == 0 {
+            return false;
+        }
+        self.steps_left -= 1;
+
+        match (expected, found) {
+            (Value::Number(own), Value::Number(other)) => own.accepts(other, self.tolerance),
+            (Value::List(own), Value::List(other)) if own.len() != other.len() => false,
+            (Value::List(own), Value::List(other)) if self.unordered_depths.contains(&depth) => {
+                self.same_items(own, other, depth + 1)
+            }
+            (Value::List(own), Value::List(other)) => own
+                .iter()
+                .zip(other)
+                .all(|(a, b)| self.equals(a, b, depth + 1)),
+            (Value::Map(own), Value::Map(other)) => {
+                let mut pairs = own.iter().zip(other);
+                own.len() == other.len()
+                    && pairs.all(|(a, b)| a.0 == b.0 && self.equals(&a.1, &b.1, depth + 1))
+            }
+            _ => expected == found,
+        }
+    }
+
+    fn same_items(&mut self, expected: &[Value<'_>], found: &[Value<'_>], depth: usize) -> bool {
+        // Lists whose first numbers differ within the tolerance can sort differently.
+        let pairs = expected.iter().zip(found);
+        let (expected, mut found): (Vec<_>, Vec<_>) =
+            pairs.filter(|(a, b)| !self.equals(a, b, depth)).unzip();
+        expected.len() <= MAX_UNPAIRED
+            && expected.iter().all(|item| {
+                let place = found
+                    .iter()
+                    .position(|other| self.equals(item, other, depth));
+                place.map(|place| found.swap_remove(place)).is_some()
+            })
+    }
 }
 
 /// Reads valid JSON.
@@ -213,7 +322,26 @@ mod tests {
     fn accepts(expected: &str, found: &str, any_order: bool) -> bool {
         let [expected, found] =
             [expected, found].map(|json| Value::parse(json.as_bytes()).unwrap());
-        expected.accepts(found, 1e-9, any_order)
+        expected.accepts(found, 1e-9, if any_order { &[0] } else { &[] })
+    }
+
+    #[test]
+    fn order_is_free_only_at_the_named_depths() {
+        for (found, depths, is_right) in [
+            ("[[3,2],[4,1]]", &[0, 1][..], true),
+            ("[[3,2],[4,1]]", &[0], false),
+            ("[[3,2],[4,1]]", &[1], false),
+            ("[[4,1],[3,2]]", &[1], true),
+            ("[[1,2],[3,4]]", &[0, 1], false),
+        ] {
+            let expected = Value::parse(b"[[1,4],[2,3]]").unwrap();
+            let value = Value::parse(found.as_bytes()).unwrap();
+            assert_eq!(
+                expected.accepts(value, 0.0, depths),
+                is_right,
+                "{found} {depths:?}"
+            );
+        }
     }
 
     #[test]

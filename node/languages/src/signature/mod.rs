@@ -46,6 +46,7 @@
 mod arguments;
 mod conform;
 mod declaration;
+mod expected;
 mod heap;
 mod notation;
 mod results;

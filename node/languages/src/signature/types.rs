@@ -90,6 +90,19 @@ impl NodeKind {
         }
     }
 
+    pub(super) const fn has_list(self) -> bool {
+        self.links()[0].is_list
+    }
+
+    /// Returns how a case says that none of an argument's nodes is returned. It names those of a
+    /// list by their positions, since their values repeat.
+    pub(super) const fn no_reference(self) -> &'static str {
+        match self {
+            Self::List => "-1",
+            _ => "null",
+        }
+    }
+
     /// Returns its fields behind `val`. A list of nodes is the only link of its class.
     #[must_use]
     pub const fn links(self) -> &'static [Link] {
