@@ -2,6 +2,7 @@
 
 mod eval;
 mod python;
+mod sql;
 
 use quorun_tests::{Client, SharedCluster};
 use reqwest::Method;

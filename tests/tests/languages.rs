@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use quorun_tests::{Client, Engine, Executor, Plan, SharedCluster, node};
 use serde_json::{Value, json};
 
-const LANGUAGES: [&str; 17] = [
+const LANGUAGES: [&str; 18] = [
     "python",
     "javascript",
     "typescript",
@@ -32,6 +32,7 @@ const LANGUAGES: [&str; 17] = [
     "cpp23",
     "rust2024",
     "pypy",
+    "sqlite",
 ];
 
 /// Languages available on every machine that can build Quorun.
@@ -150,12 +151,12 @@ macro_rules! each_language {
 each_language!(
     as_a_process, super::has_tools;
     python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
-    c23, cpp17, cpp23, rust2024, pypy
+    c23, cpp17, cpp23, rust2024, pypy, sqlite
 );
 each_language!(
     in_a_container, Ok;
     python, javascript, typescript, java, ruby, perl, php, c, cpp, go, rust, bash,
-    c23, cpp17, cpp23, rust2024, pypy
+    c23, cpp17, cpp23, rust2024, pypy, sqlite
 );
 
 /// Programs of several files. The entrypoint is not the first file, has a name of its own, and

@@ -57,6 +57,8 @@ async fn exercises_are_solved_in_every_language() {
         for language in super::LANGUAGES {
             let family = match language {
                 "pypy" => "python",
+                // It reads no input.
+                "sqlite" => continue,
                 name => name.trim_end_matches(|c: char| c.is_ascii_digit()),
             };
             let sources = &exercise["source"];

@@ -13,7 +13,7 @@ const MAX_QUOTE: usize = 40;
 pub(super) type Nodes<'a> = dyn FnMut(NodeKind, &Value<'_>) -> Result<String, Mismatch> + 'a;
 
 /// Returns the error for a value that is not what is `expected`.
-pub(super) fn unexpected(expected: &str, value: &Value<'_>) -> Mismatch {
+pub(crate) fn unexpected(expected: &str, value: &Value<'_>) -> Mismatch {
     let mut quote = value.to_string();
     if let Some((end, _)) = quote.char_indices().nth(MAX_QUOTE) {
         quote.replace_range(end.., "…");
@@ -22,7 +22,7 @@ pub(super) fn unexpected(expected: &str, value: &Value<'_>) -> Mismatch {
 }
 
 /// Returns the items of a list. `expected` describes it for the error.
-pub(super) fn items<'a>(value: &'a Value<'_>, expected: &str) -> Result<&'a [Value<'a>], Mismatch> {
+pub(crate) fn items<'a>(value: &'a Value<'_>, expected: &str) -> Result<&'a [Value<'a>], Mismatch> {
     match value {
         Value::List(items) => Ok(items),
         _ => Err(unexpected(expected, value)),
@@ -35,7 +35,7 @@ pub(super) fn int(value: &Value<'_>) -> Result<i32, Mismatch> {
 }
 
 /// Returns a list of items that are JSON already.
-pub(super) fn list(items: &[String]) -> String {
+pub(crate) fn list(items: &[String]) -> String {
     format!("[{}]", items.join(","))
 }
 

@@ -8,7 +8,7 @@ use super::conform::{items, unexpected};
 use super::{Answer, Method, Mismatch, NodeKind, Parameter, Shape, Signature, Type};
 
 /// The generated code grows with these limits.
-const MAX_NAME: usize = 64;
+pub(crate) const MAX_NAME: usize = 64;
 const MAX_ITEMS: usize = 32;
 
 const METHOD_FIELDS: [&str; 3] = ["name", "parameters", "returns"];
@@ -122,7 +122,7 @@ fn answer(
     }
 }
 
-fn result_argument_error(message: &str) -> Mismatch {
+pub(crate) fn result_argument_error(message: &str) -> Mismatch {
     Mismatch::new(message).within("result_argument")
 }
 
@@ -217,24 +217,24 @@ fn parameter(object: &Object<'_>, earlier: &[Parameter]) -> Result<Parameter, Mi
 }
 
 /// A JSON object that knows its path. A field that is null counts as missing.
-struct Object<'a> {
+pub(crate) struct Object<'a> {
     entries: &'a [(Value<'a>, Value<'a>)],
     path: String,
 }
 
 impl<'a> Object<'a> {
-    fn new(value: &'a Value<'a>, path: String) -> Result<Self, Mismatch> {
+    pub(crate) fn new(value: &'a Value<'a>, path: String) -> Result<Self, Mismatch> {
         match value {
             Value::Map(entries) => Ok(Self { entries, path }),
             _ => Err(unexpected("an object", value).within(&path)),
         }
     }
 
-    fn path_of(&self, field: &str) -> String {
+    pub(crate) fn path_of(&self, field: &str) -> String {
         format!("{}.{field:.MAX_NAME$}", self.path)
     }
 
-    fn error(&self, field: &str, message: &str) -> Mismatch {
+    pub(crate) fn error(&self, field: &str, message: &str) -> Mismatch {
         Mismatch::new(message).within(&self.path_of(field))
     }
 
@@ -243,13 +243,13 @@ impl<'a> Object<'a> {
         present.filter_map(|(key, value)| Some((key.text()?, value)))
     }
 
-    fn get(&self, field: &str) -> Option<&'a Value<'a>> {
+    pub(crate) fn get(&self, field: &str) -> Option<&'a Value<'a>> {
         self.fields()
             .find(|(name, _)| *name == field)
             .map(|(_, value)| value)
     }
 
-    fn allow(&self, fields: &[&str]) -> Result<(), Mismatch> {
+    pub(crate) fn allow(&self, fields: &[&str]) -> Result<(), Mismatch> {
         match self.fields().find(|(name, _)| !fields.contains(name)) {
             Some((name, _)) => Err(self.error(
                 name,
@@ -275,13 +275,13 @@ impl<'a> Object<'a> {
         }
     }
 
-    fn required_text(&self, field: &str) -> Result<&'a str, Mismatch> {
+    pub(crate) fn required_text(&self, field: &str) -> Result<&'a str, Mismatch> {
         self.text(field)?
             .ok_or_else(|| self.error(field, "is missing"))
     }
 
     /// Reads a name. It becomes a part of generated code.
-    fn name(&self, field: &str) -> Result<String, Mismatch> {
+    pub(crate) fn name(&self, field: &str) -> Result<String, Mismatch> {
         let name = self.required_text(field)?;
         let is_identifier = name.starts_with(|c: char| c.is_ascii_alphabetic())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
@@ -323,7 +323,11 @@ impl<'a> Object<'a> {
     }
 
     /// Reads a list of objects whose names differ in every language's spelling.
-    fn named_objects(&self, field: &str, fields: &[&str]) -> Result<Vec<Self>, Mismatch> {
+    pub(crate) fn named_objects(
+        &self,
+        field: &str,
+        fields: &[&str],
+    ) -> Result<Vec<Self>, Mismatch> {
         let path = self.path_of(field);
         let values = match self.get(field) {
             Some(list) => items(list, "a list").map_err(|error| error.within(&path))?,

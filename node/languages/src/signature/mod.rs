@@ -44,8 +44,8 @@
 //! ```
 
 mod arguments;
-mod conform;
-mod declaration;
+pub(crate) mod conform;
+pub(crate) mod declaration;
 mod expected;
 mod heap;
 mod notation;
@@ -226,7 +226,7 @@ pub struct Mismatch {
 }
 
 impl Mismatch {
-    fn new(message: impl Into<String>) -> Self {
+    pub(crate) fn new(message: impl Into<String>) -> Self {
         Self {
             path: String::new(),
             message: message.into(),
@@ -234,12 +234,12 @@ impl Mismatch {
     }
 
     /// Adds a step at the beginning of the path.
-    fn within(mut self, step: &str) -> Self {
+    pub(crate) fn within(mut self, step: &str) -> Self {
         self.path.insert_str(0, step);
         self
     }
 
-    fn at(self, index: usize) -> Self {
+    pub(crate) fn at(self, index: usize) -> Self {
         self.within(&format!("[{index}]"))
     }
 }
