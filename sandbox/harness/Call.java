@@ -5,67 +5,8 @@ import java.lang.reflect.*;
 import java.math.*;
 import java.util.*;
 
-/** Calls a method of a Java program for each test case. `judging::calls` in the executor describes the protocol. */
-public class Call {
-    /** A value that does not fit its type. */
-    static class Mismatch extends Exception {
-        Mismatch(String message) {
-            super(message);
-        }
-    }
-
-    /** JSON that the node has validated, and the position of the parser. */
-    static String text;
-    static int at;
-
-    /** Skips separators, and returns the next character. */
-    static char peek() {
-        while (" \t\r\n,:".indexOf(text.charAt(at)) >= 0) at++;
-        return text.charAt(at);
-    }
-
-    static Object parse() {
-        char first = peek();
-        int begin = at++;
-        if (first == '[') {
-            List<Object> items = new ArrayList<>();
-            while (peek() != ']') items.add(parse());
-            at++;
-            return items;
-        }
-        if (first == '{') {
-            Map<Object, Object> entries = new LinkedHashMap<>();
-            while (peek() != '}') entries.put(parse(), parse());
-            at++;
-            return entries;
-        }
-        if (first == '"') {
-            StringBuilder string = new StringBuilder();
-            for (char c; (c = text.charAt(at++)) != '"'; string.append(c)) {
-                if (c != '\\') continue;
-                int known = "bfnrt".indexOf(c = text.charAt(at++));
-                if (known >= 0) c = "\b\f\n\r\t".charAt(known);
-                else if (c == 'u') c = (char) Integer.parseInt(text.substring(at, at += 4), 16);
-            }
-            return string.toString();
-        }
-        while (" \t\r\n,]}".indexOf(text.charAt(at)) < 0) at++;
-        if (first == 'n') return null;
-        if (first == 't' || first == 'f') return first == 't';
-        return new BigDecimal(text.substring(begin, at));
-    }
-
-    static Class<?> classOf(Type type) {
-        if (type instanceof ParameterizedType generic) return classOf(generic.getRawType());
-        if (type instanceof GenericArrayType array) return classOf(array.getGenericComponentType()).arrayType();
-        if (type instanceof WildcardType wildcard) return classOf(wildcard.getUpperBounds()[0]);
-        return type instanceof Class<?> plain ? plain : Object.class;
-    }
-
-    static Type parameter(Type type, int n) {
-        return type instanceof ParameterizedType generic ? generic.getActualTypeArguments()[n] : Object.class;
-    }
-
+/** Calls a method of a Java program without a signature: its own types decide the conversions. */
+public class Call extends Harness {
     static Object number(BigDecimal number, Class<?> wanted) {
         if (wanted == int.class || wanted == Integer.class) return number.intValueExact();
         if (wanted == long.class || wanted == Long.class) return number.longValueExact();
@@ -96,18 +37,11 @@ public class Call {
 
     /** Builds a list from its values, or a tree from its levels, in which null is a missing child. */
     static Object linked(List<?> values, Class<?> type, Field[] fields) throws Mismatch {
-        Constructor<?> shortest = null;
-        for (Constructor<?> other : type.getDeclaredConstructors()) {
-            if (shortest == null || other.getParameterCount() < shortest.getParameterCount()) shortest = other;
-        }
-        shortest.setAccessible(true);
-        Class<?>[] parameters = shortest.getParameterTypes();
-        Object[] zeros = new Object[parameters.length];
-        for (int n = 0; n < zeros.length; n++) zeros[n] = Array.get(Array.newInstance(parameters[n], 1), 0);
+        Constructor<?> shortest = shortestConstructor(type);
         Object[] nodes = new Object[values.size()];
         try {
             for (int n = 0; n < nodes.length; n++) {
-                if (values.get(n) != null) fields[0].set(nodes[n] = shortest.newInstance(zeros), convert(values.get(n), fields[0].getType()));
+                if (values.get(n) != null) fields[0].set(nodes[n] = shortest.newInstance(zeros(shortest)), convert(values.get(n), fields[0].getType()));
             }
             int child = 1;
             for (Object node : nodes) {
@@ -179,39 +113,6 @@ public class Call {
         throw new Mismatch("an argument does not fit the type " + type.getTypeName());
     }
 
-    static void encode(Object value, StringBuilder out, int depth) throws Mismatch {
-        if (depth++ > 1000) throw new Mismatch("it contains itself, or is nested too deeply");
-        if ((value instanceof Double || value instanceof Float) && !Double.isFinite(((Number) value).doubleValue())) {
-            throw new Mismatch(value.toString());
-        } else if (value == null || value instanceof Boolean || value instanceof Number) {
-            out.append(value);
-        } else if (value instanceof CharSequence || value instanceof Character) {
-            out.append('"');
-            for (char c : value.toString().toCharArray()) {
-                if (c < ' ' || c == '"' || c == '\\') out.append("\\u").append(Integer.toHexString(0x10000 | c), 1, 5);
-                else out.append(c);
-            }
-            out.append('"');
-        } else if (value instanceof Optional<?> optional) {
-            encode(optional.orElse(null), out, depth);
-        } else if (value instanceof Collection<?> items) {
-            encode(items.toArray(), out, depth);
-        } else if (value.getClass().isArray()) {
-            out.append('[');
-            for (int n = 0; n < Array.getLength(value); n++) encode(Array.get(value, n), out.append(n > 0 ? "," : ""), depth);
-            out.append(']');
-        } else if (value instanceof Map<?, ?> entries) {
-            int begin = out.append('{').length();
-            for (Map.Entry<?, ?> entry : entries.entrySet()) {
-                encode(String.valueOf(entry.getKey()), out.append(out.length() > begin ? "," : ""), depth);
-                encode(entry.getValue(), out.append(':'), depth);
-            }
-            out.append('}');
-        } else {
-            throw new Mismatch("an object of the class " + value.getClass().getName());
-        }
-    }
-
     /** Adds the top-level classes below a folder, with Solution first. */
     static void findClasses(File folder, String prefix, List<Class<?>> found) throws ClassNotFoundException {
         for (File file : new TreeSet<>(Arrays.asList(folder.listFiles()))) {
@@ -274,23 +175,18 @@ public class Call {
         return "?" + mismatch;
     }
 
+    String[] names;
+    List<Method> methods;
+
+    @Override
+    protected String runCase() throws ReflectiveOperationException {
+        if (methods == null) methods = findMethods(names);
+        return methods.isEmpty() ? "?the program has no function " + names[0] : call(methods, (List<?>) parse());
+    }
+
     public static void main(String[] args) throws Throwable {
-        String[] cases = new String(System.in.readAllBytes(), "UTF-8").split("\0"), names = args[0].split(",");
-        List<Method> methods = findMethods(names);
-        try (OutputStream records = new FileOutputStream("__quorun__/records")) {
-            for (String arguments : cases) {
-                text = arguments;
-                at = 0;
-                String record = methods.isEmpty() ? "?the program has no function " + names[0] : call(methods, (List<?>) parse());
-                records.write(record.concat("\n").getBytes("UTF-8"));
-                for (PrintStream stream : new PrintStream[] {System.out, System.err}) {
-                    stream.print(cases.length > 1 ? "\0\036" : "");
-                    stream.flush();
-                }
-            }
-        } catch (InvocationTargetException error) {
-            throw error.getCause();
-        }
-        Runtime.getRuntime().halt(0);
+        Call harness = new Call();
+        harness.names = args[0].split(",");
+        harness.runCases();
     }
 }

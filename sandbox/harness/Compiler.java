@@ -1,4 +1,5 @@
 import java.io.*;
+import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.*;
 import java.util.*;
@@ -7,13 +8,17 @@ import java.util.stream.*;
 /**
  * Runs javac for one job after the other, each time with new state and in an empty folder.
  *
- * <p>A part is a length (4 bytes) and that many bytes. A request has two lists, each a count and that many parts: the
- * arguments, then names and contents of files in turn. The answer is one part and a line feed. The part has the exit code (4
- * bytes), processor time in microseconds and memory in KiB (8 bytes each), a part with the messages, and names and contents of
- * all that is in the folder. The name of a folder ends with a slash.
+ * <p>A part is a length (4 bytes) and that many bytes. A request has three lists, each a count and that many parts: the
+ * arguments, names and contents of files in turn, and the same for a harness, which is independent of those files.
+ *
+ * <p>The answer is one part and a line feed. The part has the exit code (4 bytes), processor time in microseconds and
+ * memory in KiB (8 bytes each), a part with the messages, and names and contents of all that is in the folder. The name of a
+ * folder ends with a slash.
  */
 public class Compiler {
     private static final Path BOX = Paths.get("").toAbsolutePath();
+    /** The classes of the node's few harnesses, by their sources. */
+    private static final Map<Map<String, ByteBuffer>, Map<String, byte[]>> HARNESSES = new HashMap<>();
 
     public static void main(String[] unused) throws IOException {
         // As the command javac does: the class path of this JVM is not that of the program.
@@ -24,44 +29,81 @@ public class Compiler {
         DataOutputStream out = new DataOutputStream(System.out);
         System.setOut(System.err);
         while (true) {
-            write(out, compile(in));
+            write(out, answer(in));
             out.write('\n');
             out.flush();
         }
     }
 
-    private static byte[] compile(DataInputStream in) throws IOException {
-        String[] arguments = new String[in.readInt()];
-        for (int i = 0; i < arguments.length; i++) arguments[i] = text(in);
-        for (int parts = in.readInt(); parts > 0; parts -= 2) {
-            Path file = BOX.resolve(text(in)).normalize();
-            if (!file.startsWith(BOX)) throw new IOException("outside of the folder: " + file);
-            Files.createDirectories(file.getParent());
-            Files.write(file, in.readNBytes(in.readInt()));
-        }
+    private static byte[] answer(DataInputStream in) throws IOException {
+        List<String> arguments = new ArrayList<>();
+        for (int count = in.readInt(); count > 0; count--) arguments.add(text(in));
+        Map<String, ByteBuffer> sources = files(in);
+        Map<String, ByteBuffer> harness = files(in);
+
         long before = cpuMicroseconds();
         StringWriter messages = new StringWriter();
+        Map<String, byte[]> folder = new TreeMap<>(classesOf(harness));
+        int code = compile(arguments, sources, messages, folder);
+
         ByteArrayOutputStream bytes = new ByteArrayOutputStream();
         DataOutputStream answer = new DataOutputStream(bytes);
-        int code = com.sun.tools.javac.Main.compile(arguments, new PrintWriter(messages));
-        // Classes of the compiler may be broken after it ran out of stack or memory.
-        if (code > 2) System.exit(code);
         answer.writeInt(code);
         answer.writeLong(cpuMicroseconds() - before);
         answer.writeLong(Runtime.getRuntime().totalMemory() / 1024);
         write(answer, messages.toString().getBytes(StandardCharsets.UTF_8));
+        for (Map.Entry<String, byte[]> file : folder.entrySet()) {
+            write(answer, file.getKey().getBytes(StandardCharsets.UTF_8));
+            write(answer, file.getValue());
+        }
+        return bytes.toByteArray();
+    }
+
+    /** Compiles a harness once. No file of a job is in the folder meanwhile. */
+    private static Map<String, byte[]> classesOf(Map<String, ByteBuffer> harness) throws IOException {
+        if (harness.isEmpty()) return Map.of();
+        Map<String, byte[]> classes = HARNESSES.get(harness);
+        if (classes != null) return classes;
+
+        classes = new TreeMap<>();
+        StringWriter messages = new StringWriter();
+        if (compile(harness.keySet(), harness, messages, classes) != 0) throw new IOException(messages.toString());
+        classes.keySet().removeAll(harness.keySet());
+        HARNESSES.put(harness, classes);
+        return classes;
+    }
+
+    /** Runs javac, moves all files to `folder`, and returns the exit code. */
+    private static int compile(Collection<String> arguments, Map<String, ByteBuffer> sources, Writer messages, Map<String, byte[]> folder)
+            throws IOException {
+        for (Map.Entry<String, ByteBuffer> source : sources.entrySet()) {
+            Path file = BOX.resolve(source.getKey()).normalize();
+            if (!file.startsWith(BOX)) throw new IOException("outside of the folder: " + file);
+            Files.createDirectories(file.getParent());
+            Files.write(file, source.getValue().array());
+        }
+
+        int code = com.sun.tools.javac.Main.compile(arguments.toArray(new String[0]), new PrintWriter(messages));
+        // Classes of the compiler may be broken after it ran out of stack or memory.
+        if (code > 2) System.exit(code);
+
         List<Path> paths;
         try (Stream<Path> all = Files.walk(BOX)) {
             paths = all.skip(1).collect(Collectors.toList());
         }
+        Collections.reverse(paths);
         for (Path path : paths) {
             boolean isFolder = Files.isDirectory(path);
-            write(answer, (BOX.relativize(path) + (isFolder ? "/" : "")).getBytes(StandardCharsets.UTF_8));
-            write(answer, isFolder ? new byte[0] : Files.readAllBytes(path));
+            folder.put(BOX.relativize(path) + (isFolder ? "/" : ""), isFolder ? new byte[0] : Files.readAllBytes(path));
+            Files.delete(path);
         }
-        Collections.reverse(paths);
-        for (Path path : paths) Files.delete(path);
-        return bytes.toByteArray();
+        return code;
+    }
+
+    private static Map<String, ByteBuffer> files(DataInputStream in) throws IOException {
+        Map<String, ByteBuffer> files = new LinkedHashMap<>();
+        for (int parts = in.readInt(); parts > 0; parts -= 2) files.put(text(in), ByteBuffer.wrap(in.readNBytes(in.readInt())));
+        return files;
     }
 
     private static long cpuMicroseconds() {

@@ -38,6 +38,7 @@ mod interface;
 mod joined;
 mod plan;
 mod prepare;
+pub mod quotations;
 mod runtime;
 pub mod runtime_errors;
 pub mod signature;

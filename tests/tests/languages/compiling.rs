@@ -116,6 +116,25 @@ async fn running_javac_equals_a_new_one() {
         );
     }
     assert!(served > 0, "no compiler was kept running");
+
+    // Both show the errors of a function without its harness and the added imports.
+    for fresh in [false, true] {
+        let run = async |source: &str| {
+            let job = json!({
+                "language": "java", "source": source, "fresh_interpreter": fresh, "limits": { "wall_ms": 60_000 },
+                "function": "f", "tests": [{ "arguments": [0], "returns": 1 }],
+            });
+            cluster.any().run(&job).await
+        };
+        assert_eq!(
+            run("class A { int f(int n) { return 1 / n; } }").await["tests"][0]["stderr"],
+            "Exception in thread \"main\" java.lang.ArithmeticException: / by zero\n\tat A.f(Main.java:1)\n"
+        );
+        assert_eq!(
+            run("class A { ListNode n;").await["compile"]["stderr"],
+            "Main.java:1: error: reached end of file while parsing\nclass A { ListNode n;\n                     ^\n1 error\n"
+        );
+    }
 }
 
 #[test]

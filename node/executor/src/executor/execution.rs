@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use quorun_languages::frameworks::Runner;
+use quorun_languages::quotations;
 use quorun_languages::{Plan, assertion_trials};
 use quorun_ledger::job::{JobResult, Outcome, Output, UnitTests};
 use tokio::sync::oneshot;
@@ -122,6 +123,13 @@ impl Executor {
             if let Some(assertion) = &assertion {
                 result =
                     Box::pin(executor.blame_assertion(task, assertion, result, io.apart())).await?;
+            }
+
+            if task.spec.checker.calls().is_some()
+                && let Some(compile) = &mut result.output.compile
+                && let Some(messages) = quotations::without_imports(&compile.stderr)
+            {
+                compile.stderr = messages.into();
             }
 
             let mut result = job_run::with_summary(task, result);

@@ -81,6 +81,17 @@ pub(super) fn arrange(plan: &mut Plan) {
     }
 }
 
+/// Returns the names of the top-level types of a source.
+pub(super) fn declared_types(source: &str) -> Vec<&str> {
+    let unit = Unit::parse(0, "", source);
+    unit.types.iter().map(|part| part.name).collect()
+}
+
+/// Returns the package of a source, which is empty if it names none.
+pub(super) fn package(source: &str) -> Vec<&str> {
+    Unit::parse(0, "", source).package
+}
+
 /// Returns the type to start, and its file.
 fn main_class<'a>(units: &'a [Unit<'a>]) -> Option<(&'a Unit<'a>, &'a Type<'a>)> {
     for unit in units {

@@ -1,26 +1,30 @@
 //! Java.
 
 mod assertions;
+pub(super) mod classes;
 mod layout;
 pub mod server;
+#[cfg(test)]
+mod tests;
+pub(super) mod typed;
 
 use quorun_ledger::Language;
 
-use crate::functions::{Functions, NodeTypes, Target};
-use crate::harness::harness;
+use crate::functions::{Functions, Target};
+use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Runtime};
+use crate::signature::{NodeKind, Typed};
 use crate::support::{Assertions, Support};
 use crate::tokens::{end_of, tokens};
 
-/// Packages below `java` that problems assume.
-const PACKAGES: [&str; 4] = ["math", "util", "util.function", "util.stream"];
+/// The imports that problems assume.
+pub(crate) const IMPORTS: &str = "import java.math.*; import java.util.*; import java.util.function.*; import java.util.stream.*; ";
 
-const NODES: NodeTypes = NodeTypes {
-    list: harness!("nodes/ListNode.java"),
-    tree: harness!("nodes/TreeNode.java"),
-    is_source,
-};
+// The first file of each has `main`.
+const UNTYPED_HARNESS: &[Harness] = &[harness!("Call.java"), harness!("Harness.java")];
+pub(super) const TYPED_HARNESS: &[Harness] =
+    &[harness!("typed/Typed.java"), harness!("Harness.java")];
 
 pub(super) const RUNTIME: Runtime = Runtime {
     out_of_memory: &[(End::Exit(1), "java.lang.OutOfMemoryError")],
@@ -58,6 +62,11 @@ impl Support for Java {
         Some(self)
     }
 
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        self.functions(language)?;
+        Some(self)
+    }
+
     fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {
         Some(Assertions::Joined(self))
     }
@@ -65,22 +74,40 @@ impl Support for Java {
 
 impl Functions for Java {
     fn install(&self, plan: &mut Plan, _target: &Target<'_>) -> Result<(), TooLarge> {
-        let nodes = NODES.missing(&plan.spec.files)?;
-        plan.set_program(with_imports(&plan.program()?, "") + &nodes);
-
-        let harness = harness!("Call.java");
-        plan.spec.files.push(harness.file());
-        plan.spec.entrypoint = harness.path.to_owned();
-        layout::arrange(plan);
-
-        // The harness finds the program by reflection, so nothing leads the compiler to it.
-        for file in &plan.spec.files {
-            if is_source(&file.name) {
-                plan.spec.compile_args.push(format!("./{}", file.name));
-            }
-        }
-        Ok(())
+        install(plan, UNTYPED_HARNESS, &[])
     }
+}
+
+/// Lets a plan start a harness, and adds what problems with these nodes assume.
+fn install(plan: &mut Plan, harness: &[Harness], kinds: &[NodeKind]) -> Result<(), TooLarge> {
+    let classes = classes::missing(plan, kinds)?;
+    plan.set_program(with_imports(&plan.program()?, ""));
+    plan.spec.files.extend(classes);
+    plan.spec
+        .files
+        .extend(harness.iter().map(|part| part.file()));
+    plan.spec.entrypoint = harness[0].path.to_owned();
+    layout::arrange(plan);
+
+    // The harness finds the program by reflection, so nothing leads the compiler to it.
+    let Plan { language, spec } = plan;
+    let mut javac = language
+        .compile
+        .as_mut()
+        .filter(|command| command.first().is_some_and(|word| word == "javac"));
+    for file in spec.files.iter().filter(|file| is_source(&file.name)) {
+        let is_plain = !file.name.starts_with(['-', '@']) && !file.name.contains('{');
+        match &mut javac {
+            // With `compile_args`, the job could not use the running compiler.
+            Some(command) if is_plain => command.push(file.name.clone()),
+            _ => spec.compile_args.push(format!("./{}", file.name)),
+        }
+    }
+    if let Some(command) = javac {
+        // A `NullPointerException` then names its variable.
+        command.insert(1, "-g".to_owned());
+    }
+    Ok(())
 }
 
 fn is_source(name: &str) -> bool {
@@ -96,8 +123,5 @@ fn with_imports(source: &str, further: &str) -> String {
     };
 
     let (package, rest) = source.split_at(end_of_package);
-    let imports = PACKAGES
-        .map(|name| format!("import java.{name}.*; "))
-        .concat();
-    format!("{package}{imports}{further}{rest}")
+    format!("{package}{IMPORTS}{further}{rest}")
 }

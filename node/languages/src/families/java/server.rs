@@ -4,6 +4,7 @@
 use bytes::BufMut;
 use quorun_ledger::{JobSpec, Language};
 
+use super::{TYPED_HARNESS, UNTYPED_HARNESS};
 use crate::harness::harness;
 
 /// Name of the server's source.
@@ -25,22 +26,35 @@ pub fn request(language: &Language, spec: &JobSpec) -> Option<Vec<u8>> {
     let mut arguments = Vec::new();
     // The others tune the start of the JVM.
     for word in words.iter().filter(|word| !word.starts_with("-J-X")) {
-        if word != "-proc:none" && !is_plain_source(word) {
+        if !matches!(word.as_str(), "-proc:none" | "-g") && !is_plain_source(word) {
             return None;
         }
         arguments.push(word.as_bytes());
     }
 
+    // A harness is larger than most programs, so the server compiles it only once.
+    let harness = [TYPED_HARNESS, UNTYPED_HARNESS]
+        .into_iter()
+        .find(|parts| parts.iter().all(|part| spec.files.contains(&part.file())))
+        .unwrap_or_default();
+
     let mut files = Vec::new();
+    let mut harness_files = Vec::new();
     for file in &spec.files {
         if !is_plain_source(&file.name) {
             return None;
         }
-        files.extend([file.name.as_bytes(), file.content.inline()?]);
+        let parts = [file.name.as_bytes(), file.content.inline()?];
+        if harness.iter().any(|part| part.path == file.name) {
+            arguments.retain(|word| *word != file.name.as_bytes());
+            harness_files.extend(parts);
+        } else {
+            files.extend(parts);
+        }
     }
 
     let mut message = Vec::new();
-    for list in [arguments, files] {
+    for list in [arguments, files, harness_files] {
         message.put_u32(list.len().try_into().ok()?);
         for item in list {
             message.put_u32(item.len().try_into().ok()?);
