@@ -24,12 +24,6 @@ async function share(ui: Console, name: string): Promise<void> {
   await ui.click("Save");
 }
 
-async function edit({ page }: Console, source: string): Promise<void> {
-  await page.locator(".cm-content").press("Control+a");
-  await page.keyboard.press("Delete");
-  await page.keyboard.insertText(source);
-}
-
 async function rename(ui: Console, name: string): Promise<void> {
   await ui.click("Rename main.py");
   await ui.page.getByLabel("Name", { exact: true }).fill(name);
@@ -57,7 +51,7 @@ test("test cases are shared, solved and graded", async ({ ui }) => {
 
   await signIn(ui, guarded.tokens.submit);
   await expect(editor).toContainText("hello");
-  await edit(ui, 'print(abs(int(input("a? ")) + int(input("b? "))))');
+  await ui.edit('print(abs(int(input("a? ")) + int(input("b? "))))');
   // A shared problem would reject this option.
   await page.getByText("Options").click();
   await page.getByLabel("CPU time").fill("3");
@@ -66,7 +60,11 @@ test("test cases are shared, solved and graded", async ({ ui }) => {
   expect(await page.getByLabel("Statement").innerText()).toBe(STATEMENT);
   expect(await page.getByRole("cell").locator("pre").allInnerTexts()).toEqual(["1\n2", "3"]);
   await expect(page.getByRole("button", { name: "Delete" })).toHaveCount(0);
-  await ui.click("Submit a solution");
+  await page.getByRole("link", { name: "Run", exact: true }).click();
+  await page.getByRole("tab", { name: "Tests", exact: true }).click();
+  await page.getByLabel("Problem").selectOption("adminer/sum");
+  await ui.click("Try the examples");
+  await expect(ui.result).toContainText("Accepted");
   await ui.run();
   await expect(main).toContainText("Score 50 %");
   await expect(main).toContainText("Only the owner of the problem sees");
@@ -79,7 +77,10 @@ test("test cases are shared, solved and graded", async ({ ui }) => {
   await ui.click("Download CSV");
   expect(await readFile(await (await saved).path(), "utf8")).toContain("submiter,0.5");
   await page.getByRole("link", { name: "1 job" }).click();
-  await expect(page.locator("tbody tr")).toHaveText([/50 %submiteradminer\/sum/]);
+  await expect(page.locator("tbody tr")).toHaveText([
+    /50 %submiteradminer\/sum/,
+    /Run for adminer\/sum/,
+  ]);
   await page.getByLabel("Owner").fill("reader");
   await page.keyboard.press("Enter");
   await expect(main).toContainText("No job matches");
@@ -136,11 +137,11 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   }
   expect(outside).toEqual([]);
   await ui.expectAccessible();
-  await ui.click("Submit a solution");
+  await ui.click("Solve");
   await expect(page.locator(".cm-content")).toContainText("begin here");
-  await ui.click("Try the examples");
-  await expect(ui.result).toContainText("Accepted");
   await ui.run();
+  await expect(ui.region("Examples")).toContainText("Accepted");
+  await ui.click("Submit");
   await expect(main).toContainText("Score 50 %");
 
   await signIn(ui, guarded.tokens.admin);
@@ -205,7 +206,7 @@ test("unit tests are shared and solved", async ({ ui }) => {
   await expect(page.getByLabel("Hidden unit tests")).toContainText("test_secret.py");
 
   await signIn(ui, guarded.tokens.submit);
-  await edit(ui, solution);
+  await ui.edit(solution);
   await page.getByRole("tab", { name: "Tests", exact: true }).click();
   await page.getByLabel("Problem").selectOption("adminer/add");
   await ui.run();

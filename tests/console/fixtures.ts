@@ -28,12 +28,14 @@ export class Console {
   provoked?: RegExp;
 
   readonly page: Page;
+  readonly editor: Locator;
   readonly output: Locator;
   readonly result: Locator;
 
   constructor(page: Page) {
     this.page = page;
-    const panel = page.getByRole("region", { name: "Output", exact: true });
+    this.editor = page.locator(".cm-content");
+    const panel = this.region("Output");
     this.output = panel.getByLabel("Output", { exact: true });
     this.result = panel.getByRole("status");
   }
@@ -54,6 +56,17 @@ export class Console {
     await this.open(url, "#/run");
   }
 
+  region(name: string): Locator {
+    return this.page.getByRole("region", { name, exact: true });
+  }
+
+  /** Replaces the text in the editor. */
+  async edit(source: string): Promise<void> {
+    await this.editor.press("Control+a");
+    await this.page.keyboard.press("Delete");
+    await this.page.keyboard.insertText(source);
+  }
+
   async run(): Promise<void> {
     await this.click("Run");
   }
@@ -67,7 +80,10 @@ export class Console {
     for (const colorScheme of ["light", "dark"] as const) {
       await this.page.emulateMedia({ colorScheme });
       // Swagger UI, in the frame, nests its controls.
-      const { violations } = await new AxeBuilder({ page: this.page }).exclude("iframe").analyze();
+      const { violations } = await new AxeBuilder({ page: this.page })
+        .options({ rules: { "label-content-name-mismatch": { enabled: true } } })
+        .exclude("iframe")
+        .analyze();
       const found = violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html)}`);
       expect(found, colorScheme).toEqual([]);
     }

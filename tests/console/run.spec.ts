@@ -30,9 +30,16 @@ for line in range(1, 16):
     print("line", line, flush=True)
     time.sleep(0.2)
 `;
+  const problem = `${cluster.url(leader)}/v1/problems/late`;
+  const data = { statement: "*Late*", statement_format: "markdown", tests: [{ expected: "" }] };
+  await expect(await ui.page.request.put(problem, { data })).toBeOK();
+  const preloaded = ui.page.waitForEvent("requestfinished", (sent) =>
+    sent.url().includes("/markup-"),
+  );
   await ui.write(cluster.url(leader), python(source));
   await ui.run();
   await expect(ui.output).toContainText("line 3");
+  await preloaded;
   await cluster.kill(leader);
   const lines = Array.from({ length: 15 }, (_, n) => `line ${n + 1}\n`);
   await expect(ui.result).toContainText("Succeeded");
@@ -42,8 +49,15 @@ for line in range(1, 16):
   await ui.page.getByRole("textbox", { name: "Input" }).fill("x");
   await ui.run();
   await expect(ui.output).toContainText("line 1");
+  await ui.open(cluster.url(leader), "#/solve/late");
+  await expect(ui.region("Statement").locator("em")).toHaveText("Late");
+  await ui.page.getByRole("link", { name: "API" }).click();
+  const docs = await ui.page.getByRole("link", { name: "at another node" }).getAttribute("href");
+  await expect(await ui.page.request.get(docs ?? "")).toBeOK();
+
   cluster.startNode(leader);
   await cluster.ready(leader);
+  await expect(await ui.page.request.delete(problem)).toBeOK();
 });
 
 test("a program reads what is typed into its terminal", async ({ ui, cluster }) => {

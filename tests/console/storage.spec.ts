@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 
 import type { Route } from "@playwright/test";
 
-import { expect, python, test } from "./fixtures.js";
+import { expect, test } from "./fixtures.js";
 
 /** A name that would change the page if it were not shown as text. */
 const NAME = "<img src=x onerror=alert(1)>.txt";
@@ -90,7 +90,7 @@ test("a problem is shown, solved and deleted", async ({ ui, cluster }) => {
     limits: { cpu_ms: 1500 },
     time_factors: { python: 2 },
   };
-  await ui.write(cluster.url(3), python("print(sum(map(int, input().split())))"));
+  await ui.open(cluster.url(3));
   const body = JSON.stringify(problem);
   const stored = await fetch(`${cluster.url(1)}/v1/problems/sum`, { method: "PUT", body });
   expect(stored.status).toBeLessThan(300);
@@ -111,13 +111,13 @@ test("a problem is shown, solved and deleted", async ({ ui, cluster }) => {
   await expect(page.getByRole("region", { name: "Tests" }).locator("tbody tr")).toHaveCount(2);
   await ui.expectAccessible();
 
-  await page.getByRole("button", { name: "Submit a solution" }).click();
-  await expect(page.getByLabel("Problem")).toHaveValue("sum");
+  await ui.click("Solve");
+  await ui.edit("print(sum(map(int, input().split())))");
   await ui.expectAccessible();
-  await ui.run();
-  await expect(page.getByRole("region", { name: "Output" })).toContainText("2 of 2 tests passed");
+  await ui.click("Submit");
+  await expect(ui.region("Submission")).toContainText("2 of 2 tests passed");
 
-  await page.getByRole("link", { name: "Show the problem" }).click();
+  await page.getByRole("link", { name: "About" }).click();
   await page.getByRole("button", { name: "Delete" }).click();
   await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
   await expect(main).toContainText("No problems yet.");

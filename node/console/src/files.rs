@@ -3,15 +3,16 @@
 /// Name and compressed content of each file.
 #[rustfmt::skip]
 pub(crate) const FILES: &[(&str, &[u8])] = &[
-    ("chunk-BINVOL6W.js", include_bytes!("../assets/chunk-BINVOL6W.js.gz")),
+    ("chunk-2L2G23IU.js", include_bytes!("../assets/chunk-2L2G23IU.js.gz")),
     ("chunk-MEAWCKHD.js", include_bytes!("../assets/chunk-MEAWCKHD.js.gz")),
-    ("chunk-N6YOLKPK.js", include_bytes!("../assets/chunk-N6YOLKPK.js.gz")),
     ("chunk-OOJM4CTU.js", include_bytes!("../assets/chunk-OOJM4CTU.js.gz")),
     ("chunk-RV4PN2O2.js", include_bytes!("../assets/chunk-RV4PN2O2.js.gz")),
     ("chunk-U55K35FY.js", include_bytes!("../assets/chunk-U55K35FY.js.gz")),
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
-    ("console-DCNH3DG2.js", include_bytes!("../assets/console-DCNH3DG2.js.gz")),
-    ("console-ML2GLJIU.css", include_bytes!("../assets/console-ML2GLJIU.css.gz")),
+    ("chunk-YSCBWAQJ.js", include_bytes!("../assets/chunk-YSCBWAQJ.js.gz")),
+    ("clike-4T3B6FZ6.js", include_bytes!("../assets/clike-4T3B6FZ6.js.gz")),
+    ("console-R3T7VDLL.js", include_bytes!("../assets/console-R3T7VDLL.js.gz")),
+    ("console-UM3VWYQV.css", include_bytes!("../assets/console-UM3VWYQV.css.gz")),
     ("dist-2BPCW4LG.js", include_bytes!("../assets/dist-2BPCW4LG.js.gz")),
     ("dist-C42H5P7P.js", include_bytes!("../assets/dist-C42H5P7P.js.gz")),
     ("dist-FTUMMYWW.js", include_bytes!("../assets/dist-FTUMMYWW.js.gz")),
@@ -20,7 +21,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("dist-OGXNKKQS.js", include_bytes!("../assets/dist-OGXNKKQS.js.gz")),
     ("dist-WIUVLDPR.js", include_bytes!("../assets/dist-WIUVLDPR.js.gz")),
     ("dist-XNMZABWA.js", include_bytes!("../assets/dist-XNMZABWA.js.gz")),
-    ("editor-SI6NLXFU.js", include_bytes!("../assets/editor-SI6NLXFU.js.gz")),
+    ("editor-Y67DUQED.js", include_bytes!("../assets/editor-Y67DUQED.js.gz")),
     ("icon-JFQ5XNPJ.svg", include_bytes!("../assets/icon-JFQ5XNPJ.svg.gz")),
     ("index.html", include_bytes!("../assets/index.html.gz")),
     ("list-T7TLKVLN.js", include_bytes!("../assets/list-T7TLKVLN.js.gz")),
@@ -28,5 +29,6 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("perl-OF7VBM6A.js", include_bytes!("../assets/perl-OF7VBM6A.js.gz")),
     ("ruby-WRR6TDYQ.js", include_bytes!("../assets/ruby-WRR6TDYQ.js.gz")),
     ("shell-ZKO6AMRR.js", include_bytes!("../assets/shell-ZKO6AMRR.js.gz")),
-    ("terminal-G7TU6IND.js", include_bytes!("../assets/terminal-G7TU6IND.js.gz")),
+    ("sql-GQ5KLLMX.js", include_bytes!("../assets/sql-GQ5KLLMX.js.gz")),
+    ("terminal-PIAXXSFC.js", include_bytes!("../assets/terminal-PIAXXSFC.js.gz")),
 ];

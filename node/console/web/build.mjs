@@ -37,7 +37,10 @@ async function bundle() {
   const icon = [...files.keys()].find((name) => name.startsWith("icon-"));
   const links = { script: basename(script[0]), style: basename(script[1].cssBundle), icon };
   const page = await readFile(here("index.html"), "utf8");
-  const html = page.replace(/\{(\w+)\}/g, (_, name) => `console/${links[name]}`);
+  const parts = [...files.keys()].filter((name) => name.endsWith(".js")).sort();
+  const html = page
+    .replace("{parts}", parts.join(" "))
+    .replace(/\{(\w+)\}/g, (_, name) => `console/${links[name]}`);
   files.set("index.html", Buffer.from(html.replace(/\n\s*/g, "\n")));
   return files;
 }

@@ -5,6 +5,7 @@ import "./styles/base.css";
 import "./styles/controls.css";
 import "./styles/pages.css";
 import "./styles/run.css";
+import "./styles/solve.css";
 import "./styles/environments.css";
 
 import { App } from "./App";

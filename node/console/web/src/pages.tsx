@@ -15,6 +15,7 @@ import { ResultsPage } from "./problems/ResultsPage";
 import { RunPage } from "./run/RunPage";
 import { SessionPage } from "./sessions/SessionPage";
 import { SessionsPage } from "./sessions/SessionsPage";
+import { SolvePage } from "./solve/SolvePage";
 import { texts } from "./texts";
 
 /** A page, and whether the user may see it. */
@@ -62,6 +63,15 @@ export const pages = new Map<string, Page>([
       title: texts.navigation.problems,
       isAllowed: always,
       show: ([name]) => (name ? <ProblemPage name={name} key={name} /> : <ProblemsPage />),
+    },
+  ],
+  [
+    "solve",
+    {
+      title: texts.solve.title,
+      isAllowed: () => maySubmit.value,
+      place: () => "none",
+      show: ([name]) => (name ? <SolvePage name={name} key={name} /> : <ProblemsPage />),
     },
   ],
   [

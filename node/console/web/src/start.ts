@@ -5,6 +5,7 @@ import { api, type Cluster } from "./api/client";
 import { currentNode, isHome, leaveNode, setOtherNodes, sleep } from "./api/connection";
 import { readLanguages } from "./api/languages";
 import { rights } from "./api/session";
+import { preloadParts } from "./preload";
 import { claimStorage } from "./storage";
 
 /** Interval in which the addresses of the nodes and the languages are read again. */
@@ -35,6 +36,9 @@ function rememberNodes({ node, nodes }: Cluster): void {
   if (addresses.some(({ id, http }) => id === node && isHome(http))) {
     const others = addresses.filter(({ http }) => !isHome(http));
     setOtherNodes(others.map(({ http }) => new URL(`${location.protocol}//${http}/`)));
+    if (others.length > 0) {
+      void preloadParts();
+    }
   }
 }
 

@@ -86,6 +86,12 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/** Returns whether the node that served the page answers. */
+export async function isHomeAlive(): Promise<boolean> {
+  const response = await once(home, { cache: "no-store" }).catch(() => undefined);
+  return response?.ok ?? false;
+}
+
 /** Key of the time at which the page was loaded again because a part was missing. */
 const RELOADED = "quorun.reloaded";
 /** Least time between two such reloads, in milliseconds. */
@@ -104,7 +110,7 @@ export async function load<T>(part: () => Promise<T>): Promise<T> {
     if (Date.now() - Number(sessionStorage.getItem(RELOADED)) < RELOAD_PAUSE) {
       throw error;
     }
-    while (!(await fetch(home).catch(() => undefined))?.ok) {
+    while (!(await isHomeAlive())) {
       await sleep(LONGEST_PAUSE);
     }
     sessionStorage.setItem(RELOADED, String(Date.now()));

@@ -5,12 +5,14 @@ import { api, ApiError, data, messageOf, type Job } from "../api/client";
 import { titleOf } from "../api/languages";
 import { maySubmit } from "../api/session";
 import { fullTime, sentence, visible } from "../format";
+import { callsOf } from "../problems/signature";
 import { go, href } from "../route";
 import { execution } from "../run/current";
 import { Execution, submit } from "../run/execution";
+import { open } from "../run/opening";
 import { CompilerOutput } from "../run/OutputPanel";
 import { OutputView } from "../run/OutputView";
-import { open, quoted } from "../run/program";
+import { quoted } from "../run/words";
 import { texts } from "../texts";
 import { Button, CopyButton } from "../ui/controls";
 import { Question } from "../ui/dialog";
@@ -143,7 +145,7 @@ function Result({ job }: { job: Job }) {
           <header>
             <h2>{texts.job.tests}</h2>
           </header>
-          <TestResults job={job} />
+          <TestResults job={job} calls={callsOf(job.submission)} />
         </section>
       ) : (
         <section class="panel">

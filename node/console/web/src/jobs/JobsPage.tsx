@@ -282,7 +282,8 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
         {
           title: names.result,
           show: ({ id, ...job }) => (
-            <a class="cover" href={href(`jobs/${id}`)} aria-label={texts.jobs.open(shortId(id))}>
+            <a class="cover" href={href(`jobs/${id}`)}>
+              <span class="unseen">{texts.jobs.open(shortId(id))}</span>
               <JobBadge {...job} />
             </a>
           ),
@@ -297,7 +298,7 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
         },
         hasOwners && {
           title: names.owner,
-          class: hasProblems ? "owner" : "owner wide",
+          class: "owner",
           show: ({ owner }) => <span title={owner}>{owner}</span>,
         },
         hasProblems && {
@@ -317,7 +318,6 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
         },
         {
           title: names.language,
-          class: hasProblems ? "wide" : "",
           show: ({ language }) => titleOf(language),
         },
         hasLabels && {
@@ -333,7 +333,7 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
         { title: names.node, class: "number wide", show: ({ node }) => node },
         {
           title: names.time,
-          class: "number wide",
+          class: "number",
           show: ({ wall_ms: wall }) => wall !== null && duration(wall),
         },
         {

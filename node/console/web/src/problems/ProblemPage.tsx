@@ -6,8 +6,6 @@ import { titleOf } from "../api/languages";
 import { isAdmin, isOwner, maySubmit } from "../api/session";
 import { amount, duration, fullTime, size, visible } from "../format";
 import { go, href, route } from "../route";
-import { clear } from "../run/current";
-import { beginProblem } from "../run/program";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { Question } from "../ui/dialog";
@@ -15,7 +13,7 @@ import { usePoll } from "../ui/poll";
 import { Badge, Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
 import { EditDialog } from "./EditDialog";
-import { readProblem, referenceOf } from "./reference";
+import { readProblem, referenceOf, solveLink } from "./reference";
 import { RejudgeDialog } from "./RejudgeDialog";
 import { Statement } from "./Statement";
 
@@ -64,11 +62,7 @@ function Details({ problem, onSaved }: { problem: StoredProblem; onSaved: () => 
               kind="primary"
               icon="play"
               label={names.submit}
-              onClick={() => {
-                beginProblem(reference, content ?? {});
-                clear();
-                go("#/run");
-              }}
+              onClick={() => go(solveLink(reference))}
             />
           )}
           <a class="button" href={href("jobs", { problem: reference })}>

@@ -3,11 +3,14 @@ import { api, data, type StoredProblem } from "../api/client";
 import { isOwner } from "../api/session";
 import { href } from "../route";
 
+/** Time after which the Run page goes on without a problem, in milliseconds. */
+const TIMEOUT = 60_000;
+
 export function referenceOf({ name, owner }: StoredProblem): string {
   return isOwner(owner) || owner === null ? name : `${owner}/${name}`;
 }
 
-export function parseReference(reference: string): { name: string; owner: string | null } {
+function parseReference(reference: string): { name: string; owner: string | null } {
   const [name = "", owner = null] = reference.split("/").reverse();
   return { name, owner };
 }
@@ -15,6 +18,17 @@ export function parseReference(reference: string): { name: string; owner: string
 export function problemLink(reference: string): string {
   const { name, owner } = parseReference(reference);
   return href(`problems/${name}`, { owner: owner ?? "" });
+}
+
+export function solveLink(reference: string): string {
+  const { name, owner } = parseReference(reference);
+  return href(`solve/${name}`, { owner: owner ?? "" });
+}
+
+/** Reads a problem, if that is possible. Otherwise a job for it says what is wrong. */
+export function findProblem(reference: string): Promise<StoredProblem | undefined> {
+  const { name, owner } = parseReference(reference);
+  return readProblem(name, owner, AbortSignal.timeout(TIMEOUT)).catch(() => undefined);
 }
 
 /** Reads a problem with its content. Without an owner, it is the user's. */

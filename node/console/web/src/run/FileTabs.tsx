@@ -5,23 +5,26 @@ import { texts } from "../texts";
 import { Button, Field } from "../ui/controls";
 import { Dialog, Question } from "../ui/dialog";
 import { Icon } from "../ui/icons";
-import { change, program, type SourceFile } from "./program";
+import type { SourceFile } from "./files";
 
 interface FileTabsProps {
+  files: SourceFile[];
+  /** True if an added file can be one of the tests. */
+  hasUnitTests: boolean;
+  onChange: (files: SourceFile[]) => void;
   selected: string;
   onSelect: (name: string) => void;
 }
 
 /** Files of the program. The first one is run. */
-export function FileTabs({ selected, onSelect }: FileTabsProps) {
-  const { files } = program.value;
+export function FileTabs(props: FileTabsProps) {
+  const { files, selected, onSelect, onChange } = props;
   const [dialog, setDialog] = useState<"add" | "rename">();
   const file = files.find(({ name }) => name === selected);
   const download = (): void =>
     saveBlob(new Blob([file?.content ?? ""], { type: "application/octet-stream" }), selected);
   const [removing, setRemoving] = useState("");
-  const remove = (removed: string): void =>
-    change({ files: files.filter(({ name }) => name !== removed) });
+  const remove = (removed: string): void => onChange(files.filter(({ name }) => name !== removed));
   return (
     <nav class="file-tabs" aria-label={texts.run.files}>
       {files.map(({ name, content }, place) => (
@@ -34,7 +37,7 @@ export function FileTabs({ selected, onSelect }: FileTabsProps) {
               type="button"
               class="remove"
               aria-label={texts.run.removeFile(name)}
-              onClick={() => (content ? setRemoving(name) : remove(name))}
+              onClick={() => (content === "" ? remove(name) : setRemoving(name))}
             >
               <Icon name="close" />
             </button>
@@ -62,6 +65,7 @@ export function FileTabs({ selected, onSelect }: FileTabsProps) {
           icon="download"
           label={texts.files.download(selected)}
           short
+          disabled={file?.content === undefined}
           onClick={download}
         />
       </span>
@@ -77,27 +81,26 @@ export function FileTabs({ selected, onSelect }: FileTabsProps) {
       )}
       {dialog && (
         <FileDialog
+          {...props}
           renamed={dialog === "rename" ? file : undefined}
           onClose={() => setDialog(undefined)}
-          onSelect={onSelect}
         />
       )}
     </nav>
   );
 }
 
-interface FileDialogProps {
+interface FileDialogProps extends FileTabsProps {
   renamed: SourceFile | undefined;
   onClose: () => void;
-  onSelect: (name: string) => void;
 }
 
 /** Renames a file, or adds an empty one or texts of this computer. */
-function FileDialog({ renamed, onClose, onSelect }: FileDialogProps) {
-  const { files, mode } = program.value;
+function FileDialog(props: FileDialogProps) {
+  const { files, hasUnitTests, renamed, onChange, onClose, onSelect } = props;
   const [name, setName] = useState(renamed?.name ?? "");
   const guessRole = (file: SourceFile): SourceFile =>
-    mode === "unit" && /test|spec/i.test(file.name) ? { ...file, role: "tests" } : file;
+    hasUnitTests && /test|spec/i.test(file.name) ? { ...file, role: "tests" } : file;
   const [problem, setProblem] = useState("");
   const add = (added: SourceFile[]): void => {
     const taken = added.find((one) =>
@@ -107,11 +110,11 @@ function FileDialog({ renamed, onClose, onSelect }: FileDialogProps) {
     if (taken) {
       setProblem(texts.run.nameTaken(taken.name));
     } else if (first) {
-      change({
-        files: renamed
+      onChange(
+        renamed
           ? files.map((file) => (file === renamed ? first : file))
           : [...files, ...added.map(guessRole)],
-      });
+      );
       onSelect(first.name);
       onClose();
     }
@@ -131,7 +134,7 @@ function FileDialog({ renamed, onClose, onSelect }: FileDialogProps) {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          add([{ content: "", ...renamed, name: name.trim() }]);
+          add([{ ...(renamed ?? { content: "" }), name: name.trim() }]);
         }}
       >
         <Field label={texts.run.fileName} error={problem || undefined}>

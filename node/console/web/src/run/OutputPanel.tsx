@@ -2,13 +2,14 @@ import { useEffect, useRef } from "preact/hooks";
 
 import type { Job } from "../api/client";
 import { sentence, uncoloured } from "../format";
+import { callsOf } from "../problems/signature";
 import { href } from "../route";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
 import { FileList } from "../ui/FileList";
 import { Measures } from "../ui/Measures";
 import { Badge, JobBadge } from "../ui/status";
-import { TestResults } from "../ui/TestResults";
+import { isUnchecked, TestResults } from "../ui/TestResults";
 import { execution, run, terminalSize } from "./current";
 import type { Execution } from "./execution";
 import { OutputView } from "./OutputView";
@@ -65,13 +66,13 @@ export function OutputPanel() {
   );
 }
 
-function Status({ execution: current }: { execution: Execution }) {
+export function Status({ execution: current }: { execution: Execution }) {
   const job = current.job.value;
   const state = current.state.value;
   if (job) {
     return (
       <>
-        <JobBadge {...job} />
+        <JobBadge {...job} {...(isUnchecked(job) && { tests_total: null })} />
         <Measures job={job} />
       </>
     );
@@ -114,7 +115,7 @@ function Result({ execution: current }: { execution: Execution }) {
     return (
       <>
         <CompilerOutput job={job} />
-        <TestResults job={job} />
+        <TestResults job={job} calls={callsOf(job.submission)} />
       </>
     );
   }

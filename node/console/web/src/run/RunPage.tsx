@@ -1,21 +1,20 @@
 /** Page to write and run programs. */
-import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { languages } from "../api/languages";
+import { findProblem } from "../problems/reference";
 import { replace, route } from "../route";
 import { texts } from "../texts";
 import { Button, Select, Tabs } from "../ui/controls";
 import { Loading } from "../ui/status";
-import { EditorView } from "./EditorView";
 import { clear, execution, ranFiles, refuse, run, stop } from "./current";
-import { errorLines } from "./errors";
-import { FileTabs } from "./FileTabs";
+import { FilesEditor } from "./FilesEditor";
+import { FurtherFields } from "./FurtherFields";
 import { OptionFields } from "./OptionFields";
 import { OutputPanel } from "./OutputPanel";
 import {
   change,
   chooseLanguage,
-  hasOptions,
   opened,
   own,
   program,
@@ -24,6 +23,7 @@ import {
   unpack,
   type Mode,
 } from "./program";
+import { hasOptions } from "./request";
 import { SaveDialog } from "./SaveDialog";
 import { ShareDialog } from "./ShareDialog";
 import { TestEditor, UnitTestEditor } from "./TestEditor";
@@ -67,21 +67,21 @@ function runByKey(event: KeyboardEvent): void {
 }
 
 function EditorPanel() {
-  const { language, files } = program.value;
-  const [selected, select] = useState(files[0]?.name ?? "");
+  const { language, files, mode, problem } = program.value;
   const [isSharing, setSharing] = useState(false);
   const offered = (languages.value ?? []).filter((one) => one.offered || one.name === language);
   const options = offered.map(({ name, title }) => [name, title ?? name] as const);
   if (!options.some(([name]) => name === language)) {
     options.push([language, language]);
   }
-  const file = files.find(({ name }) => name === selected) ?? files[0];
   const isRunning = execution.value !== undefined && !execution.value.isOver;
-  // After an edit, the numbers of the lines may no longer be right.
-  const job = file && ranFiles.value.includes(file) ? execution.value?.job.value : undefined;
-  const marks = useMemo(() => job && errorLines(job, file?.name ?? ""), [job, file]);
-  const edit = (content: string): void =>
-    change({ files: files.map((one) => (one === file ? { ...one, content } : one)) });
+  const choose = async (name: string): Promise<void> => {
+    const chosen = offered.find((one) => one.name === name);
+    if (chosen) {
+      chooseLanguage(chosen, mode === "tests" && problem ? await findProblem(problem) : undefined);
+      clear();
+    }
+  };
   return (
     <section class="panel editor-panel" aria-label={texts.run.editor}>
       <header>
@@ -89,13 +89,7 @@ function EditorPanel() {
           label={texts.run.language}
           value={language}
           options={options}
-          onChange={(name) => {
-            const chosen = offered.find((one) => one.name === name);
-            if (chosen) {
-              chooseLanguage(chosen);
-              clear();
-            }
-          }}
+          onChange={(name) => void choose(name)}
         />
         <span class="grow" />
         <Button kind="quiet" icon="link" label={texts.run.share} onClick={() => setSharing(true)} />
@@ -117,15 +111,14 @@ function EditorPanel() {
           <Button kind="quiet" icon="left" label={texts.run.showOwn} onClick={showOwn} />
         </p>
       )}
-      <FileTabs selected={file?.name ?? ""} onSelect={select} />
-      <EditorView
-        label={texts.run.editor}
-        name={file?.name ?? ""}
+      <FilesEditor
         language={language}
-        version={`${opened.value} ${file?.name}`}
-        text={file?.content ?? ""}
-        marks={marks}
-        onChange={edit}
+        files={files}
+        version={opened.value}
+        job={execution.value?.job.value}
+        ranFiles={ranFiles.value}
+        hasUnitTests={mode === "unit"}
+        onChange={(edited) => change({ files: edited })}
         onRun={run}
       />
       {isSharing && <ShareDialog onClose={() => setSharing(false)} />}
@@ -160,6 +153,7 @@ function InputPanel() {
       </header>
       {isSaving && <SaveDialog onClose={() => setSaving(false)} />}
       <div class="scroll" id="input" role="tabpanel">
+        <FurtherFields />
         {mode === "input" && (
           <textarea
             class="code"

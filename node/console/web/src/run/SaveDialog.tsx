@@ -8,7 +8,8 @@ import { go } from "../route";
 import { texts } from "../texts";
 import { Button, Field, Select } from "../ui/controls";
 import { Dialog } from "../ui/dialog";
-import { problemContent, program } from "./program";
+import { program } from "./program";
+import { problemContent } from "./request";
 import { OptionError } from "./words";
 
 /** Texts of the fields. They outlive the dialog, so that corrected tests can be saved again. */

@@ -1,11 +1,14 @@
-import { api, data } from "../api/client";
-import { parseReference, problemLink, readProblem, referenceOf } from "../problems/reference";
-import { Statement } from "../problems/Statement";
+import { api, data, type TestCase } from "../api/client";
+import { isUnset, patched, type JsonObject } from "../json";
+import { findProblem, referenceOf, solveLink } from "../problems/reference";
+import { go } from "../route";
+import { Drafts } from "../solve/drafts";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
-import { NEVER, usePoll } from "../ui/poll";
+import { usePoll } from "../ui/poll";
 import { trySamples } from "./current";
-import { beginProblem, change, program, type CheckerName, type TestCase } from "./program";
+import { withRole } from "./files";
+import { beginProblem, change, furtherOf, program, type CheckerName } from "./program";
 
 const checkers = Object.entries(texts.run.test.checkers) as [CheckerName, string][];
 
@@ -26,6 +29,7 @@ export function TestEditor() {
   if (problem && !options.some(([reference]) => reference === problem)) {
     options.push([problem, problem]);
   }
+  const hasUnitTests = offered.some((one) => referenceOf(one) === problem && one.tests === 0);
   return (
     <div class="test-editor">
       {options.length > 0 && (
@@ -37,29 +41,31 @@ export function TestEditor() {
             onChange={(reference) => void select(reference)}
           />
           {problem && <Button label={texts.run.test.samples} onClick={trySamples} />}
-          {problem && <a href={problemLink(problem)}>{texts.run.test.show}</a>}
+          {problem && <Button label={texts.run.test.solve} onClick={solve} />}
         </div>
       )}
-      {problem ? <Task problem={problem} /> : <OwnTests />}
+      {problem ? <p class="note">{describeRun(hasUnitTests)}</p> : <OwnTests />}
     </div>
   );
 }
 
-async function select(reference: string): Promise<void> {
-  const { name, owner } = parseReference(reference);
-  const read = () => readProblem(name, owner, AbortSignal.timeout(REFRESH)).catch(() => undefined);
-  beginProblem(reference, (reference && (await read())?.content) || {});
+function describeRun(hasUnitTests: boolean): string {
+  const fields = furtherOf(program.value) ?? {};
+  if (fields["samples_only"] || fields["custom_tests"]) {
+    return texts.run.test.notCounted;
+  }
+  return hasUnitTests ? texts.run.unit.judged : texts.run.test.judged;
 }
 
-function Task({ problem }: { problem: string }) {
-  const { name, owner } = parseReference(problem);
-  const { value } = usePoll((signal) => readProblem(name, owner, signal), NEVER, problem);
-  return (
-    <>
-      {value?.content && <Statement content={value.content} />}
-      <p class="note">{value?.tests === 0 ? texts.run.unit.judged : texts.run.test.judged}</p>
-    </>
-  );
+async function select(reference: string): Promise<void> {
+  beginProblem(reference, reference ? await findProblem(reference) : undefined);
+}
+
+/** Takes the program to the page for solving. */
+function solve(): void {
+  const { problem, language, files } = program.value;
+  Drafts.of(problem).replace(language, withRole(files, ""));
+  go(solveLink(problem));
 }
 
 /** Lets the user say which files of the editor are unit tests. */
@@ -86,15 +92,29 @@ export function UnitTestEditor() {
   );
 }
 
+/** Returns the names of the fields that a case of an opened job has beside those on the page. */
+function furtherNames(test: TestCase): string[] {
+  const shown = ["name", "stdin", "expected", "hidden", ...(test.weight === 1 ? ["weight"] : [])];
+  return Object.entries(test)
+    .filter(([name, value]) => !shown.includes(name) && !isUnset(value))
+    .map(([name]) => name);
+}
+
 function OwnTests() {
   const { tests, checker } = program.value;
-  const edit = (place: number, part: Partial<TestCase>): void =>
-    change({ tests: tests.map((test, n) => (n === place ? { ...test, ...part } : test)) });
+  const fields = furtherOf(program.value) ?? {};
+  const labels = fields["function"] || fields["signature"] ? texts.run.call : texts.run.test;
+
+  const edit = (place: number, patch: JsonObject): void =>
+    change({ tests: tests.map((test, n) => (n === place ? patched(test, patch) : test)) });
+  const type = (place: number, field: "stdin" | "expected", text: string): void =>
+    edit(place, { [field]: text, [`${field}_base64`]: null, [`${field}_sha256`]: null });
   return (
     <>
-      <p class="note">{texts.run.test.empty}</p>
+      <p class="note">{labels.empty}</p>
       {tests.map((test, place) => {
-        const name = texts.run.test.name(place + 1);
+        const name = test.name ?? texts.run.test.name(place + 1);
+        const others = furtherNames(test).join(", ");
         return (
           <fieldset key={place}>
             <legend>{name}</legend>
@@ -116,25 +136,26 @@ function OwnTests() {
               />
             )}
             <label>
-              {texts.run.test.input}
+              {labels.input}
               <textarea
                 class="code"
                 rows={2}
                 spellcheck={false}
-                value={test.stdin}
-                onInput={(event) => edit(place, { stdin: event.currentTarget.value })}
+                value={test.stdin ?? ""}
+                onInput={(event) => type(place, "stdin", event.currentTarget.value)}
               />
             </label>
             <label>
-              {texts.run.test.expected}
+              {labels.expected}
               <textarea
                 class="code"
                 rows={2}
                 spellcheck={false}
-                value={test.expected}
-                onInput={(event) => edit(place, { expected: event.currentTarget.value })}
+                value={test.expected ?? ""}
+                onInput={(event) => type(place, "expected", event.currentTarget.value)}
               />
             </label>
+            {others && <p class="hint">{texts.run.further.summary(others)}</p>}
           </fieldset>
         );
       })}
@@ -145,12 +166,14 @@ function OwnTests() {
           onClick={() => change({ tests: [...tests, { stdin: "", expected: "" }] })}
         />
         <span class="grow" />
-        <Select
-          label={texts.run.test.checker}
-          value={checker}
-          options={checkers}
-          onChange={(chosen) => change({ checker: chosen })}
-        />
+        {!("checker" in fields) && (
+          <Select
+            label={texts.run.test.checker}
+            value={checker}
+            options={checkers}
+            onChange={(chosen) => change({ checker: chosen })}
+          />
+        )}
       </div>
     </>
   );

@@ -4,7 +4,9 @@ import { effect, signal } from "@preact/signals";
 import type { Size } from "../api/attach";
 import { maySubmit } from "../api/session";
 import { Execution } from "./execution";
-import { program, submission, type SourceFile } from "./program";
+import type { SourceFile } from "./files";
+import { program } from "./program";
+import { submission } from "./request";
 
 const KEY = "quorun.job";
 

@@ -30,6 +30,7 @@ type Support = LanguageSupport | StreamLanguage<unknown>;
 const script = (typescript: boolean): Promise<Support> =>
   import("@codemirror/lang-javascript").then(({ javascript }) => javascript({ typescript }));
 const c = (): Promise<Support> => import("@codemirror/lang-cpp").then(({ cpp }) => cpp());
+const clike = () => import("@codemirror/legacy-modes/mode/clike");
 const shell = (): Promise<Support> =>
   legacy(import("@codemirror/legacy-modes/mode/shell").then((mode) => mode.shell));
 
@@ -52,6 +53,9 @@ const syntaxes = new Map<string, () => Promise<Support>>([
   ["php", () => import("@codemirror/lang-php").then(({ php }) => php())],
   ["rb", () => legacy(import("@codemirror/legacy-modes/mode/ruby").then(({ ruby }) => ruby))],
   ["pl", () => legacy(import("@codemirror/legacy-modes/mode/perl").then(({ perl }) => perl))],
+  ["cs", () => legacy(clike().then(({ csharp }) => csharp))],
+  ["kt", () => legacy(clike().then(({ kotlin }) => kotlin))],
+  ["sql", () => legacy(import("@codemirror/legacy-modes/mode/sql").then(({ sqlite }) => sqlite))],
   ["sh", shell],
   ["bash", shell],
 ]);
@@ -143,7 +147,9 @@ export class Editor {
         if (this.extension === extension) {
           this.view.dispatch({ effects: this.syntax.reconfigure(support) });
         }
-      });
+      })
+      // The text stays without colours.
+      .catch(() => undefined);
   }
 
   /** Marks the lines with these numbers as errors, until the text changes. */

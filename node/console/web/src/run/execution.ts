@@ -12,7 +12,7 @@ import {
 } from "../api/client";
 import { follow, type JobEvent } from "../api/events";
 import { Output, type Stream } from "./output";
-import { explainLimit } from "./program";
+import { explainLimit } from "./request";
 
 /** Time for an interactive program, in milliseconds. */
 const TYPING = 600_000;
@@ -60,6 +60,7 @@ export class Execution {
   readonly problem = signal("");
   readonly isInteractive: boolean;
 
+  private explain = explainLimit;
   private isCancelled = false;
   private readonly stopping = new AbortController();
   private decoders = { stdout: new TextDecoder(), stderr: new TextDecoder() };
@@ -68,9 +69,10 @@ export class Execution {
     this.isInteractive = isInteractive;
   }
 
-  /** Submits a job. */
-  static start(submission: Submission): Execution {
+  /** Submits a job. `explain` can put a refusal into the words of the page. */
+  static start(submission: Submission, explain = explainLimit): Execution {
     const execution = new Execution(submission.interactive ?? false);
+    execution.explain = explain;
     const isPatient = submission.interactive && !submission.limits?.wall_ms;
     const send = isPatient ? submitPatiently : submit;
     void execution.run(() => send(submission, execution.stopping.signal));
@@ -130,7 +132,7 @@ export class Execution {
       if (!this.stopping.signal.aborted) {
         batch(() => {
           const problem = error instanceof ApiError ? error.problem : undefined;
-          this.problem.value = (problem && explainLimit(problem)) ?? messageOf(error);
+          this.problem.value = (problem && this.explain(problem)) ?? messageOf(error);
           this.state.value = "failed";
         });
       }
@@ -198,7 +200,7 @@ export class Execution {
 
   private whole(id: string): Promise<Job> {
     const { signal } = this.stopping;
-    const params = { path: { id }, query: { include: ["tests" as const] } };
+    const params = { path: { id }, query: { include: ["tests" as const, "submission" as const] } };
     return data(api.GET("/v1/jobs/{id}", { params, signal }));
   }
 }

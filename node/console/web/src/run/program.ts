@@ -1,24 +1,11 @@
 /** The program in the editor. It survives a reload, and can be part of a link. */
 import { batch, effect, signal } from "@preact/signals";
 
-import type { Language, Problem, ProblemContent, Submission } from "../api/client";
-import { languages } from "../api/languages";
+import type { Language, StoredProblem, TestCase } from "../api/client";
+import { isObject, parseJson, type JsonObject } from "../json";
+import { firstLanguage, hasStarter, starterOf } from "../problems/starters";
 import { store, stored } from "../storage";
-import { texts } from "../texts";
-import { OptionError, splitPairs, splitWords } from "./words";
-
-export interface SourceFile {
-  name: string;
-  content: string;
-  /** Set for a file of the unit tests. */
-  role?: "" | "tests" | "hidden";
-}
-
-export interface TestCase {
-  stdin: string;
-  expected: string;
-  hidden?: boolean;
-}
+import { exampleOf, filesOf, type SourceFile } from "./files";
 
 const modes = ["input", "terminal", "tests", "unit"] as const;
 export type Mode = (typeof modes)[number];
@@ -52,6 +39,8 @@ export interface Program {
   options: Options;
   /** True if each subtest of the unit tests counts. */
   subtests: boolean;
+  /** Fields of the request that have no control, as a merge patch in JSON; empty for none. */
+  further: string;
   /** True for the program of a link or a job until the user edits it. */
   isForeign: boolean;
 }
@@ -81,6 +70,7 @@ const usual: Program = {
     weights: "",
   },
   subtests: false,
+  further: "",
   isForeign: false,
 };
 
@@ -94,20 +84,22 @@ function textsOf<T extends object>(defaults: T, stored: unknown): T {
   return Object.fromEntries(texts) as T;
 }
 
-function listOf<T extends object>(defaults: T, stored: unknown): T[] {
-  return Array.isArray(stored) ? stored.map((one) => textsOf(defaults, one)) : [];
+/** Returns whether the page can show a test case. The node checks its other fields. */
+function isTestCase(test: unknown): test is TestCase {
+  return (
+    isObject(test) &&
+    ["name", "stdin", "expected"].every((field) => typeof (test[field] ?? "") === "string")
+  );
 }
 
 /** Returns a program from stored or shared data, which can be damaged. */
-function complete(stored: unknown): Program {
+export function complete(stored: unknown): Program {
   const given = Object(stored) as Partial<Record<keyof Program, unknown>>;
-  const { language, mode, stdin, checker, problem, subtests } = textsOf(usual, given);
-  const tests = listOf({ stdin: "", expected: "", hidden: false }, given.tests);
+  const { language, mode, stdin, checker, problem, subtests, further } = textsOf(usual, given);
+  const tests = Array.isArray(given.tests) ? given.tests.filter(isTestCase) : [];
   return {
     language,
-    files: listOf<SourceFile>({ name: "", content: "", role: "" }, given.files).filter(
-      ({ name }) => name,
-    ),
+    files: filesOf(given.files),
     mode: modes.includes(mode) ? mode : usual.mode,
     stdin,
     tests: tests.length > 0 ? tests : usual.tests,
@@ -115,6 +107,7 @@ function complete(stored: unknown): Program {
     problem,
     options: textsOf(usual.options, given.options),
     subtests,
+    further,
     isForeign: given.isForeign === true,
   };
 }
@@ -124,7 +117,7 @@ export const program = signal<Program>(complete(stored(KEY)));
 export const own = signal<Program | undefined>(ownOf(stored(OWN_KEY)));
 /** Counts the times at which another program has replaced the one in the editor. */
 export const opened = signal(0);
-/** Files of the languages that were edited before. */
+/** Files that were edited before, by their language and problem. */
 const drafts = new Map(Object.entries((stored(DRAFTS_KEY) ?? {}) as Record<string, SourceFile[]>));
 
 function ownOf(kept: unknown): Program | undefined {
@@ -138,6 +131,12 @@ effect(() => {
   timer = setTimeout(() => store(KEY, latest), 300);
 });
 addEventListener("pagehide", () => store(KEY, program.value));
+
+/** Returns the further fields of a program, or undefined while they are no JSON object. */
+export function furtherOf({ further }: Program): JsonObject | undefined {
+  const fields = parseJson(further || "{}");
+  return isObject(fields) ? fields : undefined;
+}
 
 export function change(part: Partial<Program>): void {
   const isEdited = part.files !== undefined;
@@ -172,204 +171,33 @@ function keepOwn(kept: Program | undefined): void {
   store(OWN_KEY, kept ?? null);
 }
 
-/** Shows the former program in another language, or an example. */
-export function chooseLanguage(language: Language): void {
-  const { language: former, files } = program.value;
+/** Shows the former program in another language, the starter of the problem, or an example. */
+export function chooseLanguage(language: Language, selected?: StoredProblem): void {
+  const { language: former, files, problem } = program.value;
+  const keyOf = (name: string): string => (selected ? `${name} ${problem}` : name);
   if (files.length > 0) {
-    drafts.set(former, files);
+    drafts.set(keyOf(former), files);
     store(DRAFTS_KEY, Object.fromEntries(drafts));
   }
-  replaceProgram({
-    language: language.name,
-    files: drafts.get(language.name) ?? example(language),
-  });
+
+  const starter = selected ? starterOf(selected, language) : [exampleOf(language)];
+  replaceProgram({ language: language.name, files: drafts.get(keyOf(language.name)) ?? starter });
 }
 
-function example({ source, example: text }: Language): SourceFile[] {
-  return [{ name: source ?? "main", content: text ?? "" }];
-}
-
-/**
- * Selects a problem, and shows its starter files in a language that it permits. The work on the
- * problem that is selected already stays, and any other program is kept.
- */
-export function beginProblem(problem: string, content: ProblemContent): void {
-  const known = languages.value ?? [];
-  const former = program.value;
-  const starter = (content.starter ?? []).flatMap(({ name, content: text }) =>
-    typeof text === "string" ? [{ name, content: text }] : [],
-  );
-  const has = ({ extensions }: Language, { name }: SourceFile): boolean =>
-    extensions?.includes(name.split(".").pop() ?? "") ?? false;
-  // A dialect has no extensions of its own.
-  const isFor = (language: Language, file: SourceFile): boolean =>
-    known.some((own) => has(own, file) && has(own, { ...file, name: language.source ?? "" }));
-  const permitted = known
-    .filter(({ name, offered }) => offered && (content.languages?.includes(name) ?? true))
-    .sort((a, b) => Number(b.name === former.language) - Number(a.name === former.language));
-  const language = permitted.find((own) => starter.some((file) => isFor(own, file)));
-  const selected = { mode: "tests" as const, problem };
-  if (!language || former.problem === problem) {
-    if (permitted[0] && permitted[0].name !== former.language) {
-      chooseLanguage(permitted[0]);
-    }
-    change(selected);
+/** Selects a problem, and shows its starter in a language that it permits. The program is kept. */
+export function beginProblem(problem: string, selected: StoredProblem | undefined): void {
+  const former = program.value.language;
+  const language = selected && firstLanguage(selected, former);
+  if (language && hasStarter(selected, language)) {
+    const files = starterOf(selected, language);
+    showForeign({ ...usual, mode: "tests", problem, language: language.name, files });
     return;
   }
-  const sources = starter.filter((file) => isFor(language, file));
-  const isMain = ({ name }: SourceFile): number => Number(/^main\./i.test(name));
-  const others = starter.filter((file) => !known.some((own) => has(own, file)));
-  const files = [...sources.sort((a, b) => isMain(b) - isMain(a)), ...others];
-  showForeign({ ...usual, ...selected, language: language.name, files });
-}
 
-/** Replaces the program by one that was submitted before. */
-export function open(submission: Submission): void {
-  const problem = submission.problem ?? submission.test_set ?? "";
-  // Those of a problem follow from the language.
-  const limits = problem ? undefined : submission.limits;
-  const seconds = (ms?: number | null): string => (ms ? String(ms / 1000) : "");
-  const isChecker = typeof submission.checker === "string";
-  const tests = submission.tests?.map(({ stdin, expected, hidden }) => ({
-    hidden,
-    stdin: stdin ?? "",
-    expected: expected ?? "",
-  }));
-  const unit = submission.unit_tests;
-  const files = [
-    ...(submission.files ?? []),
-    ...(unit?.files ?? []).map((file) => ({ ...file, role: "tests" })),
-    ...(unit?.hidden_files ?? []).map((file) => ({ ...file, role: "hidden" })),
-  ];
-  // As in the job, a file replaces an earlier one of the same name.
-  const distinct = [...new Map(files.map((file) => [file.name, file])).values()];
-  const pairs = (all: object = {}): string =>
-    Object.entries(all)
-      .map((pair) => quoted(pair.join("=")))
-      .join(" ");
-  const replacement = complete({
-    language: submission.language,
-    // Files that are not text cannot be edited.
-    files: distinct.filter(({ content }) => typeof content === "string"),
-    mode: unit
-      ? "unit"
-      : tests || problem
-        ? "tests"
-        : submission.interactive
-          ? "terminal"
-          : "input",
-    problem,
-    stdin: submission.stdin ?? "",
-    ...(tests && { tests }),
-    subtests: unit?.subtests,
-    ...(isChecker && { checker: submission.checker as CheckerName }),
-    options: {
-      args: submission.args?.map(quoted).join(" ") ?? "",
-      compileArgs: submission.compile_args?.map(quoted).join(" ") ?? "",
-      env: pairs(submission.env),
-      framework: unit?.framework,
-      weights: pairs(unit?.weights),
-      cpu: seconds(limits?.cpu_ms),
-      wall: seconds(limits?.wall_ms),
-      memory: limits?.memory_kb ? String(Math.round(limits.memory_kb / 1024)) : "",
-      output: limits?.output_kb ? String(limits.output_kb) : "",
-      outputs: submission.outputs?.join(" ") ?? "",
-    },
-  });
-  showForeign(replacement);
-}
-
-/** Returns an argument as it is written in a shell. */
-export function quoted(word: string): string {
-  return /^[^\s'"\\]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
-}
-
-/** Limits: the name of the option, that of the API, and what a unit of the option is there. */
-const limitFields = [
-  ["cpu", "cpu_ms", 1000],
-  ["wall", "wall_ms", 1000],
-  ["memory", "memory_kb", 1024],
-  ["output", "output_kb", 1],
-] as const;
-
-/** Explains in the words of the options why a program was rejected, if it asks for too much. */
-export function explainLimit({ field: rejected, limit }: Problem): string | undefined {
-  const found = limitFields.find(([, field]) => rejected === `limits.${field}`);
-  return found && limit
-    ? texts.run.options.most(texts.run.options[found[0]], limit / found[2])
-    : undefined;
-}
-
-function limitsOf(options: Options): Record<string, number | null> {
-  // Without a number, the limit is that of the language.
-  return Object.fromEntries(
-    limitFields.map(([option, field, factor]) => {
-      const text = options[option];
-      return [field, text ? Math.round(Number(text) * factor) : null];
-    }),
-  );
-}
-
-function unitTests({ files, options, subtests }: Program): NonNullable<Submission["unit_tests"]> {
-  if (!files.some(({ role }) => role)) {
-    throw new OptionError(texts.run.unit.missing);
+  if (language && language.name !== former) {
+    chooseLanguage(language);
   }
-  const weights = splitPairs(options.weights, /^(.+)=(\d+)$/, texts.run.options.badWeight);
-  return {
-    files: withRole(files, "tests"),
-    hidden_files: withRole(files, "hidden"),
-    framework: options.framework.trim() || null,
-    ...(subtests && { subtests }),
-    weights: Object.fromEntries(weights.map(([name, weight]) => [name, Number(weight)])),
-  };
-}
-
-function withRole(files: SourceFile[], wanted: SourceFile["role"]): SourceFile[] {
-  return files
-    .filter(({ role = "" }) => role === wanted)
-    .map(({ name, content }) => ({ name, content }));
-}
-
-/** Returns the tests and limits of a program as a problem. */
-export function problemContent(source: Program): ProblemContent {
-  const { language, mode, tests, checker, options } = source;
-  const limits = limitsOf(options);
-  return mode === "unit"
-    ? { limits, unit_tests: unitTests(source), languages: [language] }
-    : { limits, tests, checker };
-}
-
-/** Returns whether options apply. The owner of a shared problem sets them for all. */
-export function hasOptions({ mode, problem }: Program): boolean {
-  return mode !== "tests" || !problem.includes("/");
-}
-
-/** Returns the request that runs a program. `size` is that of the terminal. */
-export function submission(source: Program, size: { rows: number; columns: number }): Submission {
-  const { language, mode, stdin, tests, checker, problem, options } = source;
-  const files = withRole(source.files, "");
-  if (!hasOptions(source)) {
-    return { language, files, problem };
-  }
-  const compileArgs = splitWords(options.compileArgs);
-  const request = {
-    language,
-    files,
-    args: splitWords(options.args),
-    env: Object.fromEntries(splitPairs(options.env, /^(.+?)=(.*)$/s, texts.run.options.badEnv)),
-    limits: limitsOf(options),
-    ...(compileArgs.length > 0 && { compile_args: compileArgs }),
-  };
-  switch (mode) {
-    case "input":
-      return { ...request, stdin, outputs: splitWords(options.outputs) };
-    case "terminal":
-      return { ...request, interactive: true, terminal: size };
-    case "unit":
-      return { ...request, unit_tests: unitTests(source) };
-    case "tests":
-      return problem ? { ...request, problem } : { ...request, tests, checker };
-  }
+  change({ problem, further: "" });
 }
 
 /** Returns the program as part of a link. It is compressed, and never sent to a server. */

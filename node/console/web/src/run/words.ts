@@ -32,3 +32,8 @@ export function splitPairs(line: string, pattern: RegExp, help: string): [string
     return [name, value];
   });
 }
+
+/** Returns an argument as it is written in a shell. */
+export function quoted(word: string): string {
+  return /^[^\s'"\\]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+}

@@ -1,30 +1,79 @@
 import { useState } from "preact/hooks";
 
 import type { Job, TestResult } from "../api/client";
-import { duration, percent, sentence, uncoloured, visible } from "../format";
+import { duration, percent, sentence, visible } from "../format";
+import type { Calls } from "../problems/signature";
 import { texts } from "../texts";
+import { CallDetails } from "./CallDetails";
+import { Button } from "./controls";
 import { diff, diffOfBeginning, fold } from "./diff";
 import { Badge, JobBadge } from "./status";
+import { Text } from "./values";
 
 /** Lines of a difference that are shown. */
 const ROWS = 500;
+/** Passed cases up to which those before the first failure are listed at once. */
+const LEADING = 3;
 
-/** Test cases of a job. The first one that was not accepted is open. */
-export function TestResults({ job }: { job: Job }) {
+/** Returns whether a case has ended well without anything to compare its result with. */
+function lacksAnswer(test: TestResult): boolean {
+  const answer = test.expected ?? test.expected_base64 ?? test.expected_sha256 ?? null;
+  return test.verdict === "accepted" && answer === null;
+}
+
+/** Returns whether a job has only shown what the program does with the user's own cases. */
+export function isUnchecked({ submission, tests }: Job): boolean {
+  return Boolean(submission?.custom_tests) && tests.every(lacksAnswer);
+}
+
+interface TestResultsProps {
+  job: Job;
+  calls?: Calls | undefined;
+  /** Names a case that has no name, by its number. */
+  nameOf?: (place: number) => string;
+}
+
+/** Test cases of a job. The first one that was not accepted is open, as are the user's own. */
+export function TestResults({ job, calls, nameOf = texts.run.test.name }: TestResultsProps) {
   const { tests, tests_passed: passed, tests_total: total, score } = job;
+  const areOwn = Boolean(job.submission?.custom_tests);
   const firstFailure = tests.findIndex(({ verdict }) => verdict && verdict !== "accepted");
+  const hasSum = total !== null && !areOwn && job.verdict !== "internal_error";
+  const [showsAll, setShowsAll] = useState(false);
+  const skipped = showsAll || !hasSum || firstFailure <= LEADING ? 0 : firstFailure;
   return (
     <div class="tests">
-      {total !== null && (
+      {hasSum && (
         <p class="tests-sum">
           <strong>{texts.results.passed(passed ?? 0, total)}</strong>
-          {score !== null && <span>{texts.results.score(percent(score))}</span>}
+          {score !== null && !job.samples_only && (
+            <span>{texts.results.score(percent(score))}</span>
+          )}
+          {skipped > 0 && (
+            <Button
+              kind="quiet"
+              label={texts.results.showFirst(skipped)}
+              onClick={() => setShowsAll(true)}
+            />
+          )}
         </p>
       )}
-      {tests.map((test, place) => (
-        <TestCase key={place} test={test} place={place} isFirstFailure={place === firstFailure} />
-      ))}
-      {job.message && firstFailure < 0 && <p class="note">{sentence(job.message)}</p>}
+      {tests.map(
+        (test, place) =>
+          place >= skipped && (
+            <TestCase
+              key={place}
+              test={test}
+              calls={calls}
+              name={test.name ?? nameOf(place + 1)}
+              isOwn={areOwn}
+              isFirstFailure={place === firstFailure}
+            />
+          ),
+      )}
+      {job.message && (firstFailure < 0 || job.verdict === "internal_error") && (
+        <p class="note">{sentence(job.message)}</p>
+      )}
       {job.stderr && (
         <div class="test-details">
           <Text title={texts.results.framework} text={job.stderr} />
@@ -37,32 +86,38 @@ export function TestResults({ job }: { job: Job }) {
 
 interface TestCaseProps {
   test: TestResult;
-  place: number;
+  calls: Calls | undefined;
+  name: string;
+  isOwn: boolean;
   isFirstFailure: boolean;
 }
 
-function TestCase({ test, place, isFirstFailure }: TestCaseProps) {
+function TestCase({ test, calls, name, isOwn, isFirstFailure }: TestCaseProps) {
   // There can be a thousand test cases with long texts.
-  const [isOpen, setOpen] = useState(isFirstFailure);
+  const [isOpen, setOpen] = useState(isFirstFailure || isOwn);
   return (
     <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
-        <span class="test-name">{test.name ?? texts.run.test.name(place + 1)}</span>
+        <span class="test-name">{name}</span>
         {test.hidden && <Badge tone="plain">{texts.results.hidden}</Badge>}
         <span class="grow" />
         {!!test.wall_ms && <span class="soft">{duration(test.wall_ms)}</span>}
         {test.verdict ? (
-          <JobBadge state="finished" verdict={test.verdict} />
+          <JobBadge
+            state="finished"
+            verdict={test.verdict}
+            {...(isOwn && lacksAnswer(test) && { tests_total: null })}
+          />
         ) : (
           <Badge tone="plain">{texts.results.notRun}</Badge>
         )}
       </summary>
-      {isOpen && <TestDetails test={test} />}
+      {isOpen && <TestDetails test={test} calls={calls} />}
     </details>
   );
 }
 
-function TestDetails({ test }: { test: TestResult }) {
+function TestDetails({ test, calls }: Pick<TestCaseProps, "test" | "calls">) {
   const { message, team_message: advice, stdin, expected, stdout, stderr, truncated } = test;
   if (stdout === undefined && stdin === undefined && test.hidden) {
     return (
@@ -71,6 +126,9 @@ function TestDetails({ test }: { test: TestResult }) {
         {advice && <Text title={texts.results.message} text={advice} />}
       </div>
     );
+  }
+  if (calls || test.arguments || typeof test.returned === "string") {
+    return <CallDetails test={test} calls={calls} />;
   }
   // A unit test has no input and no measurements, and its message quotes code.
   if (stdin === undefined && test.wall_ms === 0 && !stdout && !stderr) {
@@ -99,17 +157,6 @@ function TestDetails({ test }: { test: TestResult }) {
       {truncated?.stdout && <p class="note">{texts.run.truncated}</p>}
       {stderr && <Text title={texts.streams.stderr} text={stderr} />}
     </div>
-  );
-}
-
-function Text({ title, text }: { title: string; text: string }) {
-  return (
-    <section>
-      <h3>{title}</h3>
-      <pre class="output" tabIndex={0} aria-label={title}>
-        {uncoloured(text) || <span class="soft">{texts.results.nothing}</span>}
-      </pre>
-    </section>
   );
 }
 

@@ -1,0 +1,135 @@
+/** Turns the program in the editor into requests. */
+import type { Size } from "../api/attach";
+import type { Problem, ProblemContent, Submission } from "../api/client";
+import { patched, type JsonObject } from "../json";
+import { texts } from "../texts";
+import { withRole } from "./files";
+import { furtherOf, type Options, type Program } from "./program";
+import { OptionError, splitPairs, splitWords } from "./words";
+
+/** Limits: the name of the option, that of the API, and what a unit of the option is there. */
+export const limitFields = [
+  ["cpu", "cpu_ms", 1000],
+  ["wall", "wall_ms", 1000],
+  ["memory", "memory_kb", 1024],
+  ["output", "output_kb", 1],
+] as const;
+
+/** Explains in the words of the options why a program was rejected, if it asks for too much. */
+export function explainLimit({ field: rejected, limit }: Problem): string | undefined {
+  const found = limitFields.find(([, field]) => rejected === `limits.${field}`);
+  return found && limit
+    ? texts.run.options.most(texts.run.options[found[0]], limit / found[2])
+    : undefined;
+}
+
+function limitsOf(options: Options): Record<string, number | null> {
+  // Without a number, the limit is that of the language.
+  return Object.fromEntries(
+    limitFields.map(([option, field, factor]) => {
+      const text = options[option];
+      return [field, text ? Math.round(Number(text) * factor) : null];
+    }),
+  );
+}
+
+function unitTests({ files, options, subtests }: Program): NonNullable<Submission["unit_tests"]> {
+  if (!files.some(({ role }) => role)) {
+    throw new OptionError(texts.run.unit.missing);
+  }
+  const weights = splitPairs(options.weights, /^(.+)=(\d+)$/, texts.run.options.badWeight);
+  return {
+    files: withRole(files, "tests"),
+    hidden_files: withRole(files, "hidden"),
+    framework: options.framework.trim() || null,
+    ...(subtests && { subtests }),
+    weights: Object.fromEntries(weights.map(([name, weight]) => [name, Number(weight)])),
+  };
+}
+
+function furtherFields(source: Program): JsonObject {
+  const fields = furtherOf(source);
+  if (!fields) {
+    throw new OptionError(texts.run.further.invalid);
+  }
+  // The author of a link would get the results, with the user's hidden tests.
+  if ("callback" in fields) {
+    throw new OptionError(texts.run.further.callback);
+  }
+  return fields;
+}
+
+/** The fields that a problem has in common with a job. The type asks for each of them. */
+const problemFields: Record<keyof ProblemContent & keyof Submission, boolean> = {
+  tests: true,
+  stop_on_failure: true,
+  checker: true,
+  interactor: true,
+  groups: true,
+  passes: true,
+  parallel: true,
+  function: true,
+  signature: true,
+  result_argument: true,
+  tolerance: true,
+  any_order: true,
+  any_order_depths: true,
+  setup: true,
+  share_process: true,
+  unit_tests: true,
+  limits: true,
+  requires: true,
+  // They belong to one language.
+  compile_args: false,
+};
+
+/** Returns the tests and limits of a program as a problem. */
+export function problemContent(source: Program): ProblemContent {
+  const { language, mode, tests, checker, options } = source;
+  const limits = limitsOf(options);
+  const content =
+    mode === "unit"
+      ? { limits, unit_tests: unitTests(source), languages: [language] }
+      : { limits, tests, checker };
+
+  const further = Object.entries(furtherFields(source));
+  const common = further.filter(([name]) => problemFields[name as keyof typeof problemFields]);
+  return patched(content, Object.fromEntries(common));
+}
+
+/** Returns whether options apply. The owner of a shared problem sets them for all. */
+export function hasOptions({ mode, problem }: Program): boolean {
+  return mode !== "tests" || !problem.includes("/");
+}
+
+/** Returns the request that runs a program. `size` is that of the terminal. */
+export function submission(source: Program, size: Size): Submission {
+  return patched(requestOfControls(source, size), furtherFields(source));
+}
+
+function requestOfControls(source: Program, size: Size): Submission {
+  const { language, mode, stdin, tests, checker, problem, options } = source;
+  const files = withRole(source.files, "");
+  if (!hasOptions(source)) {
+    return { language, files, problem };
+  }
+  const compileArgs = splitWords(options.compileArgs);
+  const request = {
+    language,
+    files,
+    args: splitWords(options.args),
+    env: Object.fromEntries(splitPairs(options.env, /^(.+?)=(.*)$/s, texts.run.options.badEnv)),
+    limits: limitsOf(options),
+    ...(compileArgs.length > 0 && { compile_args: compileArgs }),
+  };
+  switch (mode) {
+    case "input":
+      return { ...request, ...(stdin && { stdin }), outputs: splitWords(options.outputs) };
+    case "terminal":
+      return { ...request, interactive: true, terminal: size };
+    case "unit":
+      return { ...request, unit_tests: unitTests(source) };
+    case "tests":
+      return problem ? { ...request, problem } : { ...request, tests, checker };
+  }
+}

@@ -1,0 +1,154 @@
+/** Page to solve a problem: its statement, cases and results beside an editor. */
+import { useEffect, useMemo, useState } from "preact/hooks";
+
+import type { Language, StoredProblem } from "../api/client";
+import { languages } from "../api/languages";
+import { readProblem, referenceOf } from "../problems/reference";
+import { firstLanguage, languagesOf, starterOf } from "../problems/starters";
+import { route } from "../route";
+import { FilesEditor } from "../run/FilesEditor";
+import { texts } from "../texts";
+import { Button, Select } from "../ui/controls";
+import { usePoll } from "../ui/poll";
+import { Empty, Loading } from "../ui/status";
+import { startRun, startSubmission, type Attempt } from "./attempt";
+import { Divider, share } from "./Divider";
+import { Drafts, preferredLanguage } from "./drafts";
+import { TaskPanel } from "./TaskPanel";
+import { TestPanel } from "./TestPanel";
+
+const REFRESH = 60_000;
+
+/** The latest attempt. It goes on while other pages are shown. */
+let latest: { drafts: Drafts; attempt: Attempt } | undefined;
+
+export function SolvePage({ name }: { name: string }) {
+  const owner = route.value.query.get("owner");
+  const key = `${name} ${owner}`;
+  const { value: problem, error } = usePoll(
+    (signal) => readProblem(name, owner, signal),
+    REFRESH,
+    key,
+  );
+  if (!problem || !languages.value) {
+    return <main id="content">{error ? <Empty>{error.message}</Empty> : <Loading />}</main>;
+  }
+
+  const drafts = Drafts.of(referenceOf(problem));
+  const language =
+    languages.value.find((known) => known.name === drafts.language.value) ??
+    firstLanguage(problem, preferredLanguage());
+  return language ? (
+    <Workspace key={key} problem={problem} drafts={drafts} language={language} />
+  ) : (
+    <main id="content">
+      <Empty>{texts.solve.noLanguage}</Empty>
+    </main>
+  );
+}
+
+interface WorkspaceProps {
+  problem: StoredProblem;
+  drafts: Drafts;
+  language: Language;
+}
+
+function Workspace({ problem, drafts, language }: WorkspaceProps) {
+  const starter = useMemo(() => starterOf(problem, language), [problem.version, language.name]);
+  const files = drafts.files.value[language.name] ?? starter;
+  const replaced = drafts.replaced.value;
+  // A draft can be in a language that the problem no longer permits.
+  const choices = [...new Set([...languagesOf(problem), language])];
+
+  const [attempt, setAttempt] = useState(latest?.drafts === drafts ? latest.attempt : undefined);
+  useEffect(() => {
+    latest = attempt && { drafts, attempt };
+  }, [attempt]);
+  const executions = attempt?.parts.map(({ execution }) => execution) ?? [];
+  const isBusy = executions.some(({ isOver }) => !isOver);
+  const jobs = executions.map(({ job }) => job.value);
+
+  const request = { problem: referenceOf(problem), language: language.name, files };
+  const run = (): void => {
+    if (!isBusy) {
+      setAttempt({ files, parts: startRun(request, problem, drafts.cases.value) });
+    }
+  };
+  const submit = (): void => {
+    if (!isBusy) {
+      setAttempt({ files, parts: startSubmission(request) });
+    }
+  };
+  const startByKey = (event: KeyboardEvent): void => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.defaultPrevented) {
+      event.preventDefault();
+      (event.shiftKey ? submit : run)();
+    }
+  };
+
+  const names = texts.solve;
+  return (
+    <main
+      class="solve-page"
+      id="content"
+      style={{ "--share": `${share.value}%` }}
+      onKeyDown={startByKey}
+    >
+      <TaskPanel problem={problem} drafts={drafts} isBusy={isBusy} />
+      <Divider />
+      <section class="panel editor-panel" aria-label={texts.run.editor}>
+        <header>
+          <Select
+            label={texts.run.language}
+            value={language.name}
+            options={choices.map(({ name, title }) => [name, title ?? name] as const)}
+            onChange={(name) => drafts.chooseLanguage(name)}
+          />
+          <Button
+            kind="quiet"
+            icon="again"
+            label={names.reset}
+            short
+            onClick={() => drafts.replace(language.name, undefined)}
+          />
+          <span class="grow" />
+          <Button
+            icon="play"
+            label={texts.run.run}
+            hint={names.runHint}
+            disabled={isBusy}
+            onClick={run}
+          />
+          <Button
+            kind="primary"
+            label={names.submit}
+            hint={names.submitHint}
+            disabled={isBusy}
+            onClick={submit}
+          />
+        </header>
+        {replaced?.language === language.name && (
+          <p class="own">
+            <span>{names.replaced}</span>
+            <Button
+              kind="quiet"
+              icon="left"
+              label={names.undo}
+              onClick={() => drafts.replace(language.name, replaced.files)}
+            />
+          </p>
+        )}
+        <FilesEditor
+          language={language.name}
+          files={files}
+          version={drafts.version.value + problem.version}
+          job={jobs.find((job) => job && job.verdict !== "accepted")}
+          ranFiles={attempt?.files ?? []}
+          onChange={(edited) => drafts.edit(language.name, edited)}
+          onRun={run}
+        />
+      </section>
+      <TestPanel problem={problem} drafts={drafts} attempt={attempt} isBusy={isBusy} />
+    </main>
+  );
+}
