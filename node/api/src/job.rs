@@ -403,6 +403,9 @@ pub struct Timings {
 /// measurements or output.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize, ToSchema)]
 pub struct TestResult {
+    /// Arguments of the function, unless the test case is hidden.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arguments: Vec<Argument>,
     /// Cause of the verdict; absent if that is `accepted` or `cancelled`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -417,7 +420,8 @@ pub struct TestResult {
     )]
     #[schema(value_type = Option<i32>)]
     pub exit_code: Option<Nullable<i32>>,
-    /// Expected output; null if any output is accepted.
+    /// Expected output or value; null if any is accepted. Without `include=tests`, it is present only for
+    /// a function or from a problem's solution, and a long one is cut and ends with `…`.
     #[serde(
         default,
         deserialize_with = "present",
@@ -442,7 +446,7 @@ pub struct TestResult {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub memory_kb: Option<u64>,
-    /// Limit that was exceeded, and the message of the checker.
+    /// Limit that was exceeded or exception that was raised, and the message of the checker.
     #[serde(
         default,
         deserialize_with = "present",
@@ -518,6 +522,15 @@ pub struct TestResultLimits {
     pub cpu_ms: Option<u64>,
     #[schema(required = true)]
     pub wall_ms: Option<u64>,
+}
+
+/// An argument of a function.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize, ToSchema)]
+pub struct Argument {
+    /// Name of the parameter. Without a signature, it is `argument 1` and so on.
+    pub name: String,
+    /// Value as JSON text. A long one is cut, and ends with `…`.
+    pub value: String,
 }
 
 /// A requested output file. A missing file has only `name` and `missing`.

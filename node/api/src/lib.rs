@@ -27,6 +27,7 @@ pub mod problems;
 mod program;
 pub mod rejudging;
 pub mod session;
+pub mod signature;
 pub mod submission;
 pub mod words;
 

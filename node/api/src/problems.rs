@@ -10,6 +10,7 @@ use super::bounded::{BoundedMap, BoundedVec};
 use super::judging::{GroupRequest, GroupsRequest, InteractorRequest};
 use super::program::MAX_ARGS;
 use super::rejudging::Judgement;
+use super::signature::Signature;
 use super::submission::{
     CheckerRequest, FileRequest, FilesRequest, LimitsRequest, RequirementsRequest, TestRequest,
     TestsRequest, UnitTestsRequest, requirements,
@@ -90,6 +91,12 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub function: Option<String>,
+    /// Names and types of what each test case calls, in place of `function`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signature: Option<Box<Signature>>,
+    /// Index of the argument whose value after the call is the result, from 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_argument: Option<usize>,
     /// Permitted difference between a returned number and the expected one; 1e-9 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
@@ -97,6 +104,10 @@ pub struct ProblemRequest {
     /// Accept the items of a returned list in any order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub any_order: bool,
+    /// Depths at which lists may have any order: 0 for the result, 1 for its items, and so on.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<usize>, max_items = 16)]
+    pub any_order_depths: BoundedVec<usize, 16>,
     /// Code that runs after the program and before the `assertion` of a test case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<String>,
@@ -138,9 +149,16 @@ pub struct ProblemRequest {
     #[schema(value_type = Vec<String>, max_items = 256)]
     pub compile_args: BoundedVec<String, MAX_ARGS>,
     /// A model solution. The problem is stored only if it passes and an empty submission fails. It is
-    /// not stored itself.
+    /// stored itself only with `keep_solution`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub solution: Option<Box<SolutionRequest>>,
+    /// Keep the `solution`, so that it supplies the expected values of `custom_tests`. Other owners never
+    /// see it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_solution: bool,
+    /// Let the `solution` supply the expected values that `tests` lack.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fill_expected: bool,
 }
 
 /// A model solution, with these fields of a submission.
@@ -181,7 +199,7 @@ pub struct Problem {
     #[schema(format = DateTime)]
     pub changed_at: String,
     /// With `include=content`: a request that stores the same problem. Those with whom it is shared get only
-    /// statement, pictures, starter files, limits, languages and visible cases.
+    /// statement, pictures, starter files, limits, languages, signature and visible cases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, value_type = Option<ProblemRequest>)]
     pub content: Option<Value>,
@@ -192,9 +210,21 @@ pub struct Problem {
     /// Owner of the problem; null if it was stored without a token.
     #[schema(required = true)]
     pub owner: Option<String>,
+    /// With `signature`: index of the argument whose value after the call is the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub result_argument: Option<usize>,
     /// Other owners who can submit to it. They themselves do not see this list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shared_with: Vec<String>,
+    /// Signature of the problem, if it has one. Only in the response to `GET` of one problem.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, value_type = Option<Signature>)]
+    pub signature: Option<Value>,
+    /// With `signature`: generated code with which a learner begins, by language.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub starters: Option<BTreeMap<String, String>>,
     /// Number of test cases; 0 with unit tests.
     pub tests: u32,
     #[schema(required = true)]

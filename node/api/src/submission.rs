@@ -17,10 +17,13 @@ use super::attach::Terminal;
 use super::bounded::{BoundedMap, BoundedVec};
 use super::judging::{ArgsRequest, GroupRequest, GroupsRequest, InteractorRequest};
 pub use super::program::{FileRequest, FilesRequest, LimitsRequest, MAX_ARGS, MAX_FILES};
+use super::signature::Signature;
 use super::words;
 
 /// Maximum number of test cases in a job.
 pub const MAX_TESTS: usize = 1_000;
+/// Maximum number of custom test cases in a job.
+pub const MAX_CUSTOM_TESTS: usize = 100;
 /// Maximum number of entries in `outputs`.
 pub const MAX_OUTPUTS: usize = 16;
 /// Maximum number of environment variables.
@@ -76,6 +79,10 @@ pub struct JobRequest {
     /// Try only the tests of the `problem` that are not hidden. The job does not count as a submission to it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples_only: bool,
+    /// Own inputs, in place of the tests of the `problem`. The job does not count as a submission to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<CustomTest>>, min_items = 1, max_items = 100)]
+    pub custom_tests: Option<BoundedVec<CustomTest, MAX_CUSTOM_TESTS>>,
     /// Test cases. The program runs once for each, in a clean state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<TestRequest>>, min_items = 1, max_items = 1000)]
@@ -106,6 +113,12 @@ pub struct JobRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128)]
     pub function: Option<String>,
+    /// Names and types of what each test case calls, in place of `function`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signature: Option<Box<Signature>>,
+    /// Index of the argument whose value after the call is the result, from 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_argument: Option<usize>,
     /// Permitted difference between a returned number and the expected one; 1e-9 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
@@ -113,6 +126,10 @@ pub struct JobRequest {
     /// Accept the items of a returned list in any order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub any_order: bool,
+    /// Depths at which lists may have any order: 0 for the result, 1 for its items, and so on.
+    #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
+    #[schema(value_type = Vec<usize>, max_items = 16)]
+    pub any_order_depths: BoundedVec<usize, 16>,
     /// Code that runs after the program and before the `assertion` of a test case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<String>,
@@ -228,11 +245,11 @@ pub struct TestRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^[0-9A-Fa-f]{64}$")]
     pub expected_sha256: Option<String>,
-    /// Arguments of the job's `function`.
+    /// Arguments of the job's `function` or `signature`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<Value>>)]
     pub arguments: Option<Box<RawValue>>,
-    /// Value that the function must return, which may be null.
+    /// Value that the function must return, which may be null. Without it, the result is only shown.
     #[serde(
         default,
         deserialize_with = "super::present",
@@ -270,6 +287,31 @@ pub struct TestRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, max_items = 256)]
     pub checker_args: Option<ArgsRequest>,
+}
+
+/// An own input for a problem. Without an expected value, the problem's solution supplies one if it
+/// was kept. Otherwise the result is only shown.
+#[derive(Clone, Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CustomTest {
+    /// Arguments of the problem's function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<Value>>)]
+    pub arguments: Option<Box<RawValue>>,
+    /// Value that the function must return, which may be null.
+    #[serde(
+        default,
+        deserialize_with = "super::present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    #[schema(value_type = Value)]
+    pub returns: Option<Box<RawValue>>,
+    /// Standard input of the program, or `arguments` as JSON text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stdin: Option<String>,
+    /// Expected output, or `returns` as JSON text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<String>,
 }
 
 /// Time limits of a test case.

@@ -24,8 +24,7 @@ fn calls(function: Option<&str>) -> Calls {
         function: function.map(str::to_owned),
         setup: String::new(),
         tolerance: Tolerance::new(0.0).unwrap(),
-        any_order: false,
-        share_process: false,
+        ..Calls::default()
     }
 }
 

@@ -98,7 +98,6 @@ unchanged_since! { RULES_FILES:
 }
 
 unchanged_since! { RULES_KEEPING:
-    Calls { function, setup, tolerance, any_order, share_process }
     Recorded { id, max_bytes }
 }
 
@@ -293,7 +292,13 @@ impl JobSpec {
             plain_flags,
             network,
             trace,
+            solution,
+            checker_needs_expected,
+            collects_answers,
         } = self;
+        // An older node would take a missing value for a broken test.
+        let lacks_returns = checker.calls().is_some_and(Calls::is_function)
+            && tests.iter().any(|case| case.expected.is_none());
         newest([
             definition.rules(),
             files.rules(),
@@ -322,6 +327,13 @@ impl JobSpec {
             if_used(*plain_flags, RULES_HEALTH),
             if_used(grader.is_some(), RULES_KEEPING),
             grader.rules(),
+            if_used(lacks_returns, RULES_HEALTH),
+            if_used(self.has_custom_tests(), RULES_HEALTH),
+            if_used(*checker_needs_expected, RULES_HEALTH),
+            if_used(*collects_answers, RULES_HEALTH),
+            solution
+                .as_ref()
+                .map_or(ALWAYS, |spec| spec.needed_rules().max(RULES_HEALTH)),
         ])
     }
 }
@@ -349,8 +361,11 @@ impl Gated for ProblemContent {
             manifest: _,
             files: _,
             shared_with,
+            has_signature,
         } = self;
-        if_used(!shared_with.is_empty(), RULES_KEEPING).max(RULES_FILES)
+        if_used(!shared_with.is_empty(), RULES_KEEPING)
+            .max(if_used(*has_signature, RULES_HEALTH))
+            .max(RULES_FILES)
     }
 }
 
@@ -414,6 +429,30 @@ impl Gated for Checker {
             Self::Contains | Self::Regex => RULES_KEEPING,
             Self::UnitTests(tests) => tests.rules(),
         }
+    }
+}
+
+impl Gated for Calls {
+    fn rules(&self) -> u32 {
+        let Self {
+            function: _,
+            setup: _,
+            tolerance: _,
+            any_order: _,
+            share_process: _,
+            signature,
+            result_argument,
+            any_order_depths,
+            checker,
+        } = self;
+        newest([
+            RULES_KEEPING,
+            if_used(signature.is_some(), RULES_HEALTH),
+            if_used(result_argument.is_some(), RULES_HEALTH),
+            if_used(!any_order_depths.is_empty(), RULES_HEALTH),
+            if_used(checker.is_some(), RULES_HEALTH),
+            checker.rules(),
+        ])
     }
 }
 
@@ -618,8 +657,12 @@ impl JobResult {
             let TestResult {
                 outcome, stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, name: _,
                 hidden: _, score: _, checker: _, group: _, team_message: _, points: _, skipped: _,
-                returned: _,
+                returned: _, arguments, expected,
             } = test;
+            if rules < RULES_HEALTH {
+                arguments.clear();
+                *expected = None;
+            }
             restrict(outcome, rules);
         }
         for group in groups {

@@ -1,6 +1,7 @@
 //! Jobs: what was submitted, their state and their result.
 
 pub mod action;
+mod answers;
 mod cause;
 mod groups;
 mod judging;
@@ -19,11 +20,12 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+pub use self::answers::Answers;
 pub use self::cause::{Cause, Party, Reason};
 pub use self::groups::{Aggregation, Earned, GroupResult, GroupTree, Points, TestGroup};
 pub use self::judging::{
-    Calls, Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase, TestResult,
-    Tolerance, UnitTests, Words,
+    Argument, Calls, Checker, CheckerProgram, Judged, OutputFile, Protocol, Score, TestCase,
+    TestResult, Tolerance, UnitTests, Words,
 };
 pub use self::references::{
     IdempotencyKey, JobProblem, Judgement, Rejudge, RejudgingId, Replacement,

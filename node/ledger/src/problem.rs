@@ -45,6 +45,9 @@ pub struct ProblemContent {
     /// Other owners who can submit to it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub shared_with: BTreeSet<String>,
+    /// True if the manifest has a signature. Other problems are shown without reading that file.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub has_signature: bool,
 }
 
 impl ProblemContent {
@@ -136,22 +139,51 @@ impl Manifest {
     /// Adds to a job what the problem has: the judging part, and the compiler's arguments and the
     /// included files unless the job takes only the tests.
     pub fn complete(&self, spec: &mut JobSpec) {
+        spec.checker.clone_from(&self.judging.checker);
+        spec.parallel = self.judging.parallel;
+        if spec.has_custom_tests() {
+            self.complete_custom_tests(spec);
+        } else {
+            self.add_tests(spec);
+        }
+        if !spec.problem.as_ref().is_some_and(|own| own.tests_only) {
+            self.complete_program(spec);
+        }
+    }
+
+    fn add_tests(&self, spec: &mut JobSpec) {
         let judging = &self.judging;
         spec.tests.clone_from(&judging.tests);
         spec.groups.clone_from(&judging.groups);
-        spec.checker.clone_from(&judging.checker);
         spec.grader.clone_from(&judging.grader);
         spec.passes = judging.passes;
-        spec.parallel = judging.parallel;
         spec.stop_on_failure |= judging.stop_on_failure;
         if spec.problem.as_ref().is_some_and(|own| own.samples_only) {
             keep_samples(spec);
         }
-        if spec.problem.as_ref().is_some_and(|own| own.tests_only) {
-            return;
+    }
+
+    /// Lets the job's own cases be checked like the problem's first sample.
+    fn complete_custom_tests(&self, spec: &mut JobSpec) {
+        let judging = &self.judging;
+        let groups = GroupTree::of(judging);
+        let sample = judging.tests.iter().find(|case| !case.hidden);
+        let checker_args = sample.and_then(|case| groups.checker_args(case));
+        for case in &mut spec.tests {
+            case.checker_args = checker_args.map(<[String]>::to_vec);
         }
+        spec.checker_needs_expected = judging.unanswered().is_empty();
+
+        if let Some(solution) = &judging.solution
+            && !spec.unanswered().is_empty()
+        {
+            self.complete_program(spec.solution.insert(solution.clone()));
+        }
+    }
+
+    fn complete_program(&self, spec: &mut JobSpec) {
         spec.compile_args
-            .splice(..0, judging.compile_args.iter().cloned());
+            .splice(..0, self.judging.compile_args.iter().cloned());
         let own = self.included.get(&spec.language);
         for file in own.or_else(|| self.included.get("")).into_iter().flatten() {
             spec.files.retain(|submitted| submitted.name != file.name);

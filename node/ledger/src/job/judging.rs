@@ -138,7 +138,7 @@ impl Default for TestCase {
 }
 
 /// Maximum difference between a number and the expected one. It is finite and not negative.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Tolerance(f64);
 
@@ -260,9 +260,9 @@ impl UnitTests {
 
 /// Options of test cases that call a function or are assertions. The `stdin` of such a case has the
 /// arguments in JSON or the assertion, and `expected` has the function's value in JSON.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Calls {
-    /// Name of the function, such as `Solution.twoSum`. `None` for assertions.
+    /// Name of the function, such as `Solution.twoSum`. `None` for a signature, and for assertions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub function: Option<String>,
     /// Code that runs between the program and the assertions.
@@ -276,6 +276,40 @@ pub struct Calls {
     /// Lets test cases run in the same process.
     #[serde(default, skip_serializing_if = "is_false")]
     pub share_process: bool,
+    /// Names and types of what is called, in JSON. It takes the place of `function`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signature: Option<String>,
+    /// Index of the argument whose value after the call is the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result_argument: Option<usize>,
+    /// Depths at which lists may have any order. The result itself has the depth 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub any_order_depths: Vec<usize>,
+    /// Program that judges the result, in place of the comparison.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checker: Option<Box<CheckerProgram>>,
+}
+
+impl Calls {
+    /// Returns whether the cases have arguments. Otherwise they are assertions.
+    #[must_use]
+    pub const fn is_function(&self) -> bool {
+        self.function.is_some() || self.signature.is_some()
+    }
+
+    /// Returns all depths at which lists may have any order.
+    #[must_use]
+    pub fn unordered_depths(&self) -> Vec<usize> {
+        let mut depths = self.any_order_depths.clone();
+        if self.any_order {
+            depths.push(0);
+        }
+        depths
+    }
+
+    fn payload_size(&self) -> usize {
+        self.setup.len() + self.signature.as_ref().map_or(0, String::len)
+    }
 }
 
 /// Options of a comparison word by word.
@@ -303,9 +337,8 @@ impl Checker {
     #[must_use]
     pub fn files(&self) -> &[SourceFile] {
         match self {
-            Self::Program(program) | Self::Interactor(program) => &program.files,
             Self::UnitTests(tests) => &tests.files,
-            _ => &[],
+            _ => self.program().map_or(&[], |program| &program.files),
         }
     }
 
@@ -313,6 +346,10 @@ impl Checker {
         match self {
             Self::Program(program) | Self::Interactor(program) => &mut program.files,
             Self::UnitTests(tests) => &mut tests.files,
+            Self::Calls(calls) => match &mut calls.checker {
+                Some(program) => &mut program.files,
+                None => &mut [],
+            },
             _ => &mut [],
         }
     }
@@ -322,6 +359,7 @@ impl Checker {
     pub fn program(&self) -> Option<&CheckerProgram> {
         match self {
             Self::Program(program) | Self::Interactor(program) => Some(program),
+            Self::Calls(calls) => calls.checker.as_deref(),
             _ => None,
         }
     }
@@ -355,7 +393,7 @@ impl Checker {
                     .sum();
                 files + program.args.iter().map(String::len).sum::<usize>()
             })
-            .chain(self.calls().map(|calls| calls.setup.len()))
+            .chain(self.calls().map(Calls::payload_size))
             .chain(self.unit_tests().map(UnitTests::payload_size))
             .sum()
     }
@@ -446,6 +484,21 @@ pub struct TestResult {
     /// Beginning of the value that the function has returned, in JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub returned: Option<String>,
+    /// Arguments of the function, if the case is not hidden.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arguments: Vec<Argument>,
+    /// Beginning of the value that such a case expects, or of what a model solution has printed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected: Option<String>,
+}
+
+/// An argument of a function, as a result shows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Argument {
+    /// Name of the parameter.
+    pub name: String,
+    /// Beginning of the value, in JSON.
+    pub value: String,
 }
 
 impl TestResult {
@@ -467,6 +520,8 @@ impl TestResult {
             points: None,
             skipped: false,
             returned: None,
+            arguments: Vec::new(),
+            expected: None,
         }
     }
 

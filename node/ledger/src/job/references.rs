@@ -31,7 +31,7 @@ pub struct JobProblem {
     /// True if the submission has set limits of its own, in place of the problem's.
     #[serde(default, skip_serializing_if = "is_false")]
     pub own_limits: bool,
-    /// True if the job takes only the tests that are not hidden, and earns no grade.
+    /// True if the job earns no grade. It has its own tests, or takes those that are not hidden.
     #[serde(default, skip_serializing_if = "is_false")]
     pub samples_only: bool,
 }

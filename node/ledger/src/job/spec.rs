@@ -148,9 +148,29 @@ pub struct JobSpec {
     /// Span of the request, as a W3C `traceparent`, if the job is traced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,
+    /// Model solution, which supplies missing expected values. It is secret: only a problem's manifest
+    /// has one, and a job gets it on the node that runs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub solution: Option<Box<JobSpec>>,
+    /// True if a checker program judges only the test cases that have an expected value.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub checker_needs_expected: bool,
+    /// True if the result has the whole [`Answers`](super::Answers) of the program.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub collects_answers: bool,
 }
 
 impl JobSpec {
+    /// Returns whether the job as submitted brings its own test cases to a problem.
+    #[must_use]
+    pub fn has_custom_tests(&self) -> bool {
+        !self.tests.is_empty()
+            && self
+                .problem
+                .as_ref()
+                .is_some_and(|problem| problem.samples_only)
+    }
+
     /// Returns what a node must meet to run the job. See [`Job::needs`](crate::Job::needs).
     #[must_use]
     pub fn needs(&self) -> Cow<'_, str> {
@@ -192,6 +212,7 @@ impl JobSpec {
         });
         let files = self.files.iter().chain(self.checker.files());
         let files = files.chain(self.grader.iter().flat_map(|grader| &grader.files));
+        let files = files.chain(self.solution.iter().flat_map(|solution| &solution.files));
         let files = files.map(|file| &file.content);
         let contents = std::iter::once(&self.stdin).chain(texts).chain(files);
         let contents = contents.chain(self.run.iter().flat_map(|run| run.contents()));
@@ -199,10 +220,15 @@ impl JobSpec {
         contents.filter_map(Content::stored).chain(manifest)
     }
 
-    /// Returns the content of all source files, those of checker and grader included.
+    /// Returns the content of all source files, those of checker, grader and solution included.
     pub fn sources_mut(&mut self) -> impl Iterator<Item = &mut Content> {
         let files = self.files.iter_mut().chain(self.checker.files_mut());
         let files = files.chain(self.grader.iter_mut().flat_map(|grader| &mut grader.files));
+        let files = files.chain(
+            self.solution
+                .iter_mut()
+                .flat_map(|solution| &mut solution.files),
+        );
         files.map(|file| &mut file.content)
     }
 
@@ -240,6 +266,11 @@ impl JobSpec {
             .enumerate()
         {
             contents.push((format!("grader.files[{n}].sha256"), &mut file.content));
+        }
+        if let Some(solution) = &mut self.solution {
+            for (n, file) in solution.files.iter_mut().enumerate() {
+                contents.push((format!("solution.files[{n}].sha256"), &mut file.content));
+            }
         }
         let stored = |(field, content): (String, _)| Some((field, Content::stored_mut(content)?));
         contents.into_iter().filter_map(stored).collect()

@@ -151,6 +151,7 @@ pub fn calls_spec() -> JobSpec {
         tolerance: Tolerance::new(0.5).expect("a tolerance"),
         any_order: true,
         share_process: true,
+        ..quorun_ledger::Calls::default()
     };
     JobSpec {
         checker: Checker::Calls(Box::new(calls)),
