@@ -96,7 +96,10 @@ impl JobExecutor for ExecutorWithFiles {
             });
             let stored = opened.clone().map(|opened| opened as Arc<dyn StoredFiles>);
             let mut outputs = None;
-            if !task.spec.outputs.is_empty() || task.spec.session.is_some() {
+            if !task.spec.outputs.is_empty()
+                || task.spec.session.is_some()
+                || task.spec.collects_answers
+            {
                 let owner = task.spec.owner_name().unwrap_or_default().to_owned();
                 outputs = Some(Arc::new(self.files.outputs(owner)) as Arc<dyn OutputStore>);
             }

@@ -176,6 +176,7 @@ fn version_task(language: &Language) -> Option<Task> {
         },
         checker: None,
         grader: None,
+        solution: None,
         files: JobFiles::default(),
         network: None,
     })

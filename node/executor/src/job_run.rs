@@ -25,7 +25,7 @@ use crate::judging::built_in;
 use crate::judging::calls::{Batch, SHARED_PROCESS_ENDED};
 use crate::judging::cases::{Cases, MAX_CASE_OUTPUT, Turn, beginning, is_over};
 use crate::judging::interaction;
-use crate::judging::judge::{CheckResult, Judge, Pass};
+use crate::judging::judge::{CheckResult, Judge, Pass, can_judge};
 use crate::judging::passes::Passes;
 use crate::judging::timing::{self, SecondRuns};
 use crate::output_log::OutputLog;
@@ -173,9 +173,11 @@ impl<'a> JobRun<'a> {
                 data: case.files.clone(),
                 further: self.task.spec.tests.len() > index + 1 || self.task.spec.passes.is_some(),
             };
-            let batch = Batch::new(self.task, index, self.may_share);
-            if let Some(batch) = &batch {
-                batch.adapt(&mut params);
+            let batch = Batch::new(self.cases, index, self.may_share);
+            if let Some(batch) = &batch
+                && let Err(run_result) = Box::pin(batch.adapt(&mut params)).await
+            {
+                return Ok(NextStep::NotJudged(run_result));
             }
             let is_timed = self.task.spec.problem.is_some() && batch.is_none();
             if is_timed {
@@ -233,7 +235,7 @@ impl<'a> JobRun<'a> {
             }
             let decided = match (batch, dialogue) {
                 _ if repetition.is_some() => Ok(Vec::new()),
-                (Some(batch), _) => match Box::pin(batch.results(result)).await {
+                (Some(batch), _) => match Box::pin(batch.results(result, judge, cancel)).await {
                     Ok(decided) => {
                         if decided.interrupts_next {
                             let next = index + decided.results.len();
@@ -241,7 +243,7 @@ impl<'a> JobRun<'a> {
                         }
                         Ok(decided.results)
                     }
-                    Err(reason) => Err(RunResult::Retry(reason)),
+                    Err(run_result) => Err(run_result),
                 },
                 // Nothing that the program has said in its margin counts.
                 _ if is_timed && result.outcome.cpu_us > limits.cpu_ms * 1000 => {
@@ -337,7 +339,7 @@ impl<'a> JobRun<'a> {
         let Some((first, _)) = self.case() else {
             return false;
         };
-        let Some(batch) = Batch::new(self.task, first, may_share).filter(Batch::is_shared) else {
+        let Some(batch) = Batch::new(self.cases, first, may_share).filter(Batch::is_shared) else {
             return false;
         };
 
@@ -389,7 +391,7 @@ impl<'a> JobRun<'a> {
     /// Returns how many bytes of stdout are compared, or `None` if it is not compared.
     fn compared(&self, case: &TestCase, limits: &Limits, has_judge: bool) -> Option<u64> {
         let expected = case.expected.as_ref().map(Content::size);
-        (has_judge || expected.is_some())
+        (has_judge || expected.is_some() || self.task.spec.collects_answers)
             .then(|| task::compared_bytes(limits, expected.unwrap_or_default()))
     }
 
@@ -404,7 +406,9 @@ impl<'a> JobRun<'a> {
     ) -> Result<Option<CheckResult>, RunResult> {
         let case = pass.case;
         let JobResult { outcome, output } = result;
-        let judged = judge.is_some() || case.expected.is_some();
+        let spec = &self.task.spec;
+        let judge = judge.as_mut().filter(|_| can_judge(spec, case));
+        let judged = judge.is_some() || case.expected.is_some() || spec.collects_answers;
         if outcome.verdict != Verdict::Accepted || !judged {
             return Ok(None);
         }
@@ -416,6 +420,12 @@ impl<'a> JobRun<'a> {
             );
             let cause = Party::Program.failed(Reason::LongAnswer);
             return Ok(Some(CheckResult::failed(cause, message)));
+        }
+        if spec.collects_answers {
+            return Ok(Some(CheckResult {
+                answer: Some(output.stdout.clone()),
+                ..CheckResult::judged(true)
+            }));
         }
         if let Some(judge) = judge {
             // Boxed, so that jobs without such a checker need not reserve memory for its state.
@@ -460,9 +470,10 @@ impl<'a> JobRun<'a> {
         checked: Option<CheckResult>,
         last: bool,
     ) -> Option<JobResult> {
-        let Some(turn) = self.turn.take() else {
+        let Some(mut turn) = self.turn.take() else {
             return Some(result);
         };
+        turn.show_case().await;
         self.passes.finish(&mut result.outcome);
         self.second_runs.finish();
         self.turn = match self.helpers {
@@ -518,6 +529,7 @@ impl<'a> JobRun<'a> {
             outcome,
             output: Output {
                 compile: self.program.compile().cloned(),
+                files: Vec::from_iter(self.cases.answers()),
                 tests,
                 ..Output::default()
             },

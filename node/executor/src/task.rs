@@ -29,6 +29,8 @@ pub struct Task {
     pub checker: Option<Language>,
     /// Language of the grader, if there is one.
     pub grader: Option<Box<Language>>,
+    /// Language of the model solution, if there is one.
+    pub solution: Option<Box<Language>>,
     /// Stored files that the job can refer to.
     pub files: JobFiles,
     /// Network of the job's compiler and program, if they have one.
@@ -70,6 +72,7 @@ impl Task {
             spec: plan.spec,
             checker: self.checker.clone(),
             grader: self.grader.clone(),
+            solution: self.solution.clone(),
             files: self.files.clone(),
             network: self.network.clone(),
         }
@@ -157,6 +160,7 @@ impl Task {
             language,
             checker: None,
             grader: None,
+            solution: None,
             files: self.files.clone(),
             network: None,
         }
@@ -437,10 +441,7 @@ fn mentions(spec: &JobSpec, words: &str) -> bool {
     let extension = Path::new(&spec.entrypoint).extension();
     let is_source = |file: &&SourceFile| Path::new(&file.name).extension() == extension;
     let has_word = |text: &str| words.split(' ').any(|word| text.contains(word));
-    let assertions = spec
-        .checker
-        .calls()
-        .filter(|calls| calls.function.is_none());
+    let assertions = spec.checker.calls().filter(|calls| !calls.is_function());
     let sources = spec
         .files
         .iter()
@@ -531,6 +532,7 @@ pub(crate) mod tests {
             },
             checker: None,
             grader: None,
+            solution: None,
             files: JobFiles::default(),
             network: None,
         }

@@ -92,6 +92,7 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(environments::get_build))
         .routes(routes!(problems::list))
         .routes(routes!(problems::results::results))
+        .routes(routes!(problems::starters::generate))
         .routes(routes!(problems::put, problems::get, problems::remove))
         .routes(routes!(sessions::create, sessions::list))
         .routes(routes!(sessions::get, sessions::change, sessions::remove))

@@ -28,6 +28,7 @@
 //! - A stored file is never taken for an empty one. If its text is needed, the plan is refused.
 
 mod blame;
+mod case_format;
 mod families;
 mod family;
 pub mod frameworks;
@@ -49,9 +50,10 @@ mod tests;
 mod tokens;
 
 pub use blame::{AssertionTrial, assertion_trials};
+pub use case_format::CaseFormat;
 pub use families::java::server as java_server;
 pub use families::python::bytecode as python_bytecode;
 pub use family::Family;
 pub use interface::Interface;
 pub use plan::{Plan, TooLarge, file};
-pub use prepare::{Refusal, check_arguments, check_calls, joins_assertion, starter};
+pub use prepare::{Refusal, check_calls, joins_assertion, starter};

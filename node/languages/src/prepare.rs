@@ -2,21 +2,24 @@
 
 use quorun_ledger::Language;
 use quorun_ledger::job::{Calls, Cause, Party, Reason};
-use quorun_text::values::Value;
 
+use crate::case_format::CaseFormat;
 use crate::family::Family;
 use crate::functions::{Functions, Target};
 use crate::joined::Joined;
 use crate::plan::{Plan, TooLarge};
-use crate::signature::{Signature, Typed};
+use crate::signature::{Mismatch, Signature, Typed};
 use crate::support::{Assertions, Support};
+
+/// Variable from which a harness without a signature learns the `result_argument`.
+const RESULT_ARGUMENT: &str = "QUORUN_RESULT_ARGUMENT";
 
 /// Reason why a job cannot be run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The language of this name has no harness for functions.
     #[error(
-        "functions can be tested in Python, JavaScript, TypeScript, Java, C++, Go, Rust and Ruby, not in {0}"
+        "functions can be tested in Python, JavaScript, TypeScript, Java, C++, Go, Rust and Ruby, not in {0}; a signature in place of function also serves C, PHP, C# and Kotlin"
     )]
     NoFunctions(String),
     /// The language of this name has no harness for signatures.
@@ -27,6 +30,12 @@ pub enum Refusal {
     /// The language of this name cannot express the signature, for this reason.
     #[error("this signature cannot be called in {0}: {1}")]
     Inexpressible(String, String),
+    /// The language of this name can show a changed argument only with a signature.
+    #[error("result_argument needs a signature in place of function in {0}")]
+    NeedsSignature(String),
+    /// The signature has a mistake.
+    #[error(transparent)]
+    InvalidSignature(#[from] Mismatch),
     /// The language of this name has no harness for assertions.
     #[error("assertions can be run in the standard languages, not in {0}")]
     NoAssertions(String),
@@ -45,10 +54,13 @@ impl Refusal {
     #[must_use]
     pub fn cause(&self) -> Cause {
         match self {
-            Self::CannotFail => Party::Checker.failed(Reason::InvalidResult),
+            Self::CannotFail | Self::InvalidSignature(_) => {
+                Party::Checker.failed(Reason::InvalidResult)
+            }
             Self::NoFunctions(_)
             | Self::NoSignatures(_)
             | Self::Inexpressible(..)
+            | Self::NeedsSignature(_)
             | Self::NoAssertions(_)
             | Self::TooLarge(_) => Party::Program.failed(Reason::NotStarted),
         }
@@ -92,7 +104,7 @@ fn assertions(language: &Language) -> Result<Assertions<'static>, Refusal> {
 /// Returns how the assertion is joined with the program, if it is.
 pub(crate) fn joined(language: &Language, calls: &Calls) -> Option<&'static dyn Joined> {
     match assertions(language) {
-        Ok(Assertions::Joined(joined)) if calls.function.is_none() => Some(joined),
+        Ok(Assertions::Joined(joined)) if !calls.is_function() => Some(joined),
         _ => None,
     }
 }
@@ -108,20 +120,22 @@ pub fn joins_assertion(language: &Language, calls: &Calls) -> bool {
 /// # Errors
 /// Returns a refusal that names the languages that can.
 pub fn check_calls(language: &Language, calls: &Calls) -> Result<(), Refusal> {
-    match calls.function {
-        Some(_) => functions(language).map(drop),
+    match CaseFormat::of(calls)? {
+        Some(CaseFormat::Typed(interface)) => interface.starter(language).map(drop),
+        Some(CaseFormat::Untyped {
+            result_argument, ..
+        }) => {
+            functions(language)?;
+            let is_dynamic = matches!(
+                Family::of(language),
+                Some(Family::JavaScript | Family::Python | Family::Ruby | Family::TypeScript)
+            );
+            if result_argument.is_some() && !is_dynamic {
+                return Err(Refusal::NeedsSignature(language.name.clone()));
+            }
+            Ok(())
+        }
         None => assertions(language).map(drop),
-    }
-}
-
-/// Validates the arguments of a function.
-///
-/// # Errors
-/// Returns the rest of a sentence that begins with their name.
-pub fn check_arguments(json: &[u8]) -> Result<(), String> {
-    match Value::parse(json)? {
-        Value::List(_) => Ok(()),
-        _ => Err("should be a list with one item for each parameter".to_owned()),
     }
 }
 
@@ -157,6 +171,17 @@ impl Plan {
     }
 
     fn install_harness(&mut self, calls: &Calls, assertion: Option<&str>) -> Result<(), Refusal> {
+        if let Some(CaseFormat::Typed(interface)) = CaseFormat::of(calls)? {
+            return interface.install(self);
+        }
+        if let Some(index) = calls.result_argument {
+            // A rejudging brings programs that were accepted for another version of the problem.
+            check_calls(&self.language, calls)?;
+            self.spec
+                .env
+                .insert(RESULT_ARGUMENT.to_owned(), index.to_string());
+        }
+
         // The first argument of a harness names the function. For assertions, it is empty.
         if let Some(function) = &calls.function {
             let target = Target::new(function);

@@ -544,6 +544,7 @@ fn command(kind: &str, args: &mut ArgumentConsumer<'_>) -> Outcome<Command> {
         "problem" => Command::StoreProblem {
             owner: args.take_key("owner").unwrap_or_default().to_owned(),
             content: Box::new(ProblemContent {
+                has_signature: false,
                 shared_with: [].into(),
                 title: None,
                 tests: 1,

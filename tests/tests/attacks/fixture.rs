@@ -323,6 +323,7 @@ impl Job {
             spec,
             checker: None,
             grader: None,
+            solution: None,
             files: JobFiles::default(),
             network: None,
         }

@@ -74,7 +74,9 @@ impl Problems {
             let mut files: Vec<FileHash> = manifest.stored_files().map(|file| file.hash).collect();
             files.sort_unstable();
             files.dedup();
+            let calls = manifest.judging.checker.calls();
             Ok(ProblemContent {
+                has_signature: calls.is_some_and(|calls| calls.signature.is_some()),
                 shared_with,
                 title,
                 tests: u32::try_from(manifest.judging.tests.len()).unwrap_or(u32::MAX),
@@ -206,6 +208,9 @@ impl Problems {
                 let manifest = self.manifest(*manifest).await?;
                 manifest.complete(spec);
                 compile_included(&manifest, spec);
+                if let Some(solution) = &mut spec.solution {
+                    compile_included(&manifest, solution);
+                }
             }
             Ok(())
         })

@@ -1,7 +1,7 @@
 //! Problems that their owners share. Others name such a problem `OWNER/NAME`.
 
 use futures::future::BoxFuture;
-use quorun_ledger::{Content, JobSpec, Manifest, Problem, TestCase};
+use quorun_ledger::{Calls, Checker, Content, JobSpec, Manifest, Problem, TestCase};
 use quorun_text::statement::without_comments;
 
 use super::Problems;
@@ -58,8 +58,17 @@ impl Problems {
                 }
                 tests.push(case);
             }
+            // Neither a checker program nor the setup of assertions is public.
+            let checker = match manifest.judging.checker.calls() {
+                Some(calls) if calls.is_function() => Checker::Calls(Box::new(Calls {
+                    checker: None,
+                    ..calls.clone()
+                })),
+                _ => Checker::default(),
+            };
             Ok(Manifest {
                 judging: JobSpec {
+                    checker,
                     tests,
                     ..JobSpec::default()
                 },

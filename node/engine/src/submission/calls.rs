@@ -1,30 +1,68 @@
 //! Test cases that call a function or are assertions. The job keeps their arguments or code as
 //! `stdin`, and the value as `expected`, so all that applies to these applies to them.
 
-use quorun_languages::check_arguments;
-use quorun_ledger::Calls;
-use quorun_text::values::Value;
+use quorun_languages::CaseFormat;
+use quorun_ledger::{Calls, Checker};
 
-use super::checker::{DEFAULT_TOLERANCE, tolerance};
-use super::draft::{Data, DraftCalls, DraftTest};
+use super::checker::{DEFAULT_TOLERANCE, Runs, tolerance};
+use super::draft::{Data, DraftCalls, DraftChecker, DraftTest};
 use super::error::Invalid;
 use super::rules::{MAX_NAME, Rules, SOURCE_SETTING};
+
+/// Maximum size of a signature, in bytes.
+const MAX_SIGNATURE: usize = 256 << 10;
 
 impl DraftCalls {
     /// Returns the name of a field that the client has sent, if there is one.
     pub(super) fn any_field(&self) -> Option<&'static str> {
-        first_sent([
-            ("function", self.function.is_some()),
+        let others = [
             ("setup", self.setup.is_some()),
             ("share_process", self.share_process),
+        ];
+        self.callee_field()
+            .or(first_sent(others))
+            .or(self.result_field())
+    }
+
+    fn callee_field(&self) -> Option<&'static str> {
+        first_sent([
+            ("function", self.function.is_some()),
+            ("signature", self.signature.is_some()),
         ])
-        .or_else(|| self.comparison_field())
+    }
+
+    fn result_field(&self) -> Option<&'static str> {
+        first_sent([("result_argument", self.result_argument.is_some())])
+            .or(self.comparison_field())
+    }
+
+    /// Rejects fields that do not belong together.
+    fn check_fields(&self, has_assertions: bool) -> Result<(), Invalid> {
+        if self.function.is_some() && self.signature.is_some() {
+            return Err(invalid(
+                "signature",
+                "takes the place of function: send one of them",
+            ));
+        }
+        match (self.callee_field(), self.result_field()) {
+            (Some(field), _) if has_assertions => Err(invalid(
+                field,
+                "cannot be combined with assertions or their setup",
+            )),
+            (None, Some(field)) => Err(invalid(field, "needs function or signature")),
+            (None, None) if self.share_process && !has_assertions => Err(invalid(
+                "share_process",
+                "needs function, signature, or tests with an assertion",
+            )),
+            _ => Ok(()),
+        }
     }
 
     fn comparison_field(&self) -> Option<&'static str> {
         first_sent([
             ("tolerance", self.tolerance.is_some()),
             ("any_order", self.any_order),
+            ("any_order_depths", !self.any_order_depths.is_empty()),
         ])
     }
 }
@@ -40,116 +78,140 @@ fn invalid(field: &str, rest: &str) -> Invalid {
 }
 
 impl Rules<'_> {
-    /// Validates the calls of a job, and moves their parts to `stdin` and `expected`. Returns `None` if
-    /// its test cases are runs of the whole program.
+    /// Validates the calls of a job, takes its checker, and moves the parts of its cases to `stdin` and
+    /// `expected`. Returns `None` if the cases are runs of the whole program.
     pub(super) fn calls(
         &self,
         asked: DraftCalls,
         tests: &mut [DraftTest],
+        checker: &mut Option<Box<DraftChecker>>,
+        runs: Runs,
     ) -> Result<Option<Calls>, Invalid> {
-        let has_assertions =
-            asked.setup.is_some() || tests.iter().any(|test| test.assertion.is_some());
-        match (&asked.function, asked.comparison_field()) {
-            (Some(_), _) if has_assertions => {
+        let has_setup = asked.setup.is_some();
+        let has_assertions = has_setup || tests.iter().any(|test| test.assertion.is_some());
+        asked.check_fields(has_assertions)?;
+        if let Some(name) = &asked.function {
+            function_name(name)?;
+        }
+        if asked
+            .signature
+            .as_ref()
+            .is_some_and(|json| json.len() > MAX_SIGNATURE)
+        {
+            return Err(Invalid::too_large("signature", MAX_SIGNATURE as u64));
+        }
+
+        let mut program = None;
+        if asked.callee_field().is_some()
+            && let Some(checker) = checker.take()
+        {
+            let Checker::Program(own) = self.checker(*checker, runs)? else {
                 return Err(invalid(
-                    "function",
-                    "cannot be combined with assertions or their setup",
+                    "checker",
+                    "should have the type program; other results of a function are compared by tolerance and any_order",
+                ));
+            };
+            if let Some(field) = asked.comparison_field() {
+                return Err(invalid(
+                    field,
+                    "cannot be combined with checker, which decides alone",
                 ));
             }
-            (Some(name), _) => function_name(name)?,
-            (None, Some(field)) => return Err(invalid(field, "needs function")),
-            (None, None) if asked.share_process && !has_assertions => {
-                return Err(invalid(
-                    "share_process",
-                    "needs function, or tests with an assertion",
-                ));
-            }
-            (None, None) => {}
+            program = Some(own);
         }
-        for (n, test) in tests.iter_mut().enumerate() {
-            let field = |name: &str| format!("tests[{n}].{name}");
-            let of_call = first_sent([
-                ("arguments", test.arguments.is_some()),
-                ("returns", test.returns.is_some()),
-            ]);
-            if asked.function.is_some() {
-                let is_json = |json: &[u8]| Value::parse(json).map(drop);
-                fill(
-                    &mut test.stdin,
-                    "stdin",
-                    test.arguments.take(),
-                    &field("arguments"),
-                    check_arguments,
-                )?;
-                fill(
-                    &mut test.expected,
-                    "expected",
-                    test.returns.take(),
-                    &field("returns"),
-                    is_json,
-                )?;
-            } else if let Some(name) = of_call {
-                return Err(invalid(&field(name), "needs function"));
-            } else if has_assertions {
-                if test.expected.is_some() {
-                    return Err(invalid(
-                        &field("expected"),
-                        "cannot be combined with assertions",
-                    ));
-                }
-                // Without `setup`, an input is more likely a mistake than code.
-                if test.assertion.is_none() && asked.setup.is_none() {
-                    return Err(invalid(&field("assertion"), "is missing"));
-                }
-                fill(
-                    &mut test.stdin,
-                    "stdin",
-                    test.assertion.take(),
-                    &field("assertion"),
-                    check_code,
-                )?;
-            }
-        }
-        let (setup, limit) = (asked.setup.unwrap_or_default(), self.ceilings.source_bytes);
-        if setup.len() > limit {
-            let error = Invalid::too_large("setup", limit as u64);
+
+        let setup = asked.setup.unwrap_or_default();
+        if setup.len() > self.ceilings.source_bytes {
+            let error = Invalid::too_large("setup", self.ceilings.source_bytes as u64);
             return Err(error.with_value(setup.len()).set_by(SOURCE_SETTING));
         }
-        Ok(
-            (asked.function.is_some() || has_assertions).then_some(Calls {
-                function: asked.function,
-                setup: quorun_text::unix(setup),
-                tolerance: tolerance("tolerance", asked.tolerance.unwrap_or(DEFAULT_TOLERANCE))?,
-                any_order: asked.any_order,
-                share_process: asked.share_process,
-            }),
-        )
+        let calls = Calls {
+            function: asked.function,
+            signature: asked.signature,
+            result_argument: asked.result_argument,
+            setup: quorun_text::unix(setup),
+            tolerance: tolerance("tolerance", asked.tolerance.unwrap_or(DEFAULT_TOLERANCE))?,
+            any_order: asked.any_order,
+            any_order_depths: asked.any_order_depths,
+            share_process: asked.share_process,
+            checker: program,
+        };
+
+        let format = CaseFormat::of(&calls)?;
+        for (n, test) in tests.iter_mut().enumerate() {
+            let within = |error: Invalid| error.within(&format!("tests[{n}]."));
+            take_call(test, format.as_ref()).map_err(within)?;
+            if has_assertions {
+                take_assertion(test, has_setup).map_err(within)?;
+            }
+        }
+        Ok((calls.is_function() || has_assertions).then_some(calls))
     }
+}
+
+/// Moves `arguments` and `returns` to `stdin` and `expected`, and validates them unless they are
+/// stored files. A job without a function has no `format`.
+pub(super) fn take_call(test: &mut DraftTest, format: Option<&CaseFormat>) -> Result<(), Invalid> {
+    let Some(format) = format else {
+        let fields = [
+            ("arguments", test.arguments.is_some()),
+            ("returns", test.returns.is_some()),
+        ];
+        return match first_sent(fields) {
+            Some(field) => Err(invalid(field, "needs function or signature")),
+            None => Ok(()),
+        };
+    };
+    move_call(test)?;
+    let Some(arguments) = &test.stdin else {
+        return Err(invalid("arguments", "is missing"));
+    };
+    Ok(format.check(
+        arguments.inline(),
+        test.expected.as_ref().and_then(Data::inline),
+    )?)
+}
+
+/// Moves `arguments` and `returns` to `stdin` and `expected`.
+pub(super) fn move_call(test: &mut DraftTest) -> Result<(), Invalid> {
+    move_text(test.arguments.take(), "arguments", &mut test.stdin, "stdin")?;
+    move_text(
+        test.returns.take(),
+        "returns",
+        &mut test.expected,
+        "expected",
+    )
+}
+
+fn take_assertion(test: &mut DraftTest, has_setup: bool) -> Result<(), Invalid> {
+    if test.expected.is_some() {
+        return Err(invalid("expected", "cannot be combined with assertions"));
+    }
+    // Without `setup`, an input is more likely a mistake than code.
+    if test.assertion.is_none() && !(has_setup && test.stdin.is_some()) {
+        return Err(invalid("assertion", "is missing"));
+    }
+    move_text(test.assertion.take(), "assertion", &mut test.stdin, "stdin")?;
+    if let Some(code) = test.stdin.as_ref().and_then(Data::inline)
+        && (code.trim_ascii().is_empty() || code.contains(&0))
+    {
+        return Err(invalid(
+            "assertion",
+            "should be code that is not empty and has no NUL byte",
+        ));
+    }
+    Ok(())
 }
 
 /// Moves the text of `field` into the content `name`, which the client may have sent in its place.
-fn fill(
-    content: &mut Option<Data>,
-    name: &str,
+fn move_text(
     text: Option<String>,
     field: &str,
-    check: fn(&[u8]) -> Result<(), String>,
+    content: &mut Option<Data>,
+    name: &str,
 ) -> Result<(), Invalid> {
     if text.is_some_and(|text| content.replace(Data::Text(text)).is_some()) {
         return Err(invalid(field, &format!("cannot be combined with {name}")));
-    }
-    let checked = match content {
-        None => Err("is missing".to_owned()),
-        Some(Data::Text(text)) => check(text.as_bytes()),
-        Some(Data::Bytes(bytes) | Data::Spill(bytes)) => check(bytes),
-        Some(Data::Stored(_)) => Ok(()),
-    };
-    checked.map_err(|error| invalid(field, &error))
-}
-
-fn check_code(code: &[u8]) -> Result<(), String> {
-    if code.trim_ascii().is_empty() || code.contains(&0) {
-        return Err("should be code that is not empty and has no NUL byte".to_owned());
     }
     Ok(())
 }

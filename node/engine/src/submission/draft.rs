@@ -34,6 +34,8 @@ pub struct Draft {
     pub test_set: Option<String>,
     /// Try only the tests of the problem that are not hidden.
     pub samples_only: bool,
+    /// Own inputs, in place of the problem's tests.
+    pub custom_tests: Option<Vec<DraftTest>>,
     /// Test cases, and how they are judged.
     pub judging: DraftJudging,
     /// Names or patterns of files in the job's folder to return with the result.
@@ -131,6 +133,15 @@ impl Data {
         Self::Spill(content.into())
     }
 
+    /// Returns the content, unless it is a stored file.
+    pub(super) fn inline(&self) -> Option<&[u8]> {
+        match self {
+            Self::Text(text) => Some(text.as_bytes()),
+            Self::Bytes(bytes) | Self::Spill(bytes) => Some(bytes),
+            Self::Stored(_) => None,
+        }
+    }
+
     /// Gives text Unix line endings, and removes its byte-order mark.
     pub(super) fn with_unix_lines(self) -> Self {
         match self {
@@ -197,12 +208,18 @@ pub struct DraftUnitTests {
 pub struct DraftCalls {
     /// Name of the function.
     pub function: Option<String>,
+    /// Signature in JSON, in place of `function`.
+    pub signature: Option<String>,
+    /// Index of the argument whose value after the call is the result.
+    pub result_argument: Option<usize>,
     /// Code that runs before the assertions.
     pub setup: Option<String>,
     /// Permitted difference between two numbers.
     pub tolerance: Option<f64>,
     /// Accept a returned list in any order.
     pub any_order: bool,
+    /// Depths at which lists may have any order.
+    pub any_order_depths: Vec<usize>,
     /// Let test cases run in the same process.
     pub share_process: bool,
 }
@@ -313,4 +330,8 @@ pub struct ProblemDraft {
     pub compile_args: Vec<String>,
     /// A model solution.
     pub solution: Option<Box<Draft>>,
+    /// Keep the solution for custom tests.
+    pub keep_solution: bool,
+    /// Let the solution supply the expected values that are missing.
+    pub fill_expected: bool,
 }

@@ -1,5 +1,6 @@
 //! Errors of submissions.
 
+use quorun_languages::signature::Mismatch;
 use serde_json::Value;
 
 use crate::languages::registry::Snapshot;
@@ -63,6 +64,12 @@ pub enum InvalidKind {
         /// Hash of the file.
         hash: quorun_ledger::FileHash,
     },
+}
+
+impl From<Mismatch> for Invalid {
+    fn from(mismatch: Mismatch) -> Self {
+        Self::new(&mismatch.path, mismatch.to_string())
+    }
 }
 
 impl Invalid {

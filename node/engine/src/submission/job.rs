@@ -63,7 +63,7 @@ impl Rules<'_> {
             runs,
         )?;
         let Judging {
-            tests,
+            mut tests,
             checker,
             groups,
             passes,
@@ -110,6 +110,9 @@ impl Rules<'_> {
             .and_then(|(_, manifest)| manifest.judging.grader.as_deref());
         let requires =
             self.requirements(&draft.requires, language, [judged_by.program(), grader])?;
+        if let (Some(custom), Some((_, manifest))) = (draft.custom_tests, &named) {
+            tests = self.custom_tests(custom, manifest, &limits)?;
+        }
         let network = self.network(&draft.network, language, is_problem)?;
         Ok(JobSpec {
             language: language.name.clone(),
@@ -153,6 +156,9 @@ impl Rules<'_> {
             buffered: draft.buffered,
             plain_flags: draft.plain_flags,
             trace: None,
+            solution: None,
+            checker_needs_expected: false,
+            collects_answers: false,
             network,
         })
     }
@@ -234,7 +240,7 @@ fn check_calls(calls: &Calls, language: &Language, has_commands: bool) -> Result
     if has_commands {
         return Err(Invalid::new(
             "commands",
-            "commands cannot be combined with function or assertions",
+            "commands cannot be combined with function, signature or assertions",
         ));
     }
     quorun_languages::check_calls(language, calls).map_err(|refusal| {

@@ -31,7 +31,7 @@ impl Rules<'_> {
     /// Validates the judging part of a submission with these output files and limits.
     pub(super) fn judging(
         &self,
-        asked: DraftJudging,
+        mut asked: DraftJudging,
         outputs: &[String],
         limits: &Limits,
     ) -> Result<Judging, Invalid> {
@@ -93,12 +93,16 @@ impl Rules<'_> {
                 "parallel cannot be combined with share_process",
             ));
         }
-        let calls = self.calls(asked.calls, &mut tests)?.map(Box::new);
+        let calls = self.calls(asked.calls, &mut tests, &mut asked.checker, runs)?;
+        let calls = calls.map(Box::new);
         let checker = match (asked.checker, asked.interactor) {
             (None, None) => calls.map(Checker::Calls).unwrap_or_default(),
             (checker, _) if calls.is_some() => {
-                let field = checker.map_or("interactor", |_| "checker");
-                let detail = format!("{field} cannot be combined with function or assertions");
+                let (field, others) = match checker {
+                    Some(_) => ("checker", "assertions"),
+                    None => ("interactor", "function, signature or assertions"),
+                };
+                let detail = format!("{field} cannot be combined with {others}");
                 return Err(Invalid::new(field, detail));
             }
             (Some(checker), None) => self.checker(*checker, runs)?,
@@ -129,7 +133,7 @@ impl Rules<'_> {
         })
     }
 
-    fn tests(
+    pub(super) fn tests(
         &self,
         tests: Vec<DraftTest>,
         checker: &Checker,
@@ -295,6 +299,13 @@ impl Rules<'_> {
 fn passes(asked: Option<u32>, checker: &Checker) -> Result<Option<u32>, Invalid> {
     let Some(passes) = asked else { return Ok(None) };
     in_range("passes", passes, MAX_PASSES)?;
+    if checker.calls().is_some() {
+        return Err(Invalid::new(
+            "passes",
+            "passes cannot be combined with function, signature or assertions",
+        )
+        .with_value(passes));
+    }
     let asks = |program: &CheckerProgram| program.protocol == Protocol::Kattis;
     if checker.program().is_some_and(asks) {
         return Ok(asked);
@@ -345,7 +356,7 @@ fn check_outputs(names: &[String]) -> Result<(), Invalid> {
 }
 
 /// Returns the size of the texts that a test case contains, in bytes.
-fn inline_size(case: &TestCase) -> usize {
+pub(super) fn inline_size(case: &TestCase) -> usize {
     let expected = case.expected.as_ref();
     case.stdin.inline_size() + expected.map_or(0, |text| text.inline_size())
 }

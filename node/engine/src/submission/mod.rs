@@ -48,7 +48,8 @@
 //!
 //! A problem takes steps 2 and 3 as a [`ProblemDraft`], and becomes a manifest in the file store.
 //! Jobs refer to that manifest by its hash, so a later version does not change them. Before it is
-//! stored, `trial` judges its model solution and an empty submission.
+//! stored, `trial` judges its model solution and an empty submission. `solution` keeps that program
+//! for `custom_tests`, and lets it fill in expected values.
 //!
 //! A run of a session needs no draft of this kind: its handler builds the typed action, and `run`
 //! validates that.
@@ -64,6 +65,7 @@
 mod callback;
 mod calls;
 mod checker;
+mod custom_tests;
 mod draft;
 mod error;
 mod groups;
@@ -79,8 +81,11 @@ mod rules;
 mod run;
 pub mod sample;
 mod service;
+mod solution;
 mod source_files;
 mod spill;
+mod starters;
+mod stored_cases;
 mod storing;
 mod trial;
 mod unit_tests;

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use quorun_api::problems::{DEFAULT_INCLUDED, MAX_PICTURES, MAX_STATEMENT};
 use quorun_api::submission::LimitsRequest;
-use quorun_ledger::{JobProblem, JobSpec, Limits, Manifest, ProblemLimits, SourceFile};
+use quorun_ledger::{
+    Checker, JobProblem, JobSpec, Limits, Manifest, ProblemLimits, SourceFile, TestCase,
+};
 use quorun_text::statement::{FORMATS, PICTURES, is_picture};
 
 use super::draft::{Data, Draft, DraftFile, ProblemDraft};
@@ -14,6 +16,7 @@ use super::job::compile_args;
 use super::judging::Judging;
 use super::requirements;
 use super::rules::{Rules, not_printable, words};
+use super::solution::usable_solution;
 use super::source_files::data_files;
 use crate::limits::LEAST;
 use crate::wording::quoted;
@@ -76,6 +79,9 @@ impl Rules<'_> {
             parallel,
             stop_on_failure,
         } = self.judging(draft.judging, &[], &limits)?;
+        if !draft.fill_expected {
+            check_all_judged(&tests, &checker)?;
+        }
         // Each submission is checked with its own limits. This rejects what none of them could meet.
         let least = draft.limits.wall_ms.or(draft.limits.cpu_ms);
         let least = Limits {
@@ -116,9 +122,15 @@ impl Rules<'_> {
             .filter_map(|name| self.languages.find(name))
         {
             compile_args(&draft.compile_args, None, &known.language)?;
+            if let Some(calls) = checker.calls()
+                && (calls.signature.is_some() || calls.result_argument.is_some())
+            {
+                quorun_languages::check_calls(&known.language, calls)
+                    .map_err(|refusal| Invalid::new("languages", refusal.to_string()))?;
+            }
         }
         let asked = draft.limits;
-        Ok(Manifest {
+        let mut manifest = Manifest {
             judging: JobSpec {
                 grader: draft
                     .grader
@@ -158,7 +170,17 @@ impl Rules<'_> {
             statement_format: statement_format(draft.statement_format)?,
             starter: public_files("starter", draft.starter, MAX_STATEMENT)?,
             pictures: pictures(draft.pictures)?,
-        })
+        };
+
+        let solution = draft.solution.as_deref();
+        if draft.fill_expected {
+            usable_solution("fill_expected", solution, &manifest)?;
+        }
+        if draft.keep_solution {
+            let solution = usable_solution("keep_solution", solution, &manifest)?;
+            manifest.judging.solution = Some(self.kept_solution(solution.clone(), &manifest)?);
+        }
+        Ok(manifest)
     }
 
     /// Applies the problem that a submission names, if it names one. Returns the reference of the job.
@@ -168,6 +190,19 @@ impl Rules<'_> {
     ) -> Result<Option<(JobProblem, Arc<Manifest>)>, Invalid> {
         if draft.samples_only && draft.problem.is_none() {
             return Err(Invalid::new("samples_only", "samples_only needs a problem"));
+        }
+        let is_custom = draft.custom_tests.is_some();
+        if is_custom && draft.problem.is_none() {
+            return Err(Invalid::new(
+                "custom_tests",
+                "custom_tests needs a problem; without one, send tests",
+            ));
+        }
+        if is_custom && draft.samples_only {
+            return Err(Invalid::new(
+                "custom_tests",
+                "send custom_tests or samples_only, not both",
+            ));
         }
         let (field, name) = match (draft.problem.take(), draft.test_set.take()) {
             (None, None) => return Ok(None),
@@ -250,6 +285,9 @@ impl Rules<'_> {
         draft
             .requires
             .extend_from_slice(manifest.requires(field == "test_set"));
+        if is_custom && let Some(solution) = &manifest.judging.solution {
+            draft.requires.extend_from_slice(&solution.requires);
+        }
         if field == "problem" {
             self.apply(draft, manifest)?;
         }
@@ -258,7 +296,7 @@ impl Rules<'_> {
             manifest: problem.content.manifest,
             tests_only: field == "test_set",
             own_limits,
-            samples_only: draft.samples_only,
+            samples_only: draft.samples_only || is_custom,
         };
         Ok(Some((problem, Arc::clone(manifest))))
     }
@@ -323,6 +361,21 @@ impl Rules<'_> {
         }
         Ok(())
     }
+}
+
+/// Rejects a function test that every result would pass.
+fn check_all_judged(tests: &[TestCase], checker: &Checker) -> Result<(), Invalid> {
+    let compares = checker
+        .calls()
+        .is_some_and(|calls| calls.is_function() && calls.checker.is_none());
+    if compares && let Some(n) = tests.iter().position(|case| case.expected.is_none()) {
+        let field = format!("tests[{n}].returns");
+        let detail = format!(
+            "{field} is missing, so any result would pass; add it, a checker, or a solution with fill_expected"
+        );
+        return Err(Invalid::new(&field, detail));
+    }
+    Ok(())
 }
 
 fn has_samples(judging: &JobSpec) -> bool {
@@ -447,6 +500,7 @@ mod tests {
         let manifest = rules.problem(problem)?;
         let hash: FileHash = "0".repeat(64).parse().unwrap();
         let content = ProblemContent {
+            has_signature: false,
             shared_with: [].into(),
             title: None,
             tests: 1,

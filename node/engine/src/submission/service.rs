@@ -186,6 +186,7 @@ impl Submissions {
         key: Option<&IdempotencyKey>,
     ) -> Result<JobSpec, Error> {
         self.store_oversized(caller, &mut draft).await?;
+        self.store_large_cases(caller, &mut draft.judging).await?;
         let names = draft
             .problem
             .iter()
@@ -274,6 +275,7 @@ impl Submissions {
                 }
             }
             found?;
+            self.check_stored_cases(spec).await?;
             self.check_source_size(spec).await
         })
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use quorun_ledger::{JobSpec, Problem, ProblemContent};
+use quorun_ledger::{JobSpec, Manifest, Problem, ProblemContent};
 
 use super::draft::ProblemDraft;
 use super::error::{Error, Invalid};
@@ -18,13 +18,15 @@ pub struct CheckedProblem {
     content: ProblemContent,
     /// Jobs of its trial: none, or an empty submission and perhaps the solution.
     trials: Vec<JobSpec>,
+    /// Its manifest, if the solution must first fill in expected values. That takes another job.
+    unfilled: Option<Arc<Manifest>>,
 }
 
 impl CheckedProblem {
     /// Returns the number of jobs that its trial takes.
     #[must_use]
     pub const fn trials(&self) -> usize {
-        self.trials.len()
+        self.trials.len() + self.unfilled.is_some() as usize
     }
 }
 
@@ -56,7 +58,9 @@ impl Submissions {
             // Clients send an empty title for none.
             draft.title.take_if(|title| title.is_empty());
             let title = draft.title.clone();
-            let solution = draft.solution.take();
+            let solution = draft.solution.clone();
+            let fills = draft.fill_expected;
+            self.store_large_cases(caller, &mut draft.judging).await?;
             // Its checker also runs in the jobs of others.
             draft.requires.extend_from_slice(caller.requires());
             let mut manifest = self.rules().problem(draft)?;
@@ -64,14 +68,22 @@ impl Submissions {
             let rules = manifest.judging.needed_rules();
             wait_for_rules(&self.inner.consensus, rules).await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
+            self.check_stored_cases(&manifest.judging).await?;
+
+            let manifest = Arc::new(manifest);
             let problems = &self.inner.problems;
             let content = problems
                 .upload(caller.owner_name(), title, shared_with, &manifest)
                 .await?;
             let trials = self
-                .trial_jobs(caller, &content, Arc::new(manifest), solution)
+                .trial_jobs(caller, &content, Arc::clone(&manifest), solution)
                 .await?;
-            Ok(CheckedProblem { content, trials })
+            let is_unfilled = fills && !manifest.judging.unanswered().is_empty();
+            Ok(CheckedProblem {
+                content,
+                trials,
+                unfilled: is_unfilled.then_some(manifest),
+            })
         })
     }
 
@@ -84,10 +96,37 @@ impl Submissions {
         &'a self,
         caller: &'a Principal,
         name: &'a str,
-        checked: CheckedProblem,
-        permits: Vec<SubmissionPermit>,
+        mut checked: CheckedProblem,
+        mut permits: Vec<SubmissionPermit>,
     ) -> BoxFuture<'a, Result<StoredProblem, Error>> {
         Box::pin(async move {
+            if let (Some(manifest), Some(solution)) = (checked.unfilled, checked.trials.last()) {
+                let Some(permit) = permits.pop() else {
+                    return Err(Error::NotTried(
+                        "its jobs have no place in the queue".to_owned(),
+                    ));
+                };
+                let mut manifest = Arc::unwrap_or_clone(manifest);
+                Box::pin(self.fill_expected(
+                    caller,
+                    &mut manifest.judging,
+                    solution.clone(),
+                    permit,
+                ))
+                .await?;
+                // The trial then also shows whether the solution agrees with itself.
+                for spec in &mut checked.trials {
+                    spec.tests.clone_from(&manifest.judging.tests);
+                }
+                let ProblemContent {
+                    title, shared_with, ..
+                } = checked.content;
+                let problems = &self.inner.problems;
+                checked.content = problems
+                    .upload(caller.owner_name(), title, shared_with, &manifest)
+                    .await?;
+            }
+
             let trial = self.try_problem(checked.trials, permits).await?;
             let stored = self
                 .inner

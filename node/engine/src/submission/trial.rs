@@ -22,7 +22,7 @@ use crate::caller::Principal;
 use crate::jobs::SubmissionPermit;
 
 /// Time for which a trial is awaited.
-const TIMEOUT: Duration = Duration::from_secs(600);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(600);
 /// Label of its jobs, and the name of the problem while they are validated.
 const LABEL: &str = "trial";
 /// Maximum length of a line that an error quotes, in bytes.
@@ -325,7 +325,7 @@ fn check_nothing_is_replaced(solution: &JobSpec, tests: &UnitTests) -> Result<()
 }
 
 /// Turns a mistake in a job into one in the field `solution`.
-fn of_solution(invalid: Invalid) -> Invalid {
+pub(super) fn of_solution(invalid: Invalid) -> Invalid {
     Invalid {
         field: format!("solution.{}", invalid.field),
         detail: format!("solution: {}", invalid.detail),

@@ -6,9 +6,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use quorun_executor::deadline::{self, Aborted};
 use quorun_executor::{JobFiles, JobStreams, Task};
-use quorun_ledger::{
-    CheckerProgram, JobResult, JobSpec, Language, Outcome, Output, Verdict, language::needed,
-};
+use quorun_ledger::{JobResult, JobSpec, Language, Outcome, Output, Verdict, language::needed};
 use tracing::warn;
 
 use super::image::ImageSearch;
@@ -83,17 +81,18 @@ impl Inner {
         }
     }
 
-    /// Returns the language of a checker or grader, or the reason why it cannot run on this node.
+    /// Returns the language of a checker, grader or solution, or why it cannot run on this node.
     async fn language_of(
         &self,
         search: &mut ImageSearch<'_>,
         role: &str,
-        program: Option<&CheckerProgram>,
+        name: Option<&String>,
     ) -> Result<Option<Language>, String> {
-        let Some(program) = program else {
+        let Some(name) = name else {
             return Ok(None);
         };
-        let (name, node, known) = (&program.language, self.node, self.registry.current());
+        let node = self.node;
+        let known = self.registry.current();
         let known = known
             .find(name)
             .ok_or_else(|| format!("node {node} does not know the {role}'s language {name}"))?;
@@ -150,16 +149,20 @@ impl Inner {
         if let Err(report) = Box::pin(search.of_spec(&spec, &mut language)).await {
             return report;
         }
-        let checker = self
-            .language_of(&mut search, "checker", spec.checker.program())
-            .await;
-        let grader = self
-            .language_of(&mut search, "grader", spec.grader.as_deref())
-            .await;
-        let (checker, grader) = match (checker, grader) {
-            (Ok(checker), Ok(grader)) => (checker, grader.map(Box::new)),
+        let checker = spec.checker.program().map(|program| &program.language);
+        let checker = self.language_of(&mut search, "checker", checker).await;
+        let grader = spec.grader.as_ref().map(|program| &program.language);
+        let grader = self.language_of(&mut search, "grader", grader).await;
+        let solution = spec.solution.as_ref().map(|program| &program.language);
+        let solution = self.language_of(&mut search, "solution", solution).await;
+        let (checker, grader, solution) = match (checker, grader, solution) {
+            (Ok(checker), Ok(grader), Ok(solution)) => {
+                (checker, grader.map(Box::new), solution.map(Box::new))
+            }
             // The node was chosen for the language of the judged program. Another one may know all.
-            (Err(reason), _) | (_, Err(reason)) => return Report::Release(reason),
+            (Err(reason), ..) | (_, Err(reason), _) | (.., Err(reason)) => {
+                return Report::Release(reason);
+            }
         };
         let version = spec
             .definition
@@ -185,6 +188,7 @@ impl Inner {
             spec,
             checker,
             grader,
+            solution,
             files: JobFiles::default(),
             network: None,
         };

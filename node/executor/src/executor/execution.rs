@@ -13,9 +13,10 @@ use crate::backend::Backend;
 use crate::health::Unavailable;
 use crate::input::{Input, Interaction};
 use crate::job_run::{self, Helpers, JobRun, NextStep};
-use crate::judging::cases::Cases;
+use crate::judging::cases::{Cases, is_over};
 use crate::judging::grader;
 use crate::judging::judge::Judge;
+use crate::judging::solution::{self, Supplied};
 use crate::judging::unit_tests::{Grading, Round, refusal};
 use crate::output_log::OutputLog;
 use crate::pool::Lease;
@@ -100,29 +101,30 @@ impl Executor {
                 return Box::pin(executor.run_unit_tests(&task, tests, io)).await;
             }
 
-            let assertion = task.joined_assertion().await;
-            let assertion = assertion.map_err(|reason| Unavailable { reason })?;
-            let (mut task, prepared) = task.rewrite(|plan| plan.prepare(assertion.as_deref()));
-            if let Err(refusal) = prepared {
-                let outcome = Outcome::failed(refusal.cause(), refusal.to_string());
-                let output = Output::default();
-                return Ok(job_run::with_summary(&task, JobResult { outcome, output }));
+            let mut supplied = Supplied::default();
+            if let Some(solution) = solution::take(&mut task).map(Box::new) {
+                let (_, run) = Box::pin(executor.run_program(*solution, &mut io.apart())).await?;
+                if is_over(run.outcome.verdict) {
+                    let result = JobResult {
+                        outcome: run.outcome,
+                        output: Output::default(),
+                    };
+                    return Ok(job_run::with_summary(&task, result));
+                }
+                supplied = Supplied::to(&mut task, &run);
             }
-            if let Some(compiler) = self.bytecode.compiler(&task) {
-                let run = Box::pin(executor.run_with_retries(&compiler, &mut io.apart())).await?;
-                self.bytecode.keep(&task, run);
+            if supplied.overrules() {
+                // Clients must not see a verdict that will not count.
+                io.output = OutputLog::default();
             }
-            self.bytecode.install(&mut task);
 
+            let (task, mut result) = Box::pin(executor.run_program(task, &mut io)).await?;
             let task = &task;
-            let _room = task
-                .spec
-                .interactive
-                .then(|| self.sandboxes.pool.extra_room());
-            let mut result = executor.run_with_retries(task, &mut io).await?;
-            if let Some(assertion) = &assertion {
-                result =
-                    Box::pin(executor.blame_assertion(task, assertion, result, io.apart())).await?;
+            supplied.apply(task, &mut result);
+            if task.spec.collects_answers
+                && let Some(file) = result.output.files.first_mut()
+            {
+                *file = task.files.output(&file.name, file.content.clone()).await;
             }
 
             if task.spec.checker.calls().is_some()
@@ -141,6 +143,37 @@ impl Executor {
             }
             Ok(result)
         })
+    }
+
+    /// Adds the harness that a task needs, and runs it. Returns the task as it has run.
+    async fn run_program(
+        &self,
+        task: Task,
+        io: &mut JobIo<'_>,
+    ) -> Result<(Task, JobResult), Unavailable> {
+        let assertion = task.joined_assertion().await;
+        let assertion = assertion.map_err(|reason| Unavailable { reason })?;
+        let (mut task, prepared) = task.rewrite(|plan| plan.prepare(assertion.as_deref()));
+        if let Err(refusal) = prepared {
+            let outcome = Outcome::failed(refusal.cause(), refusal.to_string());
+            let output = Output::default();
+            return Ok((task, JobResult { outcome, output }));
+        }
+        if let Some(compiler) = self.bytecode.compiler(&task) {
+            let run = Box::pin(self.run_with_retries(&compiler, &mut io.apart())).await?;
+            self.bytecode.keep(&task, run);
+        }
+        self.bytecode.install(&mut task);
+
+        let _room = task
+            .spec
+            .interactive
+            .then(|| self.sandboxes.pool.extra_room());
+        let mut result = self.run_with_retries(&task, io).await?;
+        if let Some(assertion) = &assertion {
+            result = Box::pin(self.blame_assertion(&task, assertion, result, io.apart())).await?;
+        }
+        Ok((task, result))
     }
 
     async fn run_unit_tests(

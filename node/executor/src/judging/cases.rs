@@ -13,10 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use quorun_ledger::job::{GroupTree, JobResult, Limits, Points, TestCase, TestResult, Verdict};
+use quorun_ledger::job::{
+    Answers, GroupTree, JobResult, Limits, OutputFile, Party, Points, Reason, TestCase, TestResult,
+    Verdict,
+};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+use super::calls::{Function, Shown};
 use super::judge::CheckResult;
 use crate::output_log::OutputLog;
 use crate::task::Task;
@@ -30,11 +34,15 @@ pub(crate) const MAX_CASE_OUTPUT: usize = 16 << 10;
 /// less is kept of each.
 const MAX_TOTAL_OUTPUT: usize = 4 << 20;
 
+/// Maximum total size of the answers that a job collects, in bytes.
+const MAX_ANSWERS: usize = 64 << 20;
+
 /// The test cases of a task and their progress.
 #[derive(Debug)]
 pub(crate) struct Cases<'a> {
     task: &'a Task,
     groups: GroupTree<'a>,
+    function: Option<Function<'a>>,
     /// Receives the output of a single run, or the result of each case when it is recorded.
     output: &'a OutputLog,
     progress: Mutex<Progress>,
@@ -60,6 +68,8 @@ struct Progress {
     over: bool,
     /// What became of the first run of each repeated case, by the case's index.
     first_runs: BTreeMap<usize, String>,
+    /// Whole answers, if the job collects them.
+    answers: Answers,
 }
 
 /// A case that has ended.
@@ -76,6 +86,7 @@ pub(crate) struct Turn<'a> {
     cases: &'a Cases<'a>,
     index: usize,
     ended: bool,
+    shown: Shown,
 }
 
 impl<'a> Cases<'a> {
@@ -84,6 +95,7 @@ impl<'a> Cases<'a> {
         Self {
             task,
             groups: GroupTree::of(&task.spec),
+            function: Function::of(task),
             output,
             progress: Mutex::default(),
             changed: Notify::new(),
@@ -122,6 +134,43 @@ impl<'a> Cases<'a> {
         &self.groups
     }
 
+    /// Returns the function that the cases call, if they call one.
+    pub(crate) fn function(&self) -> Option<&Function<'a>> {
+        self.function.as_ref()
+    }
+
+    /// Returns the file with the program's answers, if the job collects them.
+    pub(crate) fn answers(&self) -> Option<OutputFile> {
+        if !self.task.spec.collects_answers {
+            return None;
+        }
+        let content = self.progress().answers.to_file();
+        Some(OutputFile {
+            name: Answers::FILE.to_owned(),
+            size: content.len() as u64,
+            content,
+            ..OutputFile::default()
+        })
+    }
+
+    /// Keeps the answer of a case, or fails the case if there is no room.
+    fn collect_answer(&self, index: usize, checked: &mut CheckResult) {
+        let Some(answer) = checked.answer.take() else {
+            return;
+        };
+        let mut progress = self.progress();
+        let held: usize = progress.answers.0.values().map(Bytes::len).sum();
+        if held + answer.len() <= MAX_ANSWERS {
+            progress.answers.0.insert(index, answer);
+        } else {
+            let message = format!(
+                "all answers together have more than {} MiB",
+                MAX_ANSWERS >> 20
+            );
+            *checked = CheckResult::failed(Party::Program.failed(Reason::LongAnswer), message);
+        }
+    }
+
     /// Returns whether a case can begin.
     pub(crate) fn has_next(&self) -> bool {
         self.progress().next(self.task.spec.tests.len()).is_some()
@@ -138,6 +187,7 @@ impl<'a> Cases<'a> {
             cases: self,
             index,
             ended: false,
+            shown: Shown::default(),
         })
     }
 
@@ -300,6 +350,14 @@ impl<'a> Cases<'a> {
             ended.team_message = checked.team_message;
             ended.points = checked.points;
         }
+
+        // A custom test can make another owner's checker crash, and the error can quote its source.
+        let problem = self.task.spec.problem.as_ref();
+        if ended.outcome.verdict == Verdict::InternalError
+            && problem.is_some_and(|problem| problem.samples_only && problem.sharer().is_some())
+        {
+            ended.checker = None;
+        }
         ended
     }
 }
@@ -336,15 +394,33 @@ impl<'a> Turn<'a> {
         self.cases.task.spec.tests.get(self.index)
     }
 
+    /// Lets the result show the arguments and the expected value, however the case ends.
+    pub(crate) async fn show_case(&mut self) {
+        if let (Some(function), Some(case)) = (self.cases.function(), self.case()) {
+            self.shown = Box::pin(function.show(case)).await;
+        }
+    }
+
     /// Ends the case with the result of its run and check. No further cases run if `last` is set, if
     /// Quorun itself ended the case, or if it failed and the job stops then.
-    pub(crate) fn end(mut self, result: JobResult, checked: Option<CheckResult>, last: bool) {
+    pub(crate) fn end(mut self, result: JobResult, mut checked: Option<CheckResult>, last: bool) {
         self.ended = true;
         let Some(case) = self.case() else {
             return;
         };
 
-        let mut result = self.cases.judged(case, result, checked);
+        if let Some(checked) = &mut checked {
+            self.cases.collect_answer(self.index, checked);
+        }
+        let Shown {
+            arguments,
+            expected,
+        } = std::mem::take(&mut self.shown);
+        let mut result = TestResult {
+            arguments,
+            expected,
+            ..self.cases.judged(case, result, checked)
+        };
         if let Some(first_run) = self.cases.progress().first_runs.remove(&self.index) {
             let remark = format!("second run; the first {first_run}");
             result.outcome.message = Some(match &result.outcome.message {

@@ -317,6 +317,11 @@ impl<'a> Judge<'a> {
     }
 }
 
+/// Returns whether a job's checker program can judge a case.
+pub(crate) const fn can_judge(spec: &JobSpec, case: &TestCase) -> bool {
+    case.expected.is_some() || !spec.checker_needs_expected
+}
+
 /// Returns who judges the test cases of a job.
 pub(crate) fn party(spec: &JobSpec) -> Party {
     match spec.checker {

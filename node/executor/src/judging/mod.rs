@@ -23,7 +23,8 @@
 //!      reads its exit code and files by the protocol of testlib or Kattis.
 //!    - An interactor runs in its own sandbox at the same time, and [`interaction`] connects
 //!      the two.
-//!    - With [`calls`], a harness reports what a function has returned, and the node compares that.
+//!    - With [`calls`], a harness reports what a function has returned, and the node or a checker
+//!      program judges that.
 //!
 //!    A checker or interactor can ask for further [`passes`], which repeat steps 2 to 4 with an input
 //!    of its making.
@@ -34,6 +35,8 @@
 //! The job then takes the outcome of its first failed case, and the highest times and memory of all.
 //! [`Judged::of`](quorun_ledger::Judged::of) adds up scores and points, in integers, so that every
 //! machine computes the same. A problem's [`grader`] replaces these points.
+//!
+//! Custom tests get their expected values beforehand, from a run of the problem's [`solution`].
 //!
 //! [`unit_tests`] take another way: they run as a plain program, whose report becomes the cases.
 //!
@@ -52,7 +55,7 @@
 //!
 //! # Invariants
 //!
-//! - Expected outputs and values, the checker and its files never enter the program's sandbox.
+//! - Expected outputs and values, the checker and the model solution never enter the program's sandbox.
 //! - The output of a test case is not streamed, because the case may be hidden.
 //! - Results do not depend on how many cases run at once. [Spare slots](crate::spare) can run later
 //!   cases early, but results are recorded in the order of the cases, and one that would have been
@@ -66,5 +69,6 @@ pub(crate) mod interaction;
 pub(crate) mod judge;
 pub(crate) mod passes;
 mod pipes;
+pub(crate) mod solution;
 pub(crate) mod timing;
 pub(crate) mod unit_tests;

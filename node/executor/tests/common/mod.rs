@@ -176,6 +176,7 @@ pub fn task(language: Language, source: impl Into<Bytes>) -> Task {
         },
         checker: None,
         grader: None,
+        solution: None,
         files: JobFiles::default(),
         network: None,
         language,

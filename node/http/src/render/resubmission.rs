@@ -4,8 +4,8 @@ use quorun_api::attach::Terminal;
 use quorun_api::bounded::{BoundedMap, BoundedVec};
 use quorun_api::judging::{GroupRequest, InteractorRequest};
 use quorun_api::submission::{
-    CheckerObject, CheckerRequest, CommandsRequest, FileRequest, FilesRequest, JobRequest,
-    LimitsRequest, TestLimitsRequest, TestRequest, UnitTestsRequest,
+    CheckerObject, CheckerRequest, CommandsRequest, CustomTest, FileRequest, FilesRequest,
+    JobRequest, LimitsRequest, TestLimitsRequest, TestRequest, UnitTestsRequest,
 };
 use quorun_ledger::{
     Aggregation, Checker, CheckerProgram, Content, JobSpec, Limits, Points, Protocol, SourceFile,
@@ -52,7 +52,11 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             &mut request.problem
         };
         *field = Some(problem.name.clone());
-        request.samples_only = problem.samples_only;
+        if spec.has_custom_tests() {
+            request.custom_tests = Some(BoundedVec(spec.tests.iter().map(custom_test).collect()));
+        } else {
+            request.samples_only = problem.samples_only;
+        }
         if problem.sharer().is_some() {
             request.limits = LimitsRequest::default();
             request.retention_s = None;
@@ -82,10 +86,18 @@ pub fn request(spec: &JobSpec) -> JobRequest {
             }
             // The cases keep the form with `stdin` and `expected`, in which no client rounds a number.
             Checker::Calls(calls) => {
-                let is_function = calls.function.is_some();
                 request.function.clone_from(&calls.function);
-                request.setup = (!is_function).then(|| calls.setup.clone());
-                request.tolerance = is_function.then(|| calls.tolerance.get());
+                request.signature = calls
+                    .signature
+                    .as_ref()
+                    .and_then(|json| serde_json::from_str(json).ok());
+                request.result_argument = calls.result_argument;
+                match &calls.checker {
+                    Some(program) => request.checker = checker(&Checker::Program(program.clone())),
+                    None if calls.is_function() => request.tolerance = Some(calls.tolerance.get()),
+                    None => request.setup = Some(calls.setup.clone()),
+                }
+                request.any_order_depths = BoundedVec(calls.any_order_depths.clone());
                 request.any_order = calls.any_order;
                 request.share_process = calls.share_process;
             }
@@ -155,6 +167,15 @@ fn test(case: &TestCase, groups: &[TestGroup]) -> TestRequest {
         files: (!case.files.is_empty()).then(|| files(&case.files)),
         checker_args: case.checker_args.clone().map(BoundedVec),
         ..TestRequest::default()
+    }
+}
+
+/// Returns a custom test, whose contents are always text.
+fn custom_test(case: &TestCase) -> CustomTest {
+    CustomTest {
+        stdin: text(&case.stdin).0,
+        expected: case.expected.as_ref().and_then(|expected| text(expected).0),
+        ..CustomTest::default()
     }
 }
 

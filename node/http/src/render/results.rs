@@ -2,7 +2,7 @@
 
 use quorun_api::event::TestEvent;
 use quorun_api::job::{
-    Connections, Job, OutputFile, SubmittedFile, TestResult, TestResultLimits, Truncated,
+    Argument, Connections, Job, OutputFile, SubmittedFile, TestResult, TestResultLimits, Truncated,
 };
 use quorun_api::judging::GroupResult;
 use quorun_api::words;
@@ -120,7 +120,8 @@ pub fn tests(
                 let (text, base64, sha256) = text_fields(expected, show.encoding);
                 (text.map(Some), base64, sha256)
             }
-            None => (Some(None), None, None),
+            // A problem's solution may have supplied it.
+            None => (Some(ran.expected.clone().flatten()), None, None),
         };
         TestResult {
             expected,
@@ -210,6 +211,12 @@ fn test(result: &ledger::TestResult, show: &ViewOptions) -> TestResult {
         shown.score = Some(score(result.score()));
     }
     if !secret {
+        let arguments = result.arguments.iter().map(|argument| Argument {
+            name: argument.name.clone(),
+            value: argument.value.clone(),
+        });
+        shown.arguments = arguments.collect();
+        shown.expected = result.expected.clone().map(Some);
         shown.returned.clone_from(&result.returned);
         (shown.stdout, shown.stdout_base64) = show.encoding.output(&result.stdout);
         (shown.stderr, shown.stderr_base64) = show.encoding.output(&result.stderr);

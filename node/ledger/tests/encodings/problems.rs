@@ -12,6 +12,7 @@ use crate::common::{file, id};
 
 fn content() -> ProblemContent {
     ProblemContent {
+        has_signature: false,
         shared_with: [].into(),
         title: Some("Sum".to_owned()),
         tests: 2,

@@ -1,8 +1,10 @@
 //! The gate for new rules: commands that need them, and fields that the ledger drops before they begin.
 
+use quorun_ledger::job::Argument;
 use quorun_ledger::{
-    Cause, Checker, Command, Completion, Content, JobResult, JobSpec, Outcome, Party, RULES_FILES,
-    RULES_KEEPING, RULES_TEMPLATES, Reason, Reply, StoredContent, TestCase, TestResult, Words,
+    Calls, Cause, Checker, CheckerProgram, Command, Completion, Content, JobProblem, JobResult,
+    JobSpec, Outcome, Party, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_TEMPLATES, Reason,
+    Reply, StoredContent, TestCase, TestResult, Words,
 };
 
 use crate::common::{Ledger, file, id, node_up, result, spec, submit};
@@ -100,10 +102,7 @@ fn command_needs_rules_of_its_newest_field() {
         needed(|spec| spec.fresh_interpreter = true),
         RULES_TEMPLATES
     );
-    assert_eq!(
-        needed(|spec| spec.plain_flags = true),
-        quorun_ledger::RULES_HEALTH
-    );
+    assert_eq!(needed(|spec| spec.plain_flags = true), RULES_HEALTH);
     let changes: [fn(&mut JobSpec); 11] = [
         |spec| spec.files[0].content = stored(),
         |spec| case(spec).expected = Some(stored()),
@@ -121,6 +120,78 @@ fn command_needs_rules_of_its_newest_field() {
         assert_eq!(needed(change), RULES_FILES, "change {n}");
     }
     assert_eq!(Command::Resume { limit: 1 }.needed_rules(), RULES_KEEPING);
+}
+
+#[test]
+fn new_function_tests_need_their_rules() {
+    type Change = fn(&mut JobSpec, &mut Calls);
+    let needed = |change: Change| {
+        let mut spec = spec("python");
+        spec.tests.push(TestCase {
+            expected: Some(Content::default()),
+            ..TestCase::default()
+        });
+        let mut calls = Calls {
+            function: Some("f".to_owned()),
+            ..Calls::default()
+        };
+        change(&mut spec, &mut calls);
+        spec.checker = Checker::Calls(Box::new(calls));
+        spec.needed_rules()
+    };
+    assert_eq!(needed(|_, calls| calls.any_order = true), RULES_KEEPING);
+
+    let changes: [Change; 8] = [
+        |_, calls| calls.signature = Some(String::new()),
+        |_, calls| calls.result_argument = Some(0),
+        |_, calls| calls.any_order_depths.push(1),
+        |spec, calls| {
+            calls.checker = Some(Box::new(CheckerProgram {
+                language: spec.language.clone(),
+                files: spec.files.clone(),
+                entrypoint: spec.entrypoint.clone(),
+                limits: spec.limits,
+                protocol: Default::default(),
+                args: Vec::new(),
+            }));
+        },
+        |spec, _| spec.tests[0].expected = None,
+        |spec, _| spec.solution = Some(Box::default()),
+        |spec, _| spec.collects_answers = true,
+        |spec, _| {
+            spec.problem = Some(Box::new(JobProblem {
+                name: "p".to_owned(),
+                manifest: StoredContent {
+                    hash: file(1),
+                    size: 1,
+                },
+                tests_only: false,
+                own_limits: false,
+                samples_only: true,
+            }));
+        },
+    ];
+    for (n, change) in changes.into_iter().enumerate() {
+        assert_eq!(needed(change), RULES_HEALTH, "change {n}");
+    }
+}
+
+#[test]
+fn shown_case_changes_no_byte_before_its_rules() {
+    let mut command = report(None);
+    let Command::Complete { result, .. } = &mut command else {
+        unreachable!("it is a report")
+    };
+    result.output.tests[0].expected = Some("1".to_owned());
+    result.output.tests[0].arguments.push(Argument {
+        name: "n".to_owned(),
+        value: "1".to_owned(),
+    });
+
+    let mut new = running();
+    let mut released = running();
+    assert_eq!(new.run(command), released.run(report(None)));
+    assert_eq!(new.store, released.store);
 }
 
 #[test]

@@ -15,6 +15,7 @@ fn grades_outlive_their_jobs_until_the_problem_is_removed() {
         size: 1,
     };
     let content = ProblemContent {
+        has_signature: false,
         shared_with: ["*".to_owned()].into(),
         title: None,
         tests: 1,

@@ -54,6 +54,7 @@ fn problem(manifest: u8, files: &[u8]) -> Command {
         owner: String::new(),
         name: "p".to_owned(),
         content: Box::new(ProblemContent {
+            has_signature: false,
             shared_with: [].into(),
             title: None,
             tests: 1,

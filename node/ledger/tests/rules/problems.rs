@@ -22,6 +22,7 @@ fn number_of_problems_is_limited() {
         owner: owner(),
         name: number.to_string(),
         content: Box::new(ProblemContent {
+            has_signature: false,
             shared_with: [].into(),
             title: None,
             tests: 1,

@@ -230,6 +230,7 @@ async fn run(executor: &Executor, language: &Language) -> anyhow::Result<JobResu
         },
         checker: None,
         grader: None,
+        solution: None,
         files: JobFiles::default(),
         network: None,
     };

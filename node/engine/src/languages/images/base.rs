@@ -58,6 +58,7 @@ pub(crate) fn fits(spec: &JobSpec, language: &Language) -> bool {
         return spec.run.as_deref().is_some_and(run_fits);
     }
     let has_helpers = spec.grader.is_some()
+        || spec.solution.is_some()
         || spec.checker.program().is_some()
         || matches!(spec.checker, Checker::Calls(_) | Checker::UnitTests(_));
     let [interpreter, options @ .., source] = &language.run[..] else {

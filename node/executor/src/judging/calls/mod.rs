@@ -15,12 +15,15 @@
 //! | `!…` | why the value is no JSON | why it has failed |
 //! | `?…` | why it cannot be called | its proof, and why it has decided nothing |
 //! | `#…` | | its proof, and why it or the setup cannot be compiled |
+//! | `^…` | the uncaught exception, in one line | |
 //!
-//! The last two blame an assertion and not the program. They have the proof, so that a program cannot
+//! For an assertion, `?` and `#` blame the test. They have the proof, so that a program cannot
 //! escape its verdict by writing them.
 //!
-//! An exception ends the process as it would without a harness. A case without a record has failed,
-//! whatever the exit code.
+//! An exception ends the process as it would without a harness, and its record only explains that end.
+//! A case without another record has failed, whatever the exit code.
+//!
+//! With a signature, cases and values have the form that [`quorun_languages::signature`] describes.
 //!
 //! Languages that cannot load a program have their assertion joined with it instead.
 //! [`quorun_languages`] adds the harness in both cases.
@@ -33,23 +36,23 @@
 //! which the node divides the output.
 
 pub(crate) mod bytecode;
+mod function;
 
 use std::hash::{BuildHasher, RandomState};
 
 use bytes::Bytes;
-use quorun_languages::{check_arguments, file};
+use quorun_languages::file;
 use quorun_ledger::Content;
-use quorun_ledger::job::{
-    Calls, Cause, JobResult, Outcome, Output, Party, Reason, TestCase, Verdict,
-};
-use quorun_text::values::Value;
+use quorun_ledger::job::{Calls, JobResult, Outcome, Output, Party, Reason, TestCase, Verdict};
 use quorun_warden::protocol::Collect;
+use tokio_util::sync::CancellationToken;
 
-use super::built_in;
-use super::cases::{beginning, is_over};
-use super::judge::CheckResult;
+pub(crate) use self::function::{Function, Shown};
+use super::cases::{Cases, beginning, is_over};
+use super::judge::{CheckResult, Judge, Pass};
 use crate::program::RunParams;
-use crate::task::{self, Task};
+use crate::sandboxes::RunResult;
+use crate::task;
 
 const RECORDS: &str = "__quorun__/records";
 const PROOFS: &str = "__quorun__/proofs";
@@ -67,7 +70,8 @@ const MAX_QUOTE: usize = 1 << 10;
 /// The test cases of one run.
 #[derive(Debug)]
 pub(crate) struct Batch<'a> {
-    task: &'a Task,
+    /// All cases of the job.
+    all: &'a Cases<'a>,
     calls: &'a Calls,
     cases: &'a [TestCase],
     /// Key of the proofs.
@@ -84,7 +88,8 @@ pub(crate) struct Decided {
 
 impl<'a> Batch<'a> {
     /// Returns the cases of the run that begins with the case `first`, if the task has calls.
-    pub(crate) fn new(task: &'a Task, first: usize, may_share: bool) -> Option<Self> {
+    pub(crate) fn new(all: &'a Cases<'a>, first: usize, may_share: bool) -> Option<Self> {
+        let task = all.task();
         let calls = task.spec.checker.calls()?;
         let rest = task.spec.tests.get(first..)?;
         let first = rest.first()?;
@@ -95,7 +100,7 @@ impl<'a> Batch<'a> {
             may_share && calls.share_process && size <= MAX_SHARED && can_share(first, case)
         });
         Some(Self {
-            task,
+            all,
             calls,
             cases: &rest[..shared.count().max(1)],
             random: RandomState::new(),
@@ -117,18 +122,35 @@ impl<'a> Batch<'a> {
 
     /// Returns the maximum size of all records, in bytes.
     fn room(&self) -> u64 {
-        let expected = self.cases.iter().flat_map(|case| &case.expected);
-        task::compared_bytes(&self.task.spec.limits, expected.map(Content::size).sum())
+        let expected = match self.all.function() {
+            Some(function) => self
+                .cases
+                .iter()
+                .map(|case| function.record_size(case))
+                .sum(),
+            None => 0,
+        };
+        task::compared_bytes(&self.all.task().spec.limits, expected)
     }
 
     /// Turns the parameters of the first case's run into those of the batch.
-    pub(crate) fn adapt(&self, params: &mut RunParams) {
-        if self.is_shared() {
-            // A case with a stored file shares no process.
-            let inputs = Vec::from_iter(self.cases.iter().filter_map(|case| case.stdin.inline()));
-            params.stdin = Bytes::from(inputs.join(&0)).into();
+    pub(crate) async fn adapt(&self, params: &mut RunParams) -> Result<(), RunResult> {
+        let mut inputs = Vec::new();
+        for case in self.cases {
+            inputs.push(match self.all.function() {
+                Some(function) => function.input(case).await?,
+                None => case.stdin.clone(),
+            });
         }
-        if self.calls.function.is_none() {
+        params.stdin = if let [only] = &inputs[..] {
+            only.clone()
+        } else {
+            // A case with a stored file shares no process.
+            let inputs = Vec::from_iter(inputs.iter().filter_map(Content::inline));
+            Bytes::from(inputs.join(&0)).into()
+        };
+
+        if !self.calls.is_function() {
             let proofs = Vec::from_iter((0..self.cases.len()).map(|case| self.proof(case)));
             params.data.push(file(PROOFS, proofs.join("\n")));
             params.data.push(file(SETUP, self.calls.setup.clone()));
@@ -139,10 +161,16 @@ impl<'a> Batch<'a> {
             bytes: self.room(),
             whole_bytes: 0,
         });
+        Ok(())
     }
 
-    /// Returns what a run has decided. The error says which stored file cannot be read.
-    pub(crate) async fn results(&self, mut run: JobResult) -> Result<Decided, String> {
+    /// Returns what a run has decided.
+    pub(crate) async fn results(
+        &self,
+        mut run: JobResult,
+        judge: &mut Option<Judge<'_>>,
+        cancel: &CancellationToken,
+    ) -> Result<Decided, RunResult> {
         let file = run.output.files.pop().unwrap_or_default();
         // A failure belongs to the last case at the latest.
         let most = match run.outcome.verdict {
@@ -156,20 +184,42 @@ impl<'a> Batch<'a> {
             _ => self.cases.len() - 1,
         };
 
-        let lines = file.content.split_inclusive(|byte| *byte == b'\n');
-        let records = lines.map_while(|line| line.strip_suffix(b"\n")).take(most);
+        let (mut records, exception) = split_records(&file.content, self.cases.len());
+        records.truncate(most);
         let mut results = Vec::new();
-        for (n, record) in records.enumerate() {
-            let checked = self.check(n, file.content.slice_ref(record)).await?;
+        for (n, record) in records.into_iter().enumerate() {
+            let case = &self.cases[n];
+            let checked = match self.all.function() {
+                Some(function) => {
+                    let args = self.all.groups().checker_args(case);
+                    let pass = Pass {
+                        case,
+                        input: None,
+                        args,
+                    };
+                    function
+                        .check(&pass, record, judge.as_mut(), cancel)
+                        .await?
+                }
+                None => self.check_assertion(n, record),
+            };
+            let ends_job = is_over(checked.verdict);
             results.push((self.take_share(&mut run), Some(checked)));
+            if ends_job {
+                break;
+            }
         }
 
         let interrupts_next = (1..self.cases.len()).contains(&results.len());
         if results.is_empty() {
-            let checked = self.without_record(run.outcome.verdict, file.truncated);
+            let raised = exception.and_then(|text| raised(&self.cases[0], &run.outcome, &text));
+            let checked =
+                raised.or_else(|| self.without_record(run.outcome.verdict, file.truncated));
             results.push((run, checked));
         }
-        if let Some(fault) = self.invalid_arguments().await? {
+        if let Some(function) = self.all.function()
+            && let Some(fault) = function.invalid_arguments(&self.cases[0]).await?
+        {
             results[0].1 = Some(fault);
         }
         Ok(Decided {
@@ -213,7 +263,7 @@ impl<'a> Batch<'a> {
                 message,
             ));
         }
-        let message = match self.calls.function {
+        let message = match self.all.function() {
             Some(_) => "the program ended before the function returned",
             None => "the program ended before the end of the assertion",
         };
@@ -221,29 +271,7 @@ impl<'a> Batch<'a> {
         (verdict == Verdict::Accepted).then(|| CheckResult::failed(cause, message))
     }
 
-    /// Checks arguments in a stored file, which the submission has only named.
-    async fn invalid_arguments(&self) -> Result<Option<CheckResult>, String> {
-        let (
-            Some(_),
-            [
-                TestCase {
-                    stdin: stored @ Content::Stored(_),
-                    ..
-                },
-            ],
-        ) = (&self.calls.function, self.cases)
-        else {
-            return Ok(None);
-        };
-        let json = self.task.files.read(stored).await?;
-        let error = built_in::compute(json.len(), move || check_arguments(&json).err());
-        Ok(error
-            .await
-            .flatten()
-            .map(|error| broken_test(format!("the list of arguments {error}"))))
-    }
-
-    async fn check(&self, n: usize, mut record: Bytes) -> Result<CheckResult, String> {
+    fn check_assertion(&self, n: usize, mut record: Bytes) -> CheckResult {
         let kind = record.split_to(record.len().min(1));
         let failed = |reason, message: &str| CheckResult {
             checker_message: Some(quote(&record)),
@@ -254,57 +282,54 @@ impl<'a> Batch<'a> {
             checker_message: Some(quote(&record.slice(proof.len()..))),
             ..CheckResult::failed(Party::Checker.failed(reason), message)
         };
-        Ok(match (&kind[..], self.calls.function.is_some()) {
-            (b"=", true) => self.compare(&self.cases[n], record).await?,
-            (b"!", true) => failed(Reason::WrongAnswer, "the returned value is no JSON"),
-            (b"?", true) => failed(Reason::NotStarted, "the function cannot be called"),
-            (b"=", false) if record == proof => CheckResult::judged(true),
-            (b"!", false) => failed(Reason::WrongAnswer, "the assertion has failed"),
-            (b"?", false) if record == proof => {
+        match &kind[..] {
+            b"=" if record == proof => CheckResult::judged(true),
+            b"!" => failed(Reason::WrongAnswer, "the assertion has failed"),
+            b"?" if record == proof => {
                 broken_test("the assertion decides nothing: it has reached no check".to_owned())
             }
-            (b"?", false) if record.starts_with(proof.as_bytes()) => {
+            b"?" if record.starts_with(proof.as_bytes()) => {
                 blamed(Reason::InvalidResult, "the assertion decides nothing")
             }
-            (b"#", false) if record.starts_with(proof.as_bytes()) => {
+            b"#" if record.starts_with(proof.as_bytes()) => {
                 blamed(Reason::NotCompiled, "the tests cannot be compiled")
             }
             _ => failed(Reason::WrongAnswer, "the program has forged its result"),
-        })
+        }
     }
+}
 
-    async fn compare(&self, case: &TestCase, json: Bytes) -> Result<CheckResult, String> {
-        let expected = self
-            .task
-            .files
-            .read(&case.expected.clone().unwrap_or_default())
-            .await?;
-        let returned = Some(quote(&json));
-        let (tolerance, any_order) = (self.calls.tolerance.get(), self.calls.any_order);
-        let checked = built_in::compute(json.len() + expected.len(), move || {
-            match (Value::parse(&expected), Value::parse(&json)) {
-                (Err(error), _) => broken_test(format!("the expected value {error}")),
-                // The program chooses the error's position, which could give away a hidden case.
-                (_, Err(error)) => CheckResult {
-                    checker_message: Some(format!("it {error}")),
-                    ..CheckResult::failed(
-                        Cause::WRONG_ANSWER,
-                        "the returned value cannot be compared",
-                    )
-                },
-                (Ok(expected), Ok(found)) => {
-                    CheckResult::judged(expected.accepts(found, tolerance, any_order))
-                }
-            }
-        });
-        let checked = checked
-            .await
-            .ok_or("the returned value could not be compared")?;
-        Ok(CheckResult {
-            returned,
-            ..checked
-        })
+/// Returns the complete records of up to so many cases, and the exception that follows them.
+fn split_records(file: &Bytes, cases: usize) -> (Vec<Bytes>, Option<Bytes>) {
+    let lines = file.split_inclusive(|byte| *byte == b'\n');
+    let mut records = Vec::new();
+    for line in lines
+        .map_while(|line| line.strip_suffix(b"\n"))
+        .take(cases + 1)
+    {
+        if let Some(exception) = line.strip_prefix(b"^") {
+            return (records, Some(file.slice_ref(exception)));
+        }
+        records.push(file.slice_ref(line));
     }
+    (records, None)
+}
+
+/// Explains a runtime error by its exception. That text can quote the arguments, so for a hidden case
+/// it goes where only the owner of the tests sees it.
+fn raised(case: &TestCase, outcome: &Outcome, exception: &Bytes) -> Option<CheckResult> {
+    if outcome.verdict != Verdict::RuntimeError || exception.is_empty() {
+        return None;
+    }
+    let exception = quote(exception);
+    let mut checked = CheckResult::failed(outcome.cause()?, &exception);
+    if case.hidden {
+        checked.message.clone_from(&outcome.message);
+        checked.checker_message = Some(exception);
+    } else if let Some(end) = &outcome.message {
+        checked.message = Some(format!("{exception} ({end})"));
+    }
+    Some(checked)
 }
 
 /// Returns whether a case can run in the process of another. A visible case must not see a hidden one.
@@ -331,7 +356,12 @@ fn take_output(rest: &mut Bytes) -> (Bytes, bool) {
 }
 
 fn quote(text: &Bytes) -> String {
-    let end = if text.len() > MAX_QUOTE { "…" } else { "" };
+    quote_up_to(text, MAX_QUOTE)
+}
+
+/// Returns at most `limit` bytes of a text, with a mark if it is cut.
+pub(super) fn quote_up_to(text: &Bytes, limit: usize) -> String {
+    let end = if text.len() > limit { "…" } else { "" };
     // A replacement character would take three bytes for one.
-    String::from_utf8_lossy(&beginning(text, MAX_QUOTE)).replace('\u{fffd}', "?") + end
+    String::from_utf8_lossy(&beginning(text, limit)).replace('\u{fffd}', "?") + end
 }

@@ -29,6 +29,8 @@ pub(crate) struct CheckResult {
     pub(crate) next_pass: Option<Bytes>,
     /// Value that the function has returned.
     pub(crate) returned: Option<String>,
+    /// The whole value or output, if the job collects answers.
+    pub(crate) answer: Option<Bytes>,
 }
 
 impl CheckResult {
@@ -45,6 +47,7 @@ impl CheckResult {
             points: None,
             next_pass: None,
             returned: None,
+            answer: None,
         }
     }
 

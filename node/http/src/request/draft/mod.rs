@@ -12,8 +12,8 @@ use quorun_api::bounded::BoundedVec;
 use quorun_api::judging::InteractorRequest;
 use quorun_api::problems::{ProblemRequest, SolutionRequest};
 use quorun_api::submission::{
-    CallbackRequest, CheckerObject, CheckerRequest, FilesRequest, JobRequest, TestRequest,
-    TestsRequest, UnitTestsRequest,
+    CallbackRequest, CheckerObject, CheckerRequest, CustomTest, FilesRequest, JobRequest,
+    TestRequest, TestsRequest, UnitTestsRequest,
 };
 use quorun_engine::submission::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
@@ -21,6 +21,7 @@ use quorun_engine::submission::{
 };
 use quorun_ledger::action::FileCall;
 use quorun_ledger::{Callback, CallbackFormat, Commands, Secret};
+use serde_json::json;
 
 /// Converts a submission.
 pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
@@ -39,6 +40,9 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         problem: request.problem,
         test_set: request.test_set,
         samples_only: request.samples_only,
+        custom_tests: request
+            .custom_tests
+            .map(|tests| tests.0.into_iter().map(custom_test).collect()),
         judging: DraftJudging {
             checker: request.checker.map(checker).transpose()?,
             interactor: request
@@ -53,9 +57,12 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
             stop_on_failure: request.stop_on_failure,
             calls: DraftCalls {
                 function: request.function,
+                signature: request.signature.map(|own| json!(own).to_string()),
+                result_argument: request.result_argument,
                 setup: request.setup,
                 tolerance: request.tolerance,
                 any_order: request.any_order,
+                any_order_depths: request.any_order_depths.0,
                 share_process: request.share_process,
             },
         },
@@ -116,9 +123,12 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
             stop_on_failure: request.stop_on_failure,
             calls: DraftCalls {
                 function: request.function,
+                signature: request.signature.map(|own| json!(own).to_string()),
+                result_argument: request.result_argument,
                 setup: request.setup,
                 tolerance: request.tolerance,
                 any_order: request.any_order,
+                any_order_depths: request.any_order_depths.0,
                 share_process: request.share_process,
             },
         },
@@ -131,6 +141,8 @@ pub fn problem(request: ProblemRequest) -> Result<ProblemDraft, Invalid> {
         answers: request.answers,
         compile_args: request.compile_args.0,
         solution: request.solution.map(|own| solution(*own)).transpose()?,
+        keep_solution: request.keep_solution,
+        fill_expected: request.fill_expected,
     })
 }
 
@@ -208,6 +220,16 @@ fn test(prefix: &str, test: TestRequest) -> Result<DraftTest, Invalid> {
         files: files_in(&format!("{prefix}files"), test.files.unwrap_or_default())?,
         checker_args: test.checker_args.map(|args| args.0),
     })
+}
+
+fn custom_test(test: CustomTest) -> DraftTest {
+    DraftTest {
+        stdin: test.stdin.map(Data::Text),
+        expected: test.expected.map(Data::Text),
+        arguments: test.arguments.map(|json| json.get().to_owned()),
+        returns: test.returns.map(|json| json.get().to_owned()),
+        ..DraftTest::default()
+    }
 }
 
 fn checker(request: CheckerRequest) -> Result<Box<DraftChecker>, Invalid> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorun_api::bounded::{BoundedMap, BoundedVec};
-use quorun_api::problems::{DEFAULT_INCLUDED, ProblemRequest};
+use quorun_api::problems::{DEFAULT_INCLUDED, ProblemRequest, SolutionRequest};
 use quorun_api::submission::{JobRequest, LimitsRequest};
 use quorun_ledger::{Manifest, ProblemLimits};
 
@@ -19,8 +19,11 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         parallel,
         passes,
         function,
+        signature,
+        result_argument,
         tolerance,
         any_order,
+        any_order_depths,
         setup,
         share_process,
         unit_tests,
@@ -48,6 +51,16 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         let name = language.unwrap_or(DEFAULT_INCLUDED).to_owned();
         (name, resubmission::files(files))
     });
+    let solution = manifest
+        .judging
+        .solution
+        .as_ref()
+        .map(|kept| SolutionRequest {
+            language: kept.language.clone(),
+            source: None,
+            files: resubmission::files(&kept.files),
+            entrypoint: Some(kept.entrypoint.clone()),
+        });
     ProblemRequest {
         title,
         tests: tests.unwrap_or_default(),
@@ -64,8 +77,11 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         parallel,
         passes,
         function,
+        signature,
+        result_argument,
         tolerance,
         any_order,
+        any_order_depths,
         setup,
         share_process,
         unit_tests,
@@ -88,7 +104,9 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         included: BoundedMap(included.collect::<BTreeMap<_, _>>()),
         answers: manifest.answers,
         compile_args,
-        solution: None,
+        keep_solution: solution.is_some(),
+        fill_expected: false,
+        solution: solution.map(Box::new),
         statement: manifest.statement.clone(),
         statement_format: manifest.statement_format.clone(),
         pictures: resubmission::files(&manifest.pictures),
@@ -135,7 +153,13 @@ mod tests {
             "tests": [{ "arguments": [1], "returns": null }],
         });
         let asserted = json!({ "tests": [{ "assertion": "assert f()" }] });
-        for problem in [rich, talking, checked, called, asserted] {
+        let typed = json!({
+            "signature": { "name": "f", "parameters": [{ "name": "rows", "type": "int[][]" }] },
+            "result_argument": 0, "any_order_depths": [1], "solution": program, "keep_solution": true,
+            "tests": [{ "arguments": [[[1]]], "returns": [[1]] }],
+        });
+        let open = json!({ "function": "f", "checker": checked["checker"], "tests": [{ "arguments": [] }] });
+        for problem in [rich, talking, checked, called, asserted, typed, open] {
             let stored = |request: &serde_json::Value| {
                 let request: ProblemRequest = serde_json::from_value(request.clone()).unwrap();
                 let title = request.title.clone();

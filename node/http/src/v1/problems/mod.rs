@@ -2,6 +2,7 @@
 
 pub(crate) mod content;
 pub(crate) mod results;
+pub(crate) mod starters;
 
 use axum::Extension;
 use axum::body::Body;
@@ -101,6 +102,7 @@ pub async fn put(
     extensions(("x-problems" = json!(["unknown-problem", "file-unavailable", "disk-full", "no-quorum", "node-failing"]))),
 )]
 pub async fn get(
+    State(submissions): State<Submissions>,
     State(problems): State<Problems>,
     Extension(caller): Extension<Caller>,
     name: Result<Path<String>, PathRejection>,
@@ -126,18 +128,24 @@ pub async fn get(
         } else {
             let mut request = content::request(title, &problems.public_part(&manifest).await?);
             request.checker = None;
-            request.function = manifest
-                .judging
-                .checker
-                .calls()
-                .and_then(|calls| calls.function.clone());
             json!(request)
         });
     }
-    Ok(Json(api::Problem {
+
+    let ledger::ProblemContent {
+        has_signature,
+        manifest,
+        ..
+    } = problem.content;
+    let mut shown = api::Problem {
         content,
         ..render(&caller.principal(), owner, name, problem)
-    }))
+    };
+    if has_signature {
+        let manifest = problems.manifest(manifest).await?;
+        starters::add(&mut shown, &manifest, &submissions.rules())?;
+    }
+    Ok(Json(shown))
 }
 
 /// Returns the problem that a request names, with its owner. Each owner has its own names, so an admin
@@ -277,6 +285,9 @@ fn render(
         tests: problem.content.tests,
         title: problem.content.title,
         trial: None,
+        result_argument: None,
+        signature: None,
+        starters: None,
         version: problem.version,
     }
 }
@@ -292,6 +303,9 @@ fn example() -> api::Problem {
         tests: 12,
         title: Some("Sum".to_owned()),
         trial: None,
+        result_argument: None,
+        signature: None,
+        starters: None,
         version: 2,
     }
 }

@@ -1,0 +1,86 @@
+//! The model solution of a problem, which supplies the expected values of custom tests.
+//!
+//! It runs before the job's program, as a task of its own. Only its answers and its verdicts leave
+//! that task: anything that it prints or raises could quote its source.
+
+use quorun_ledger::job::{Answers, JobResult, Party, Reason, Verdict};
+
+use super::calls::quote_up_to;
+use super::cases::{MAX_CASE_OUTPUT, is_over};
+use crate::task::Task;
+
+/// Takes the solution out of a task, and returns its run.
+pub(crate) fn take(task: &mut Task) -> Option<Task> {
+    let spec = task.spec.solution.take()?.answering(&task.spec);
+    let language = task.solution.take()?;
+    Some(task.helper(*language, spec))
+}
+
+/// What the solution has made of a task's cases, by their indices.
+#[derive(Debug, Default)]
+pub(crate) struct Supplied {
+    /// Beginnings of its answers.
+    answered: Vec<(usize, String)>,
+    /// Its verdicts where it has no answer.
+    failed: Vec<(usize, Verdict)>,
+}
+
+impl Supplied {
+    /// Gives a task the expected values from the run of its solution.
+    pub(crate) fn to(task: &mut Task, run: &JobResult) -> Self {
+        let file = run.output.files.first();
+        let answers = file.and_then(|file| Answers::from_file(&file.content));
+        let Answers(mut answers) = answers.unwrap_or_default();
+
+        let mut supplied = Self::default();
+        for (n, index) in task.spec.unanswered().into_iter().enumerate() {
+            if let Some(answer) = answers.remove(&n) {
+                supplied
+                    .answered
+                    .push((index, quote_up_to(&answer, MAX_CASE_OUTPUT)));
+                task.spec.tests[index].expected = Some(answer.into());
+            } else {
+                let case = run.output.tests.get(n);
+                let outcome = case.map_or(&run.outcome, |case| &case.outcome);
+                supplied.failed.push((index, outcome.verdict));
+            }
+        }
+        supplied
+    }
+
+    /// Returns whether [`apply`](Self::apply) will change verdicts.
+    pub(crate) const fn overrules(&self) -> bool {
+        !self.failed.is_empty()
+    }
+
+    /// Adds the answers to the result of the task. An input on which the solution has failed says
+    /// nothing about the program, so that case keeps only its output.
+    pub(crate) fn apply(self, task: &Task, result: &mut JobResult) {
+        for (index, answer) in self.answered {
+            if let Some(case) = result.output.tests.get_mut(index) {
+                case.expected.get_or_insert(answer);
+            }
+        }
+
+        let cause = Party::Checker.failed(Reason::InvalidResult);
+        for (index, verdict) in self.failed {
+            let Some(case) = result.output.tests.get_mut(index) else {
+                break;
+            };
+            let message = format!(
+                "the problem's own solution fails on this input ({}), so there is no expected value; check that the input meets the problem's constraints",
+                verdict.as_str()
+            );
+            if !is_over(result.outcome.verdict) {
+                let total = task.spec.tests.len();
+                result
+                    .outcome
+                    .fail(cause, format!("test {} of {total}: {message}", index + 1));
+            }
+            if !is_over(case.outcome.verdict) {
+                case.outcome.fail(cause, message);
+                case.checker = None;
+            }
+        }
+    }
+}
