@@ -1,6 +1,6 @@
 //! A problem is tried before it is stored.
 
-use quorun_tests::SharedCluster;
+use quorun_tests::{Cluster, SharedCluster};
 use reqwest::Method;
 use serde_json::json;
 
@@ -142,4 +142,32 @@ async fn tests_that_cannot_compile_are_refused_without_a_solution() {
             );
         }
     }
+}
+
+#[test]
+async fn failure_of_the_cluster_is_no_mistake_of_the_problem() {
+    let cluster = Cluster::of_processes().await;
+    cluster.last_rules().await;
+    let client = cluster.any();
+    let put = async |path: &str, body| {
+        client
+            .send(client.request(Method::PUT, path).json(&body))
+            .await
+    };
+
+    // A missing compiler has the same cause as an overload, and takes no minutes.
+    let language = json!({ "image": "quorun.invalid/none:1", "source": "a.x", "compile": ["/no/such"], "run": ["true"] });
+    put("/v1/languages/lost?wait=30", language)
+        .await
+        .expect(201);
+
+    let problem = json!({ "tests": [{ "expected": "1" }], "solution": { "language": "lost", "source": "1" } });
+    let response = put("/v1/problems/lost", problem).await;
+    let refused = response.problem(503, "not-tried");
+    assert!(
+        refused["detail"].to_string().contains("/no/such"),
+        "{refused:#}"
+    );
+    assert!(!response.header("retry-after").is_empty());
+    assert_eq!(client.get("/v1/problems/lost").await.status, 404);
 }

@@ -8,6 +8,7 @@ use anyhow::{Context, anyhow};
 use http::Method;
 use quorun_api::job::Job;
 use quorun_api::problems::{Problem, Trial};
+use quorun_api::words::Party;
 use quorun_client::error::{ErrorResponse, to_json, usage};
 use quorun_client::{Client, parse};
 use serde_json::{Value, json};
@@ -154,10 +155,15 @@ async fn try_with_jobs(
     unfinished: &UnfinishedJobs,
 ) -> anyhow::Result<Option<Job>> {
     let refusal = |mistake: &str, job: &Job| {
-        usage(&anyhow!(
-            "{mistake}: {}",
-            cases::first_failure(job, grader.judging)
-        ))
+        let failure = cases::first_failure(job, grader.judging);
+        if job
+            .cause
+            .as_ref()
+            .is_some_and(|cause| cause.party == Party::Cluster)
+        {
+            return anyhow!("the cluster could not try the tests: {failure}");
+        }
+        usage(&anyhow!("{mistake}: {failure}"))
     };
     let language = language_of_class(grader, class);
     let Ok(Some(language)) = job::find(grader.languages(), language, Path::new("")) else {

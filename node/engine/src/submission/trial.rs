@@ -134,12 +134,7 @@ impl Submissions {
             });
             tried.push(ended.ok_or_else(|| {
                 let seconds = TIMEOUT.as_secs();
-                Invalid::new(
-                    field,
-                    format!(
-                        "job {job}, which tries the problem, has not finished within {seconds} s"
-                    ),
-                )
+                Error::NotTried(format!("job {job} has not finished within {seconds} s"))
             })?);
         }
 
@@ -151,6 +146,9 @@ impl Submissions {
             && has_unit_tests
         {
             return Err(Invalid::new("unit_tests", refusal).into());
+        }
+        if let Some(lost) = tried.iter().find(|tried| tried.is_lost()) {
+            return Err(Error::NotTried(lost.describe()));
         }
         if let Some(mistake) = mistake(empty, solution, &keys) {
             let of_solution = solution
@@ -188,12 +186,18 @@ fn mistake(empty: &Tried, solution: Option<&Tried>, keys: &[String]) -> Option<S
     Some(match empty.outcome.verdict {
         _ if solution.is_some_and(|own| own.outcome.verdict != Verdict::Accepted) => "the solution does not pass".to_owned(),
         Verdict::Accepted => "an empty submission passes: the tests check nothing, or a solution is among their files".to_owned(),
-        Verdict::InternalError | Verdict::Cancelled => "the tests cannot judge a submission".to_owned(),
+        Verdict::InternalError => "the tests cannot judge a submission".to_owned(),
         _ => format!("the weight of {} names no test", unused?),
     })
 }
 
 impl Tried {
+    /// Returns whether the job has ended for a reason that says nothing about the problem.
+    fn is_lost(&self) -> bool {
+        let party = self.outcome.cause().map(|cause| cause.party);
+        party == Some(Party::Cluster) || self.outcome.verdict == Verdict::Cancelled
+    }
+
     /// Returns the cause and the remedy, if the job has refused its unit tests.
     fn refusal(&self) -> Option<String> {
         if self.outcome.cause()?.party != Party::Checker {

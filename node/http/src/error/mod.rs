@@ -326,6 +326,9 @@ impl From<submission::Error> for ApiError {
             submission::Error::Invalid(error) => error.into(),
             submission::Error::Jobs(error) => error.into(),
             submission::Error::Language(error) => error.into(),
+            submission::Error::NotTried(_) => {
+                Self::new(ErrorType::NotTried, error.to_string()).retry_after(10)
+            }
             submission::Error::Files(error) => error.into(),
         }
     }

@@ -430,6 +430,12 @@ error_types! {
         member "field" "`problem` or `test_set` of the submission that names it"
         example r#"{"detail": "there is no problem summ", "field": "problem", "problem": "summ"}"#
 
+    NotTried "not-tried" SERVICE_UNAVAILABLE "The cluster could not try the problem"
+        means "A job of the problem's [trial](problems.md#the-trial) has failed in the cluster, was cancelled, or has not finished in time. The problem is not stored."
+        remedy "Try again when the cluster is less busy. `detail` names the job and the cause."
+        retry true
+        example r#"{"detail": "the cluster could not try the problem: job 01a2c715-74a1-7606-81d2-495836815d07 has not finished within 600 s"}"#
+
     TooManyProblems "too-many-problems" CONFLICT "The owner has too many problems"
         means "The owner has reached its limit of problems."
         remedy "Remove unused problems."

@@ -51,7 +51,7 @@ const MAX_NAME: usize = 128;
     extensions(("x-problems" = json!([
         "unknown-language", "unknown-file", "file-quota", "file-not-stored", "too-many-problems", "older-nodes",
         "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "owner-busy", "queue-full", "cluster-unreachable",
-        "disk-full", "no-quorum", "unconfirmed", "node-failing",
+        "not-tried", "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]
 pub async fn put(
