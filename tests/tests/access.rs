@@ -48,6 +48,7 @@ async fn roles_limit_access() {
         (&get, of_job.as_str(), [401, 200, 200, 200]),
         (&get, events.as_str(), [401, 200, 200, 200]),
         (&get, "/v1/queue", [401, 200, 200, 200]),
+        (&post, "/v1/starters", [401, 400, 400, 400]),
         (&post, "/v1/jobs/wait", [401, 400, 400, 400]),
         (&post, "/v1/jobs/batch", [401, 403, 400, 400]),
         (&post, "/v1/jobs/cancel", [401, 403, 400, 400]),

@@ -1,6 +1,7 @@
 //! Test cases that call a function or are assertions.
 
 mod eval;
+mod practice;
 mod python;
 mod sql;
 
@@ -265,7 +266,7 @@ async fn mistakes_name_their_field() {
         ),
         (
             "tests[0].returns",
-            json!({ "function": "f", "tests": [{ "arguments": [] }] }),
+            json!({ "function": "f", "tests": [{ "arguments": [], "expected": "[" }] }),
         ),
         (
             "tests[1].assertion",

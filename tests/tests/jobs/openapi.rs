@@ -249,6 +249,7 @@ fn programs() -> Vec<Value> {
         json!({ "language": "bash", "source": "sleep 100", "tests": [{}, {}], "stop_on_failure": true,
             "limits": { "wall_ms": 50 } }),
         json!({ "language": "c", "source": "int main(void) { return CODE; }", "compile_args": ["-DCODE=3"] }),
+        json!({ "language": "python", "source": "def f(n): return n", "function": "f", "tests": [{ "arguments": [1], "returns": 2 }] }),
         json!({ "language": "c", "source": "no" }),
         json!({ "language": "bash", "files": [{ "name": "a", "content": "cat b" }, { "name": "b", "content_base64": "/w==" }] }),
     ]
