@@ -233,6 +233,13 @@ async fn typescript_example_compiles_and_runs() {
 /// Returns programs of all kinds, so that their answers cover every member of the schema.
 fn programs() -> Vec<Value> {
     vec![
+        json!({
+            "language": "bash", "source": "echo ok 1",
+            "unit_tests": {
+                "files": [{ "name": "t", "content": "echo 1..1; bash main.sh | grep ok || echo not ok 1" }],
+                "command": ["bash", "t"], "report": "-",
+            },
+        }),
         json!({ "language": "bash", "source": "echo out; echo err >&2; printf '\\377'", "labels": ["a"],
             "callback": { "url": "https://example.com/hook" } }),
         json!({ "language": "bash", "source": "kill -9 $$", "priority": "high", "isolation_key": "k" }),
