@@ -277,3 +277,34 @@ async fn tester_in_javascript_must_get_what_it_awaits() {
         assert_eq!(job["score"], score, "{own}: {job:#}");
     }
 }
+
+#[test]
+async fn base_class_can_be_submitted() {
+    let cluster = SharedCluster::with_containers().await;
+    let test = "import own\nclass T(own.Base):\n def test_a(self): pass";
+    let tests = json!({ "files": files(&[("t.py", test)]), "framework": "unittest" });
+    for (own, score) in [
+        ("from unittest import TestCase as Base", 1.0),
+        ("class Base: pass", 0.0),
+    ] {
+        let job = judged(cluster.any(), "python", &[("own.py", own)], &tests).await;
+        assert_eq!(job["score"], score, "{own}: {job:#}");
+    }
+}
+
+#[test]
+async fn command_has_the_libraries_of_its_virtual_environment() {
+    let cluster = SharedCluster::with_containers().await;
+    let setup = "python3 -m venv --without-pip v && (cd v/lib/*/site-packages && touch otter.py)";
+    let tester = files(&[("t.py", "import otter, own\nown.f()\nprint('done')")]);
+    for (python, score) in [
+        ("v/bin/python", json!(0.0)),
+        (". v/bin/activate; python3", json!(0.0)),
+        ("python3", json!(null)),
+    ] {
+        let command = ["bash", "-c", &format!("{setup}; {python} t.py")];
+        let tests = json!({ "files": tester, "command": command, "success": "done" });
+        let job = judged(cluster.any(), "python", &[("own.py", "pass")], &tests).await;
+        assert_eq!(job["score"], score, "{python}: {job:#}");
+    }
+}

@@ -3,8 +3,9 @@
 use quorun_ledger::SourceFile;
 use quorun_ledger::job::JobResult;
 use quorun_ledger::language::COMPILE_ARGS_PLACEHOLDER;
+use quorun_text::pattern::fixed;
 
-use super::report::{End, Report};
+use super::report::{End, Report, ReportedTest};
 use super::runner::make_plain;
 use super::{Fault, Runner, Sources, cargo, command, has_counting_test, junit, libraries};
 use crate::Plan;
@@ -27,20 +28,6 @@ const SYMPTOMS: [&str; 8] = [
     "does not exist",
     "SyntaxError",
     "skipped",
-];
-/// Words without which no test file leaves a test out, in lower case.
-const MARKS: [&str; 11] = [
-    "skip",
-    "todo",
-    "ignore",
-    "abled",
-    "xfail",
-    "expectedfailure",
-    "shouldfail",
-    "mayfail",
-    "xit(",
-    "xtest(",
-    "xdescribe(",
 ];
 
 /// The way in which a control run examines test files.
@@ -176,12 +163,16 @@ impl Runner<'_> {
             return Some(Fault::NoMaximum);
         }
 
+        if self.tests.command.is_empty() && inherits_from_outside(&sources) {
+            return None;
+        }
+
         let alone = Report::parse(&String::from_utf8_lossy(&control.output.stdout));
         if alone.is_whole && has_counting_test(&alone, self.tests) {
             return None;
         }
         if report.is_whole {
-            let is_confirmed = alone.is_whole || self.explains_left_out(&sources, report);
+            let is_confirmed = alone.is_whole || self.declares_none_that_counts(&sources);
             if is_confirmed && !has_counting_test(report, self.tests) {
                 return Some(Fault::NoneCounts);
             }
@@ -199,20 +190,42 @@ impl Runner<'_> {
         }
     }
 
-    /// Returns whether a report has all declared tests, and leaves some out only if the files can.
-    fn explains_left_out(self, sources: &Sources<'_>, report: &Report) -> bool {
-        let has_marks = sources.stored().is_some()
-            || sources.has_line(|line| {
-                let line = line.to_lowercase().replace("exit(", "");
-                MARKS.iter().any(|mark| line.contains(mark))
-            });
-        let is_explained = report.tests.iter().all(|test| match test.end {
-            End::LeftOut => has_marks,
-            _ => test.weight.is_none(),
-        });
+    /// Returns whether the sources declare tests, of which each is skipped or has the weight 0.
+    fn declares_none_that_counts(self, sources: &Sources<'_>) -> bool {
+        let (Some(syntax), None) = (self.framework.syntax(), sources.stored()) else {
+            return false;
+        };
+        let counts =
+            |name: &String| ReportedTest::default().weight_by(&self.tests.weights, name, "") > 0.0;
 
-        let declared = sources.files.iter().filter_map(|file| self.declared(file));
-        let count: usize = declared.map(|declared| declared.names.len()).sum();
-        is_explained && report.tests.len() >= count
+        let declared = Vec::from_iter(sources.texts().filter_map(|text| syntax.read(&text)));
+        !declared.is_empty()
+            && declared
+                .iter()
+                .all(|tests| tests.is_whole && !tests.names.iter().any(counts))
     }
+}
+
+/// Returns whether a class in Python, Java or Ruby has a base that is neither among the test files
+/// nor a part of the framework. The base decides which tests there are, and a control run lacks it.
+fn inherits_from_outside(sources: &Sources<'_>) -> bool {
+    let heading = fixed(
+        r"(?m)^(?:\w+ )*class \w+\s*(?:\(|< |extends |implements )\s*([\w.:]+(?:,\s*[\w.:]+)*)",
+    );
+    let standard =
+        fixed(r"^(?:(?:IsolatedAsyncio)?TestCase|Test|Spec|object|\w*(?:Error|Exception))$");
+    let definition = fixed(r"\b(?:class|interface) (\w+)");
+
+    let text = Vec::from_iter(sources.texts()).join("\n");
+    let defined = Vec::from_iter(
+        definition
+            .captures_iter(&text)
+            .map(|found| found[1].to_owned()),
+    );
+    heading.captures_iter(&text).any(|found| {
+        let mut bases = found[1]
+            .split(',')
+            .filter_map(|path| path.trim().rsplit(['.', ':']).next());
+        bases.any(|base| !standard.is_match(base) && defined.iter().all(|name| name != base))
+    })
 }

@@ -1,12 +1,13 @@
-//! The tests that a source declares. They are read only if it cannot be built, and so cannot list
-//! them itself.
+//! The tests that a source declares. They are read only if no run can list them: the source cannot
+//! be built, or the submission may have written the report.
 
 use quorun_text::pattern::fixed;
 
 /// The way in which the sources of a framework declare tests, as regular expressions.
 pub(super) struct Syntax {
     /// Matches a test, whose name is in the groups, or with the group `suite` what the next tests
-    /// belong to.
+    /// belong to. It matches a skipped suite as a whole. The group `skipped` is a test whose mark
+    /// stands apart from its declaration.
     pub(super) declaration: &'static str,
     /// Matches within a declaration if its file skips the test.
     pub(super) mark: &'static str,
@@ -29,16 +30,22 @@ impl Syntax {
         let mark = fixed(self.mark);
         let mut suite = None;
         let mut names = Vec::new();
+        let mut skipped = Vec::new();
+        let mut has_marks = false;
         for found in fixed(self.declaration).captures_iter(text) {
             if let Some(name) = found.name("suite") {
                 suite = Some(name);
-            } else if !mark.is_match(&found[0]) {
+            } else if mark.is_match(&found[0]) {
+                has_marks = true;
+                skipped.extend(found.name("skipped").map(|name| name.as_str()));
+            } else {
                 let parts = suite.into_iter().chain(found.iter().skip(1).flatten());
                 names.push(Vec::from_iter(parts.map(|part| part.as_str())).join("."));
             }
         }
 
-        if names.is_empty() {
+        names.retain(|name| !skipped.contains(&name.as_str()));
+        if names.is_empty() && !has_marks {
             return None;
         }
         let is_whole = !fixed(self.generator).is_match(text);

@@ -15,7 +15,8 @@ const CLASSPATH: &str = "/usr/share/java/junit-platform-console-standalone.jar:\
 
 const SYNTAX: Syntax = Syntax {
     declaration: concat!(
-        r"(?m)^[\w \t]*\bclass (?P<suite>\w+)|^(?:\s*@\w+(?:\(.*\))?\s*\n)*\s*@(?:Parameterized|Repeated)?Test(?:Factory)?\b",
+        r"(?m)^@(?:Disabled|Ignore)\b[^{]*\bclass\b(?s:.*?)^\}",
+        r"|^[\w \t]*\bclass (?P<suite>\w+)|^(?:\s*@\w+(?:\(.*\))?\s*\n)*\s*@(?:Parameterized|Repeated)?Test(?:Factory)?\b",
         r"(?s:.*?)\b(?:void|\w+<[^(\n]*>) (\w+)\s*\(",
     ),
     mark: r"@(?:Disabled|Ignore)\b",

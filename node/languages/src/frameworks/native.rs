@@ -15,8 +15,9 @@ pub(super) const SYNTAX: Syntax = Syntax {
     declaration: concat!(
         r#"(?m)^\s*(?:RUN_TEST\(\s*(\w+)|(?:TEST_CASE|SCENARIO)\s*\(\s*"([^"\n]*)"(?:\s*\*\s*doctest::skip)?"#,
         r"|TEST(?:_F)?\(\s*(\w+),\s*(\w+))",
+        r"|\b(?P<skipped>\w+)\(\w*\)\s*\{(?:\s*//.*\n)*\s*TEST_IGNORE",
     ),
-    mark: r"DISABLED_|doctest::skip",
+    mark: r"DISABLED_|doctest::skip|TEST_IGNORE",
     generator: r"\b(?:TEST_P|TYPED_TEST|TEMPLATE_\w+|TEST_CASE_\w+)\s*\(",
 };
 

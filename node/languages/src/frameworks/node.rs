@@ -12,9 +12,10 @@ use crate::{Family, Plan};
 pub(super) const SYNTAX: Syntax = Syntax {
     declaration: concat!(
         r#"(?m)^\s*(?:describe\(\s*['"`](?P<suite>[^'"`\n]*)"#,
-        r#"|(?:test|it)\(\s*(?:'([^'\n]*)'|"([^"\n]*)"|`([^`\n]*)`))"#,
+        r#"|(?:test|it)\(\s*(?:'([^'\n]*)'|"([^"\n]*)"|`([^`\n]*)`)(?:,\s*\{\s*(?:skip|todo):\s*[t'"])?)"#,
+        r"|^(?:xdescribe|describe\.skip)\((?s:.*?)^\}|^\s*(?:xtest|xit|(?:test|it)\.(?:skip|todo))\(",
     ),
-    mark: r"^$",
+    mark: r"^\s*(?:x|\w+\.)|\{\s*(?:skip|todo):\s*.$",
     generator: r#"(?m)\.each\b|^\s*(?:test|it|describe)\(\s*(?:[^'"`\s]|`[^`]*\$\{|(?:'[^']*'|"[^"]*")\s*\+)"#,
 };
 

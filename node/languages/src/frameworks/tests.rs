@@ -236,6 +236,106 @@ fn empty_report_needs_confirmation() {
     assert_eq!(fault(&skipped, left_out, "1..1\nnot ok"), None);
 }
 
+/// Returns the fault that a report and the report of a control run show in one test file.
+fn emptiness(language: &str, tests: &UnitTests, report: &str, control: &str) -> Option<Fault> {
+    let control = control_result(control, "");
+    choose(language, tests)
+        .unwrap()
+        .emptiness(&[], &tests.files, &Report::parse(report), &control)
+}
+
+#[test]
+fn report_cannot_skip_a_test_without_a_mark() {
+    let forged = "1..2\nok - a # TODO\nok - b # TODO";
+    for (language, name, skipped, counting) in [
+        (
+            "go",
+            "a_test.go",
+            "func TestA(t *testing.T) { t.Skip() }",
+            "func TestB(t *testing.T) {}",
+        ),
+        (
+            "rust",
+            "tests/a.rs",
+            "#[test]\n#[ignore]\nfn a() {}",
+            "#[test]\nfn b() {}",
+        ),
+        (
+            "ruby",
+            "t.rb",
+            "require 'minitest'\ndef test_a\n skip\nend",
+            "def test_b\nend",
+        ),
+        (
+            "javascript",
+            "t.js",
+            "describe.skip('s', () => {\n it('a', f)\n})",
+            "it('b', f)",
+        ),
+        (
+            "javascript",
+            "t.js",
+            "require('node:test')\ntest.skip('a')\ntest('c', { skip: true }, f)",
+            "test('b', f)",
+        ),
+        (
+            "java",
+            "T.java",
+            "import org.junit.*;\n@Ignore\nclass T {\n @Test void a() {}\n}",
+            "class U {\n @Test void b() {}\n}",
+        ),
+        (
+            "c",
+            "t.c",
+            "#include \"unity.h\"\nvoid a(void) {\n TEST_IGNORE();\n}\nRUN_TEST(a);",
+            "RUN_TEST(b);",
+        ),
+    ] {
+        let fault = |tests: &UnitTests| emptiness(language, tests, forged, "");
+        assert_eq!(
+            fault(&unit_tests(&[(name, skipped)])),
+            Some(Fault::NoneCounts),
+            "{skipped}"
+        );
+
+        let mut tests = unit_tests(&[(name, &format!("{skipped}\n{counting}"))]);
+        assert_eq!(fault(&tests), None, "{counting}");
+        tests.weights = ["b", "TestB", "test_b"]
+            .map(|key| (key.to_owned(), 0))
+            .into();
+        assert_eq!(fault(&tests), Some(Fault::NoneCounts), "{counting}");
+    }
+
+    let mut tests = unit_tests(&[("t.py", "import pytest\n@pytest.mark.xfail")]);
+    assert_eq!(emptiness("python", &tests, forged, ""), None);
+    tests.command = words(&["pytest"]);
+    assert_eq!(emptiness("python", &tests, forged, ""), None);
+}
+
+#[test]
+fn absent_base_class_is_no_fault_of_the_tests() {
+    for (language, framework, name, source) in [
+        (
+            "python",
+            "unittest",
+            "t.py",
+            "class T(TestCase, own.Base): pass",
+        ),
+        ("java", "junit", "T.java", "public class T extends Base {}"),
+        ("ruby", "minitest", "t.rb", "class T < Own::Base\nend"),
+    ] {
+        for (base, expected) in [("", None), ("class Base", Some(Fault::NoTest(framework)))] {
+            let mut tests = unit_tests(&[(name, &format!("{source}\n{base}"))]);
+            tests.framework = Some(framework.to_owned());
+            assert_eq!(
+                emptiness(language, &tests, "1..0", "1..0"),
+                expected,
+                "{source}"
+            );
+        }
+    }
+}
+
 #[test]
 fn helper_does_not_make_tests_for_its_language() {
     let tests = unit_tests(&[("t.py", UNITTEST), ("helper.c", "")]);
