@@ -62,3 +62,15 @@ async fn command_gets_its_folder_and_settings() {
             --command 'test ! -e checks/.env && grep -f checks/.tool.yml area.py' | tail -n 1"#;
     assert_eq!(scored(script).await, "1 of 1 accepted; score 1.0\n");
 }
+
+#[test]
+async fn failure_of_the_class_names_the_limit() {
+    let script = r#"put x/a/area.py right; put x/b/area.py right
+        put check 'echo 1..1; while test -e area.py; do :; done'
+        "$0" run --each --unit-tests check --command 'bash check' --limit cpu_ms=300 x > table || head -n 1 table"#;
+    let line = scored(script).await;
+    assert!(
+        line.contains("300 ms of CPU time") && line.contains("--limit"),
+        "{line}"
+    );
+}

@@ -227,9 +227,9 @@ impl Batch<'_> {
 
         let advice = if self.lacks_evidence(done, empty) {
             done.iter_mut().for_each(JudgedFile::withhold_score);
-            "Nobody gets a score. Correct the tests or their --command, or show with --solution that they can pass"
+            "Nobody gets a score. Correct the tests or their --command, raise a --limit, or choose a --lang that has the libraries; or show with --solution that the tests can pass"
         } else {
-            "Check the task and its tests before you use these scores"
+            "Check the task, its tests and each --limit before you use these scores"
         };
         let line = format!(
             "{}. {advice}\n",

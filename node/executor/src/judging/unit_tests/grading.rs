@@ -265,10 +265,7 @@ impl<'a> Grading<'a> {
             End::TimedOut => unexplained(Reason::CpuTime),
             End::Crashed => unexplained(Reason::EndedEarly),
             End::LeftOut => TestResult::skipped(&case).outcome,
-            End::NotReached => Outcome {
-                recorded_cause: run.recorded_cause,
-                ..Outcome::without_run(run.verdict, "the run ended before this test did")
-            },
+            End::NotReached => not_reached(run),
         };
 
         let mut result = TestResult::new(&case, outcome);
@@ -476,6 +473,20 @@ fn unexplained(reason: Reason) -> Outcome {
     Outcome {
         message: None,
         ..failed(reason, "")
+    }
+}
+
+/// Returns the failure of a test that a run has not finished. It names the limit that ended the run.
+fn not_reached(run: &Outcome) -> Outcome {
+    let mut message = "the run ended before this test did".to_owned();
+    if let Some(limit) = &run.message
+        && run.verdict != Verdict::RuntimeError
+    {
+        message.extend([": ", limit]);
+    }
+    Outcome {
+        recorded_cause: run.recorded_cause,
+        ..Outcome::without_run(run.verdict, message)
     }
 }
 
