@@ -1,5 +1,5 @@
 //! `cargo test`, for Rust. Tests are in the folder `tests`, or inside a source. Those inside the
-//! teacher's source take the place of the submission's own.
+//! teacher's source take the place of the submission's own. They can also be in modules of their own.
 
 use std::collections::BTreeMap;
 
@@ -45,7 +45,8 @@ impl Framework for Cargo {
                 || file.name == "Cargo.toml"
                     && text(file).is_ok_and(|text| text.contains("[[test]]"))
         };
-        self.is_evident(sources) && sources.files.iter().any(is_target)
+        self.is_evident(sources)
+            && (sources.files.iter().any(is_target) || has_test_modules(sources))
     }
 
     fn syntax(&self) -> Option<&'static Syntax> {
@@ -68,7 +69,7 @@ impl Framework for Cargo {
                 None => remaining.push(source.clone()),
             }
         }
-        if joined.is_empty() {
+        if joined.is_empty() && !has_test_modules(sources) {
             return Ok(remaining);
         }
 
@@ -85,9 +86,13 @@ impl Framework for Cargo {
     }
 
     fn prepare(&self, Plan { language, spec }: &mut Plan, sources: &Sources<'_>) {
-        // Without tests that were joined, those inside the sources are the submission's own.
+        // Unless `join` has removed them, the sources have the submission's own tests.
         let is_joined = sources.files.iter().any(|file| !spec.files.contains(file));
-        let targets = if is_joined { "--tests" } else { "--test=*" };
+        let targets = if is_joined || has_test_modules(sources) {
+            "--tests"
+        } else {
+            "--test=*"
+        };
 
         let build = [
             "build_cargo",
@@ -108,6 +113,26 @@ impl Framework for Cargo {
         let built = sources.code.iter().copied().filter(is_built);
         Control::Compile("check_rust", built.map(argument).collect())
     }
+}
+
+/// Returns whether the tests are modules of the crate. Test files must declare them, because a
+/// submission could omit those that it fails. Beside a folder `tests`, such modules are helpers.
+fn has_test_modules(sources: &Sources<'_>) -> bool {
+    let is_declared = |part: &str| {
+        let module = part.trim_end_matches(".rs");
+        module == "mod" || sources.mention(&[&format!("mod {module};")])
+    };
+    let is_module = |file: &&SourceFile| {
+        let path = file.name.strip_prefix("src/");
+        text(file).is_ok_and(|text| text.contains("#[test]"))
+            && path.is_some_and(|path| path.split('/').all(is_declared))
+    };
+
+    let has_folder = sources
+        .code
+        .iter()
+        .any(|file| file.name.starts_with("tests/"));
+    !has_folder && sources.code.iter().any(is_module)
 }
 
 /// Returns the edition that the compile command of a language names.

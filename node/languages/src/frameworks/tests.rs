@@ -106,6 +106,22 @@ fn stored_rust_is_refused_with_inline_tests() {
 }
 
 #[test]
+fn rust_tests_can_be_a_module_that_the_test_files_declare() {
+    for (root, is_run) in [("mod own; mod grade;", true), ("mod own;", false)] {
+        let tests = unit_tests(&[("src/lib.rs", root), ("src/grade.rs", INLINE)]);
+        let plan = Plan::example("rust", &[("src/own.rs", INLINE)]);
+        let Plan { language, spec } = prepare(plan, &tests).unwrap().plan;
+
+        assert_eq!(
+            language.compile.unwrap().contains(&"--tests".into()),
+            is_run
+        );
+        let submitted = crate::plan::text(&spec.files[0]).unwrap();
+        assert_eq!(submitted.contains("#[test]"), !is_run);
+    }
+}
+
+#[test]
 fn stored_c_loses_its_main() {
     let mut plan = Plan::example("c", &[("src/a.c", "")]);
     plan.spec.files[0].content = stored();
