@@ -16,6 +16,11 @@ async fn tests_that_cannot_run_give_no_score() {
     for (source, mut tests, words) in [
         (script, json!({}), "quorun-tester"),
         (
+            "import pty\ndef test_a(): pty.openpty()",
+            json!({}),
+            "need a pseudoterminal",
+        ),
+        (
             "import own\nclass A:\n def test_a(self): own.f()",
             json!({}),
             "pytest finds no test",

@@ -18,8 +18,11 @@ pub(super) const ABSENT: &str = "_absent";
 /// Maximum length of a tool's message in a fault, in bytes.
 const MAX_QUOTE: usize = 500;
 
+/// Python's error in a sandbox, where programs cannot open a pseudoterminal.
+const NO_TERMINAL: &str = "out of pty devices";
 /// Words of a failed test that can mean a missing library. They only lead to a control run.
-const SYMPTOMS: [&str; 8] = [
+const SYMPTOMS: [&str; 9] = [
+    NO_TERMINAL,
     "No module named",
     "not found",
     "Cannot find ",
@@ -139,6 +142,9 @@ impl Runner<'_> {
         }
         if let Some(program) = command::missing_program(self.tests, control) {
             return Some(Fault::Program(program));
+        }
+        if printed.contains(NO_TERMINAL) {
+            return Some(Fault::Terminal);
         }
 
         let mut lines = printed.lines();

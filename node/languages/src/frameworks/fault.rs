@@ -41,6 +41,11 @@ pub enum Fault {
          has it (--lang), or send it among the test files and call it by its path"
     )]
     Program(String),
+    /// The tests open a pseudoterminal.
+    #[error(
+        "the unit tests need a pseudoterminal, which a job cannot open; use pipes, such as pexpect's PopenSpawn"
+    )]
+    Terminal,
     /// This framework finds no test.
     #[error(
         "{0} finds no test in the test files; name another `framework` (--framework), or {OWN_COMMAND}"
@@ -70,9 +75,11 @@ impl Fault {
     pub const fn cause(&self) -> Cause {
         Party::Checker.failed(match self {
             Self::TooLarge(_) | Self::Broken(_) => Reason::NotCompiled,
-            Self::OtherLanguage(_) | Self::NeedsJest(_) | Self::Library(_) | Self::Program(_) => {
-                Reason::NotStarted
-            }
+            Self::OtherLanguage(_)
+            | Self::NeedsJest(_)
+            | Self::Library(_)
+            | Self::Program(_)
+            | Self::Terminal => Reason::NotStarted,
             Self::NoFramework(_)
             | Self::NoTest(_)
             | Self::NoneCounts
