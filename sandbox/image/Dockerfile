@@ -194,6 +194,7 @@ RUN set -eu; cd /tmp/native; \
     install go /usr/bin/; \
     ln -s /usr/lib/go/bin/gofmt /usr/bin/; \
     install ld "$lib/gcc/"; \
+    install -D -m 644 -t "$lib/headers/old/bits" char_traits.h; \
     gcc -O2 -std=gnu23 -o "$lib/gcc/cc1plus" cc1plus.c -DCOMPILER="\"$(g++ -print-prog-name=cc1plus)\"" \
         -DALL_HEADERS="\"$(echo /usr/include/*/c++/*/bits/stdc++.h)\""; \
     /usr/bin/ruby ruby.rb; /usr/bin/ruby ruby.rb; \

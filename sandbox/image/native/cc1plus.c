@@ -5,6 +5,9 @@
  * more than once. So if a source begins with nothing but standard headers, any of them can be included first, and the program
  * sees the same names.
  *
+ * With -DQUORUN_OLD_GCC, two mistakes of beginners pass as they did up to GCC 12: a missing `return`, and a missing <cstdint>.
+ * A macro asks for this, because the compiler of a node without this image may reject the option.
+ *
  * If the image was built without a library that a program fails to include, this also says so.
  */
 #include <signal.h>
@@ -15,6 +18,7 @@
 #include <unistd.h>
 
 #define HEADERS "/usr/local/lib/quorun/headers/"
+#define OLD_HEADERS HEADERS "old"
 #define MISSING "/usr/local/lib/quorun/missing"
 
 /* Precompiled headers, the largest first, with the headers in each. */
@@ -128,16 +132,30 @@ static void name_after_failure(const char *library) {
     exit(WEXITSTATUS(status));
 }
 
+static bool has_word(char **argv, const char *word) {
+    while (*argv && strcmp(*argv, word)) argv++;
+    return *argv;
+}
+
 int main(int argc, char **argv) {
     char *header = precompiled_for(source_of(argv));
     const char *library = missing_library(argv);
     if (library) name_after_failure(library);
-    char *command[argc + 3];
+
+    char *command[argc + 6];
     memcpy(command, argv, argc * sizeof *argv);
     command[0] = COMPILER;
-    command[argc] = header ? "-include" : NULL;
-    command[argc + 1] = header;
-    command[argc + 2] = NULL;
+    if (header) {
+        command[argc++] = "-include";
+        command[argc++] = header;
+    }
+    if (has_word(argv, "QUORUN_OLD_GCC")) {
+        command[argc++] = "-fno-unreachable-traps";
+        command[argc++] = "-isystem" OLD_HEADERS;
+        /* The precompiled header was made without the old ones. */
+        if (header) command[argc++] = "-includebits/char_traits.h";
+    }
+    command[argc] = NULL;
     execv(COMPILER, command);
     perror(COMPILER);
     return 1;
