@@ -142,6 +142,16 @@ RUN set -eu; cd /tmp/npm; \
     strip --strip-debug /opt/node/lib/libstdc++.so.6.*[0-9]; \
     rm -rf /opt/node/share/man /opt/node/share/doc /opt/node/lib/*.a
 
+# Libraries that solutions from practice sites assume.
+FROM node AS practice
+ARG DEBIAN_MIRROR
+COPY practice host.* /tmp/practice/
+RUN set -eu; cd /tmp/practice; \
+    PATH=/opt/node/bin:$PATH sh /usr/local/lib/quorun/online npm ci --ignore-scripts --no-audit --no-fund; \
+    rm node_modules/.package-lock.json; \
+    sh /usr/local/lib/quorun/debian unpack /out uthash-dev; \
+    mv node_modules /out/
+
 # Another value of ATTEMPT repeats the downloads.
 FROM system AS contest-headers
 ARG TESTLIB=https://raw.githubusercontent.com/MikeMirzayanov/testlib/2d20123984e9479b8a56ebe0d6a51e23ad7c35b3/testlib.h
@@ -210,6 +220,7 @@ COPY zygote /tmp/zygote
 RUN sh /tmp/zygote/install.sh others /tmp/headers && rm -rf /tmp/zygote /tmp/headers
 COPY --from=python-hooks /out/ /
 
+COPY --from=practice /out/ /
 COPY --from=contest-headers /out/ /
 
 # Python's headers, with which pip compiles extensions.
