@@ -1,8 +1,10 @@
-"""Prints the bytecode of a harness, for start.py."""
+"""Prints the bytecode of a harness and of the modules that it imports, for start.py."""
 
 import marshal
 import sys
 
-with open(sys.argv[1], "rb") as source:
-    code = compile(source.read(), sys.argv[1], "exec")
-sys.stdout.buffer.write(sys.modules["_frozen_importlib_external"].MAGIC_NUMBER + marshal.dumps(code))
+codes = []
+for path in sys.argv[1:]:
+    with open(path, "rb") as source:
+        codes.append(compile(source.read(), path, "exec"))
+sys.stdout.buffer.write(sys.modules["_frozen_importlib_external"].MAGIC_NUMBER + marshal.dumps(codes))

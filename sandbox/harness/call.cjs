@@ -1,15 +1,18 @@
 "use strict";
 // Calls a function of a JavaScript program, or runs assertions about it. `judging::calls` in the executor describes the protocol.
 const { closeSync, existsSync, openSync, readFileSync, unlinkSync, writeFileSync } = require("fs");
-const { SourceMap, createRequire } = require("module");
+const { createRequire } = require("module");
 const { resolve } = require("path");
 const { Script } = require("vm");
+const errors = require("./errors.cjs");
 
 // The program may replace these, or use their names.
 const { Array, JSON, Map, Number, Object, Promise, Set, String, process } = globalThis;
 Object.defineProperty(globalThis, "eval", { configurable: false, writable: false });
 const runScript = Function.prototype.call.bind(Script.prototype.runInThisContext);
 const run = (code, filename) => runScript(new Script(code, { filename }));
+
+const RESULT_ARGUMENT = process.env.QUORUN_RESULT_ARGUMENT;
 
 class NotJson extends Error {}
 
@@ -29,24 +32,10 @@ function encode(value, depth = 0) {
   return `{${entries.map(([key, item]) => `${JSON.stringify(String(key))}:${inner(item)}`)}}`;
 }
 
-/** Lets stack traces name the lines of TypeScript's source. Node applies source maps only to modules. */
-function mapStackTraces(path, source) {
-  const encoded = /^\/\/# sourceMappingURL=data:application\/json;base64,(.*)/m.exec(source)?.[1];
-  if (!encoded || !process.sourceMapsEnabled) return;
-  const map = new SourceMap(JSON.parse(Buffer.from(encoded, "base64")));
-  const place = (frame) => {
-    const [line, column] = [frame.getLineNumber(), frame.getColumnNumber()];
-    const { fileName, lineNumber, columnNumber } = frame.getFileName() === path ? map.findOrigin(line, column) : {};
-    if (!fileName) return frame;
-    return String(frame).replace(`${path}:${line}:${column}`, `${resolve(path, "..", fileName)}:${lineNumber}:${columnNumber}`);
-  };
-  const { toString } = Error.prototype;
-  Error.prepareStackTrace = (error, frames) => [toString.call(error), ...frames.map(place)].join("\n    at ");
-}
-
 /** Runs the program, and makes its exports global. Returns a function that evaluates code in its scope. */
-async function load(path) {
+async function load(path, hidesHarness) {
   const source = readFileSync(path, "utf8");
+  errors.rewriteStackTraces(path, source, hidesHarness);
   let script;
   try {
     script = new Script(source, { filename: path });
@@ -57,10 +46,9 @@ async function load(path) {
     Object.assign(globalThis, exported);
     return exported.__evaluate;
   }
-  mapStackTraces(path, source);
   const own = { exports: {} };
   Object.assign(globalThis, { module: own, exports: own.exports });
-  runScript(script);
+  runScript(script, { displayErrors: !hidesHarness });
   Object.assign(globalThis, typeof own.exports === "function" ? { [own.exports.name]: own.exports } : own.exports);
   return run;
 }
@@ -73,15 +61,41 @@ async function call(evaluate, places, values, conversions) {
     const target = method ? owner?.[method] : found;
     if (typeof target !== "function" || found === builtIn) continue;
     const nodes = conversions?.(method ?? name);
-    const value = await target.apply(method && owner, nodes ? values.map(nodes.argument) : values);
+    const passed = nodes ? values.map(nodes.argument) : values;
+    const returned = await target.apply(method && owner, passed);
+    const value = RESULT_ARGUMENT ? passed[RESULT_ARGUMENT] : returned;
     try {
-      return "=" + encode(nodes ? nodes.result(value) : value);
+      return "=" + encode(nodes ? nodes.result(value, RESULT_ARGUMENT) : value);
     } catch (error) {
       if (!(error instanceof NotJson)) throw error;
       return "!" + error.message;
     }
   }
   return `?the program has no function ${places[0].path}`;
+}
+
+/** Loads a program that has no signature. Returns a function from a case to its record. */
+async function startUntyped(path, names) {
+  const places = names.split(",").map((path) => {
+    const [name, method] = path.split(".");
+    return { path, name, method, builtIn: globalThis[name] };
+  });
+  require("./libraries/globals.cjs")(places.map(({ name }) => name));
+
+  const typed = path.replace(/js$/, "ts");
+  const source = readFileSync(process.sourceMapsEnabled && existsSync(typed) ? typed : path, "utf8");
+  const nodes = /ListNode|TreeNode/.test(source) ? require("./nodes.cjs") : null;
+  const evaluate = await load(path, true);
+  const conversions = nodes && ((name) => nodes(source, name, evaluate, NotJson));
+  return (text) => call(evaluate, places, JSON.parse(text), conversions);
+}
+
+async function exit(status) {
+  // A write to a full pipe may still be waiting.
+  for (const stream of [process.stdout, process.stderr]) {
+    if (stream.writableLength) await new Promise((written) => stream.write("", written));
+  }
+  process.exit(status);
 }
 
 function take(name) {
@@ -97,33 +111,44 @@ async function main() {
   openSync("/dev/null", "r");
   const records = openSync("__quorun__/records", "w");
   const write = (record) => writeFileSync(records, record.replaceAll("\n", " ") + "\n");
+  const runCases = async (count, record) => {
+    for (let n = 0; n < count; n++) {
+      write(await record(n));
+      if (cases.length > 1) for (const stream of [process.stdout, process.stderr]) stream.write("\0\x1e");
+    }
+    await exit(0);
+  };
+
   const assertions = names ? null : new (require("./check.cjs"))(take("setup"), cases, take("proofs").split("\n"));
   if (assertions?.broken) return write(assertions.broken);
   const path = resolve(program);
   const requireBeside = createRequire(path);
   Object.assign(globalThis, { require: requireBeside, __filename: path, __dirname: resolve(path, "..") });
-  const places = names.split(",").map((path) => {
-    const [name, method] = path.split(".");
-    return { path, name, method, builtIn: globalThis[name] };
-  });
-  const typed = path.replace(/js$/, "ts");
-  const source = names && readFileSync(process.sourceMapsEnabled && existsSync(typed) ? typed : path, "utf8");
-  const nodes = /ListNode|TreeNode/.test(source) ? require("./nodes.cjs") : null;
-  const evaluate = await load(path);
-  const conversions = nodes && ((name) => nodes(source, name, evaluate, NotJson));
-  assertions?.prepare(evaluate, requireBeside, (record) => {
-    write(record);
-    process.exit(0);
-  });
-  for (let n = 0; n < (assertions?.scripts ?? cases).length; n++) {
-    write(await (assertions ? assertions.check(n) : call(evaluate, places, JSON.parse(cases[n]), conversions)));
-    if (cases.length > 1) for (const stream of [process.stdout, process.stderr]) stream.write("\0\x1e");
+  if (assertions) {
+    assertions.prepare(await load(path, false), requireBeside, (record) => {
+      write(record);
+      process.exit(0);
+    });
+    return runCases(assertions.scripts.length, (n) => assertions.check(n));
   }
-  // A write to a full pipe may still be waiting.
-  for (const stream of [process.stdout, process.stderr]) {
-    if (stream.writableLength) await new Promise((written) => stream.write("", written));
+
+  const fail = (error) => {
+    write("^" + errors.summary(error));
+    process.stderr.write(errors.report(error));
+    return exit(1);
+  };
+  process.on("uncaughtException", (error) => {
+    if (process.listenerCount("uncaughtException") === 1) fail(error);
+  });
+  try {
+    const startTyped = () => require("./typed/call.cjs")({ load: () => load(path, true), run, encode, NotJson });
+    const record = await (names === "--signature" ? startTyped() : startUntyped(path, names));
+    await runCases(cases.length, (n) => record(cases[n]));
+  } catch (error) {
+    if (!errors.isSyntaxErrorOfModule(error)) return fail(error);
+    process.removeAllListeners("uncaughtException");
+    throw error;
   }
-  process.exit(0);
 }
 
 main();

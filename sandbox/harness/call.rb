@@ -6,6 +6,19 @@ module QuorunHarness
   class NotJson < StandardError; end
 
   MAIN = TOPLEVEL_BINDING.receiver
+  RESULT_ARGUMENT = Integer(ENV["QUORUN_RESULT_ARGUMENT"], exception: false)
+  MAX_SUMMARY = 1000
+
+  # Blocks that define a constant when a program uses it without defining it.
+  ASSUMED = { Containers: -> { require "algorithms" }, Prime: -> { require "prime" } }
+
+  module AssumedConstants
+    def const_missing(name)
+      define = ASSUMED.delete(name) or return super
+      define.call
+      Object.const_get(name)
+    end
+  end
 
   def self.plain(value, depth = 0)
     raise NotJson, "it contains itself, or is nested too deeply" if depth > 1000
@@ -32,17 +45,24 @@ module QuorunHarness
     owner.new.method(name) if owner.is_a?(Class) && owner.method_defined?(name)
   end
 
+  def self.arity_mismatch(function, count)
+    kinds = function.parameters.map(&:first)
+    least = kinds.count(:req)
+    most = least + kinds.count(:opt) unless kinds.include?(:rest)
+    "it takes #{least} arguments, and the test has #{count}" unless (least..most).cover?(count)
+  end
+
   def self.call(names, arguments, source)
     function = names.lazy.filter_map { find(_1) }.first
     return "?the program has no function #{names[0]}" unless function
 
-    kinds = function.parameters.map(&:first)
-    least = kinds.count(:req)
-    most = least + kinds.count(:opt) unless kinds.include?(:rest)
-    return "?it takes #{least} arguments, and the test has #{arguments.size}" unless (least..most).cover?(arguments.size)
+    mismatch = arity_mismatch(function, arguments.size)
+    return "?#{mismatch}" if mismatch
 
     nodes = Nodes.new(source, function) if source
-    value = function.call(*(nodes ? nodes.arguments(arguments) : arguments))
+    arguments = nodes.arguments(arguments) if nodes
+    value = function.call(*arguments)
+    value = arguments.fetch(RESULT_ARGUMENT) if RESULT_ARGUMENT
     begin
       "=" + JSON.generate(plain(nodes ? nodes.result(value) : value), max_nesting: false)
     rescue NotJson, JSON::GeneratorError => error
@@ -50,11 +70,36 @@ module QuorunHarness
     end
   end
 
+  # Prepares the calls of a program that is not loaded yet. Returns a function from a case to its record.
+  def self.prepare_calls(path, names)
+    $LOAD_PATH << "#{__dir__}/libraries"
+    Module.prepend(AssumedConstants)
+    if names == ["--signature"]
+      require_relative "typed/call"
+      return Typed.new
+    end
+
+    if File.binread(path).match?(/ListNode|TreeNode/)
+      require_relative "nodes"
+      Nodes.define(source = File.binread(path))
+    end
+    ->(arguments) { call(names, arguments, source) }
+  end
+
+  # Removes the frames of the harness from an exception, and from those that led to it.
+  def self.hide_harness(error, path)
+    while error
+      frames = error.backtrace.to_a.reject { _1.include?("__quorun__/") }
+      error.set_backtrace(frames.empty? ? [path] : frames) unless error.frozen?
+      error = error.cause
+    end
+  end
+
   def self.take(name) = File.read("__quorun__/#{name}").tap { File.delete("__quorun__/#{name}") }
 
   def self.main
     path, names = ARGV.shift, ARGV.shift.split(",")
-    cases = STDIN.read.split("\0")
+    cases = STDIN.read.force_encoding(Encoding::UTF_8).split("\0")
     STDIN.reopen(File::NULL)
     records = File.open("__quorun__/records", "wb")
     records.sync = true
@@ -63,18 +108,23 @@ module QuorunHarness
       require_relative "check"
       assertions = Assertions.new(File.expand_path(path), take("setup"), cases, take("proofs").split)
       return write.call(assertions.broken) if assertions.broken
-    elsif File.binread(path).match?(/ListNode|TreeNode/)
-      require_relative "nodes"
-      Nodes.define(source = File.binread(path))
+    else
+      calls = prepare_calls(path, names)
     end
     load File.expand_path(path)
     assertions&.prepare
     (assertions || cases).size.times do |n|
-      write.call(assertions ? assertions.check(n) : call(names, JSON.parse(cases[n], max_nesting: false), source))
+      write.call(assertions ? assertions.check(n) : calls.call(JSON.parse(cases[n], max_nesting: false)))
       [STDOUT, STDERR].reject(&:closed?).each { _1.write("\0\x1e") } if cases.size > 1
     end
     STDOUT.flush unless STDOUT.closed?
     exit!(0)
+  rescue Exception => error
+    if calls && !error.is_a?(SystemExit)
+      write.call("^#{error.class}: #{error.message}"[0, MAX_SUMMARY])
+      hide_harness(error, path)
+    end
+    Kernel.raise
   end
 end
 

@@ -51,6 +51,6 @@ module.exports = (source, name, evaluate, NotJson) => {
   const result = found?.[2] ?? /@returns?\s*\{.*?\}/.exec(comment)?.[0];
   return {
     argument: (value, n) => converted(value, parameters?.[n], (values, name) => linked(values, name, evaluate(name))),
-    result: (value) => converted(value, result, (root, name) => unlinked(root, name, NotJson)),
+    result: (value, n) => converted(value, n ? parameters?.[n] : result, (root, name) => unlinked(root, name, NotJson)),
   };
 };

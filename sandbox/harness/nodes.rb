@@ -27,7 +27,7 @@ module QuorunHarness
     end
 
     def arguments(values) = values.zip(@parameters).map { |value, type| converted(value, type, :linked) }
-    def result(value) = converted(value, @result, :unlinked)
+    def result(value) = converted(value, RESULT_ARGUMENT ? @parameters[RESULT_ARGUMENT] : @result, :unlinked)
 
     private
 

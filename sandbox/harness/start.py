@@ -6,5 +6,9 @@ import sys
 MAGIC = sys.modules["_frozen_importlib_external"].MAGIC_NUMBER
 __file__ = sys.argv.pop(1)
 with open("__quorun__/bytecode", "rb") as stored, open(__file__, "rb") as source:
-    code = marshal.loads(stored.read()) if stored.read(len(MAGIC)) == MAGIC else compile(source.read(), __file__, "exec")
+    code, *imported = marshal.loads(stored.read()) if stored.read(len(MAGIC)) == MAGIC else [compile(source.read(), __file__, "exec")]
+for part in imported:
+    name = part.co_filename.removeprefix("__quorun__/").removesuffix(".py")
+    sys.modules[name] = type(sys)(name)
+    exec(part, vars(sys.modules[name]))  # noqa: S102 (it is the harness)
 exec(code)  # noqa: S102 (it is the harness)

@@ -48,6 +48,7 @@ pub(crate) mod conform;
 pub(crate) mod declaration;
 mod expected;
 mod heap;
+pub(crate) mod interpreted;
 mod notation;
 mod results;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use quorun_ledger::{JobSpec, Language, Limits};
 
-use super::{ASSERTIONS, CALLS};
+use super::{ASSERTIONS, CALLS, PROGRAM, TYPED_CALLS};
 use crate::harness::{Harness, harness};
 use crate::plan::file;
 
@@ -11,7 +11,7 @@ fn started_harness(language: &Language, spec: &JobSpec) -> Option<Harness> {
     if spec.checker.calls().is_none() || language.compile.is_some() {
         return None;
     }
-    [CALLS, ASSERTIONS]
+    [CALLS, TYPED_CALLS, ASSERTIONS]
         .into_iter()
         .find(|harness| harness.path == spec.entrypoint)
 }
@@ -28,13 +28,20 @@ pub fn key(language: &Language, spec: &JobSpec) -> Option<String> {
 #[must_use]
 pub fn compiler(language: &Language, spec: &JobSpec) -> Option<JobSpec> {
     let harness = started_harness(language, spec)?;
+    let mut modules = vec![harness];
+    if harness != ASSERTIONS {
+        modules.push(PROGRAM);
+    }
+    let mut files = vec![file("main.py", harness!("bytecode.py").source)];
+    files.extend(modules.iter().map(|module| module.file()));
+
     Some(JobSpec {
-        files: vec![
-            file("main.py", harness!("bytecode.py").source),
-            harness.file(),
-        ],
+        files,
         entrypoint: "main.py".to_owned(),
-        args: vec![harness.path.to_owned()],
+        args: modules
+            .iter()
+            .map(|module| module.path.to_owned())
+            .collect(),
         limits: Limits {
             memory_kb: language.limits.memory_kb.max(spec.limits.memory_kb),
             ..language.limits

@@ -1,6 +1,7 @@
 //! Python, on CPython or PyPy.
 
 pub mod bytecode;
+mod typed;
 
 use quorun_ledger::Language;
 
@@ -8,9 +9,17 @@ use crate::functions::{Functions, Target};
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 
 const CALLS: Harness = harness!("call.py");
+/// It lies beside [`PROGRAM`], so that Python finds that.
+const TYPED_CALLS: Harness = Harness {
+    path: "__quorun__/typed_call.py",
+    ..harness!("typed/call.py")
+};
+/// The module that both harnesses for calls import.
+const PROGRAM: Harness = harness!("quorun_program.py");
 const ASSERTIONS: Harness = harness!("check.py");
 /// Files that the harness for assertions loads on demand.
 const PARTS: &[Harness] = &[harness!("check_operators.py"), harness!("check_runners.py")];
@@ -49,6 +58,11 @@ impl Support for Python {
         Some(self)
     }
 
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        program_word(language)?;
+        Some(self)
+    }
+
     fn assertions(&self, language: &Language) -> Option<Assertions<'_>> {
         program_word(language)?;
         Some(Assertions::Loaded(install_assertions))
@@ -59,6 +73,7 @@ impl Functions for Python {
     fn install(&self, plan: &mut Plan, _target: &Target<'_>) -> Result<(), TooLarge> {
         // A template forks only for the entrypoint.
         CALLS.replace_entrypoint(&mut plan.spec);
+        plan.spec.files.push(PROGRAM.file());
         Ok(())
     }
 }

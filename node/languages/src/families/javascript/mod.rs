@@ -1,11 +1,14 @@
 //! JavaScript on Node.
 
+pub(super) mod typed;
+
 use quorun_ledger::Language;
 
 use crate::functions::{Functions, Target};
-use crate::harness::harness;
+use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 
 const HEAP_IS_FULL: &str = "JavaScript heap out of memory";
@@ -29,6 +32,11 @@ impl Support for JavaScript {
         Some(self)
     }
 
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        program_word(language)?;
+        Some(self)
+    }
+
     fn assertions(&self, language: &Language) -> Option<Assertions<'_>> {
         program_word(language)?;
         Some(Assertions::Loaded(install_assertions))
@@ -37,13 +45,25 @@ impl Support for JavaScript {
 
 impl Functions for JavaScript {
     fn install(&self, plan: &mut Plan, _target: &Target<'_>) -> Result<(), TooLarge> {
-        harness!("call.cjs").run_before_program(plan);
-        plan.spec.files.push(harness!("nodes.cjs").file());
+        install_calls(plan, harness!("nodes.cjs"));
         Ok(())
     }
 }
 
+/// Lets a plan start the harness for functions, with the part that converts their values.
+fn install_calls(plan: &mut Plan, conversions: Harness) {
+    harness!("call.cjs").run_before_program(plan);
+    let parts = [
+        conversions,
+        harness!("errors.cjs"),
+        harness!("libraries/globals.cjs"),
+        harness!("libraries/priority_queues.cjs"),
+    ];
+    plan.spec.files.extend(parts.map(Harness::file));
+}
+
 fn install_assertions(plan: &mut Plan) {
     harness!("call.cjs").run_before_program(plan);
+    plan.spec.files.push(harness!("errors.cjs").file());
     plan.spec.files.push(harness!("check.cjs").file());
 }

@@ -1,5 +1,7 @@
 //! PHP.
 
+mod typed;
+
 use quorun_ledger::Language;
 
 use crate::harness::harness;
@@ -7,8 +9,9 @@ use crate::joined::marks::Marks;
 use crate::joined::outline::Outline;
 use crate::joined::script::{mask_literals, missing_calls, quoted, without_last_exit};
 use crate::joined::{Joined, SyntaxCheck};
-use crate::plan::{Plan, TooLarge, file};
+use crate::plan::{Plan, TooLarge, file, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 use crate::tokens::{comment, masked_tokens};
 
@@ -28,6 +31,11 @@ pub(crate) struct Php;
 impl Support for Php {
     fn assert_options(&self) -> &'static [&'static str] {
         &["-d", "zend.assertions=1"]
+    }
+
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        program_word(language)?;
+        Some(self)
     }
 
     fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {

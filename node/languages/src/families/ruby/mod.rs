@@ -1,11 +1,14 @@
 //! Ruby.
 
+mod typed;
+
 use quorun_ledger::Language;
 
 use crate::functions::{Functions, Target};
-use crate::harness::harness;
+use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 
 pub(super) const RUNTIME: Runtime = Runtime {
@@ -30,6 +33,11 @@ impl Support for Ruby {
         Some(self)
     }
 
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        program_word(language)?;
+        Some(self)
+    }
+
     fn assertions(&self, language: &Language) -> Option<Assertions<'_>> {
         program_word(language)?;
         Some(Assertions::Loaded(install_assertions))
@@ -38,10 +46,16 @@ impl Support for Ruby {
 
 impl Functions for Ruby {
     fn install(&self, plan: &mut Plan, _target: &Target<'_>) -> Result<(), TooLarge> {
-        harness!("call.rb").run_before_program(plan);
-        plan.spec.files.push(harness!("nodes.rb").file());
+        install_calls(plan, harness!("nodes.rb"));
         Ok(())
     }
+}
+
+/// Lets a plan start the harness for functions, with the part that converts their values.
+fn install_calls(plan: &mut Plan, conversions: Harness) {
+    harness!("call.rb").run_before_program(plan);
+    let parts = [conversions, harness!("libraries/algorithms.rb")];
+    plan.spec.files.extend(parts.map(Harness::file));
 }
 
 fn install_assertions(plan: &mut Plan) {
