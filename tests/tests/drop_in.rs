@@ -34,6 +34,22 @@ async fn judge0_takes_tokens() {
 }
 
 #[test]
+async fn errors_follow_settings_and_images() {
+    let plan = Plan::new(Executor::Process).nodes(1);
+    let cluster = Cluster::start(plan.arg("--judge0-max-batch=21")).await;
+    table::check(cluster.any(), include_str!("drop_in/settings.txt"), &[]).await;
+}
+
+#[test]
+async fn piston_lists_contests_only_as_packages() {
+    let cluster = SharedCluster::join().await;
+    for (path, is_listed) in [("/api/v2/runtimes", false), ("/api/v2/packages", true)] {
+        let list = cluster.any().get(path).await.expect(200).to_string();
+        assert_eq!(list.contains("cf_python3"), is_listed, "{list}");
+    }
+}
+
+#[test]
 async fn piston_answers_as_in_reference() {
     let cluster = SharedCluster::join().await;
     table::check(cluster.any(), include_str!("drop_in/piston.txt"), &[]).await;

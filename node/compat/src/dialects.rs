@@ -19,6 +19,9 @@ pub enum System {
 /// Flags that turn the errors of GCC 14 back into the warnings of older C compilers.
 const OLD_C: &str = "-Wno-error=implicit-function-declaration -Wno-error=implicit-int \
     -Wno-error=int-conversion -Wno-error=incompatible-pointer-types";
+/// Flag with which the standard image's `g++` accepts a missing `return` and a missing `<cstdint>`, as
+/// GCC did up to version 12. See `sandbox/image/native/cc1plus.c`.
+const OLD_CPP: &str = "-DQUORUN_OLD_GCC";
 /// Highest id of Judge0 1.13, which has GCC 7 to 9 and Clang 7.
 const LAST_OLD_ID: u64 = 89;
 
@@ -38,13 +41,13 @@ fn compiler(system: System, language: &str) -> Option<Vec<String>> {
     use System::{Judge0, Piston, SandboxFusion};
     let rest = "-o main {source} {compile_args}";
     Some(words(&match (language, system) {
-        ("c", Judge0(..=LAST_OLD_ID)) => format!("gcc -std=gnu17 -fcommon {OLD_C} {rest}"),
-        ("c", Judge0(_)) => format!("gcc -std=gnu17 {rest}"),
+        ("c", Judge0(..=LAST_OLD_ID)) => format!("gcc -std=gnu17 -fcommon {OLD_C} {rest} -lm"),
+        ("c", Judge0(_)) => format!("gcc -std=gnu17 {rest} -lm"),
         ("c", Piston) => format!("gcc -std=c11 {OLD_C} -o main {{sources}} -lm"),
-        ("cpp", Judge0(..=LAST_OLD_ID)) => format!("g++ -std=gnu++14 {rest}"),
+        ("cpp", Judge0(..=LAST_OLD_ID)) => format!("g++ -std=gnu++14 {OLD_CPP} {rest}"),
         ("cpp", Judge0(_)) => format!("g++ -std=gnu++17 {rest}"),
-        ("cpp", Piston) => "g++ -std=c++17 -o main {sources}".to_owned(),
-        ("cpp", SandboxFusion) => format!("g++ -std=c++17 {rest}"),
+        ("cpp", Piston) => format!("g++ -std=c++17 {OLD_CPP} -o main {{sources}}"),
+        ("cpp", SandboxFusion) => format!("g++ -std=c++17 {OLD_CPP} {rest}"),
         ("go", Judge0(_) | SandboxFusion) => {
             "go build -ldflags=-s -o main {compile_args} {source}".to_owned()
         }

@@ -82,6 +82,23 @@ pub static LANGUAGES: LazyLock<Vec<ForeignNames>> = LazyLock::new(|| {
     table.map_or_else(|_| Vec::new(), |table| table.language)
 });
 
+/// Adds the remedy to the error for an unknown language, if an extra image has that language.
+pub fn with_remedy(error: String, language: &str, known: &Snapshot) -> String {
+    match known.missing_image(language) {
+        Some(missing) => format!("{error}; {missing}"),
+        None => error,
+    }
+}
+
+/// Returns the name in Quorun for a name in Piston. One that the table does not have stays as it is.
+pub fn of_piston(name: &str) -> &str {
+    let found = LANGUAGES.iter().find(|names| {
+        let mut all = names.piston.iter().chain(&names.aliases);
+        all.any(|known| known.eq_ignore_ascii_case(name))
+    });
+    found.map_or(name, |names| &names.language)
+}
+
 /// Returns the code, or a blank program in place of an empty one, which the engine would reject.
 pub fn or_blank(code: String, language: &str) -> String {
     match (code.as_str(), language) {

@@ -244,6 +244,9 @@ pub struct Settings {
     /// applies
     #[arg(long, value_name = "MB", default_value_t = 1024)]
     pub max_queue_mb: u64,
+    /// Maximum number of submissions in a batch of Judge0's API; up to 1000
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=1000), default_value_t = 20)]
+    pub judge0_max_batch: u16,
     /// Maximum number of open HTTP connections; beyond it, 503
     ///
     /// The process's limit of open files can lower it.

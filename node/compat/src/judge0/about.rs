@@ -13,10 +13,10 @@ use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_ledger::Job;
 use serde_json::{Map, Value, json};
 
+use super::all;
 use super::limits::SETTINGS;
 use super::statuses::STATUSES;
 use super::submission::{self, LANGUAGE_ID, kept};
-use super::{MAX_BATCH, all};
 use crate::Answer;
 use crate::languages::LANGUAGES;
 use quorun_http::access::Caller;
@@ -193,7 +193,7 @@ async fn config_info(State(options): State<Arc<Options>>) -> Response {
         "redirect_stderr_to_stdout": false,
         "max_extract_size": 10_240,
         "enable_batched_submissions": true,
-        "max_submission_batch_size": MAX_BATCH,
+        "max_submission_batch_size": options.judge0_max_batch,
         "submission_cache_duration": 0.0,
         "use_docs_as_homepage": false,
         "allow_enable_network": false,

@@ -7,6 +7,7 @@ mod parameters;
 mod statuses;
 mod submission;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -25,7 +26,7 @@ use fields::{NotText, Renderer};
 use parameters::Parameters;
 use quorun_http::access::Caller;
 use quorun_http::access::tokens::Role;
-use quorun_http::app::App;
+use quorun_http::app::{App, Options};
 use quorun_http::error::{ApiError, ErrorType, Explanation};
 use quorun_http::render::json::{Json, text};
 use quorun_http::request::Requester;
@@ -35,8 +36,6 @@ use submission::LANGUAGE_ID;
 
 /// Maximum time to wait for the end of a submission. The client can ask for it later.
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// Maximum number of submissions in a batch.
-const MAX_BATCH: usize = 20;
 /// Number of submissions that lists and statistics look at.
 const MAX_LISTED: usize = 10_000;
 /// Number of submissions on a page by default.
@@ -176,6 +175,7 @@ fn draft(submissions: &Submissions, parameters: &Parameters, base64: bool) -> Re
 }
 
 async fn create_batch(
+    State(options): State<Arc<Options>>,
     State(service): State<Submissions>,
     State(queue): State<Jobs>,
     requester: Requester,
@@ -189,7 +189,7 @@ async fn create_batch(
     let base64 = parameters.is_true("base64_encoded");
     let submissions = parameters.get("submissions").and_then(Value::as_array);
     let submissions = submissions.map_or(&[][..], Vec::as_slice);
-    check_size(submissions.len())?;
+    check_size(submissions.len(), options.judge0_max_batch)?;
     let mut answers = Vec::with_capacity(submissions.len());
     let (caller, mut jobs) = (requester.principal(), Vec::new());
     for submission in submissions {
@@ -229,14 +229,14 @@ async fn create_batch(
     Ok((status, Json(answers)).into_response())
 }
 
-fn check_size(submissions: usize) -> Result<(), Refusal> {
+fn check_size(submissions: usize, most: usize) -> Result<(), Refusal> {
     match submissions {
         0 => Err(bad_request(
             "there should be at least one submission in a batch",
         )),
-        1..=MAX_BATCH => Ok(()),
+        _ if submissions <= most => Ok(()),
         _ => Err(bad_request(&format!(
-            "number of submissions in a batch should be less than or equal to {MAX_BATCH}"
+            "number of submissions in a batch should be less than or equal to {most}"
         ))),
     }
 }
@@ -277,6 +277,7 @@ async fn show(
 }
 
 async fn get_batch(
+    State(options): State<Arc<Options>>,
     State(jobs): State<Jobs>,
     State(renderer): State<Renderer>,
     Extension(caller): Extension<Caller>,
@@ -297,7 +298,7 @@ async fn get_batch(
         .map(str::trim)
         .filter(|token| !token.is_empty());
     let tokens: Vec<&str> = tokens.collect();
-    check_size(tokens.len())?;
+    check_size(tokens.len(), options.judge0_max_batch)?;
     let mut submissions = Vec::with_capacity(tokens.len());
     for token in tokens {
         submissions.push(match find(&jobs, &caller, token).await {

@@ -71,8 +71,12 @@ pub fn kept<'a>(labels: &'a [String], name: &str) -> Option<&'a str> {
 
 /// Finds a language by its id in Judge0.
 pub fn language(id: u64, known: &Snapshot) -> Option<(&'static ForeignNames, &RegisteredLanguage)> {
-    let names = LANGUAGES.iter().find(|names| names.judge0.contains(&id))?;
+    let names = names_of(id)?;
     Some((names, names.known(known)?))
+}
+
+fn names_of(id: u64) -> Option<&'static ForeignNames> {
+    LANGUAGES.iter().find(|names| names.judge0.contains(&id))
 }
 
 /// Returns the ids and names of the languages that Judge0 no longer runs.
@@ -116,6 +120,9 @@ pub fn read(
                 format!("language with id {sent} doesn't exist")
             },
         );
+        if let Some(missing) = id.and_then(|id| known.missing_image(&names_of(id)?.language)) {
+            wrong(LANGUAGE_ID, missing);
+        }
     }
     let takes_files = found.is_some_and(|(names, _)| names.source.is_empty());
     let source = parameters

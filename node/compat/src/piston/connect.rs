@@ -150,7 +150,7 @@ async fn serve(connection: &Connection, socket: &mut WebSocket) -> Result<End, S
     let mut runtimes = runtimes(&connection.catalogue).await;
     // Nobody can talk to a solution that is judged.
     runtimes.retain(|runtime| runtime.contest.is_none());
-    let runtime = request.runtime(&runtimes)?;
+    let runtime = request.runtime(&runtimes, &connection.submissions.rules().languages)?;
     let limits = &connection.submissions.ceilings().limits;
     let started =
         json!({ "type": "runtime", "language": runtime.name, "version": runtime.version });
@@ -165,6 +165,12 @@ async fn serve(connection: &Connection, socket: &mut WebSocket) -> Result<End, S
         stdin: None,
         limits: LimitsRequest {
             output_kb: Some(limits.output_kb),
+            // The default of an interactive job leaves a person time to type.
+            wall_ms: if request.has_timeout() {
+                draft.limits.wall_ms
+            } else {
+                None
+            },
             ..draft.limits
         },
         ..draft

@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::dialects::{self, System};
 use crate::ended::{Ended, signal_name};
-use crate::languages::{LANGUAGES, version};
+use crate::languages::{LANGUAGES, of_piston, version, with_remedy};
 use crate::{Answer, Refusal};
 use contest::Contest;
 use quorun_http::app::App;
@@ -141,7 +141,9 @@ fn refuse(status: StatusCode, message: impl Into<Value>) -> Refusal {
 
 async fn list(State(catalogue): State<Catalogue>) -> Response {
     let runtimes = runtimes(&catalogue).await.into_iter();
-    let runtimes = runtimes.filter(|runtime| runtime.offered).map(|runtime| {
+    // Applications build their menus from this list, and a contest's runtime runs no plain program.
+    let runtimes = runtimes.filter(|runtime| runtime.offered && runtime.contest.is_none());
+    let runtimes = runtimes.map(|runtime| {
         json!({ "language": runtime.name, "version": runtime.version, "aliases": runtime.aliases })
     });
     Json(runtimes.collect::<Vec<Value>>()).into_response()
@@ -159,7 +161,7 @@ async fn execute(
     let request = Request::read(&bytes)?;
     drop(bytes);
     let runtimes = runtimes(&catalogue).await;
-    let runtime = request.runtime(&runtimes)?;
+    let runtime = request.runtime(&runtimes, &submissions.rules().languages)?;
     let most = &submissions.ceilings().limits;
     let mut draft = request.draft(runtime, most)?;
     match runtime.contest {
@@ -317,7 +319,12 @@ async fn package(catalogue: &Catalogue, body: &[u8], text: impl Fn(&str) -> Stri
     if called.any(|runtime| accepts(runtime, &version)) {
         return refuse(StatusCode::INTERNAL_SERVER_ERROR, text(&name));
     }
-    let message = format!("Requested package {name} does not exist");
+    let error = format!("Requested package {name} does not exist");
+    let message = with_remedy(
+        error,
+        of_piston(&language),
+        &catalogue.list().await.languages,
+    );
     refuse(StatusCode::NOT_FOUND, message)
 }
 

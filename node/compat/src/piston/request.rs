@@ -2,6 +2,7 @@
 
 use http::StatusCode;
 use quorun_api::submission::LimitsRequest;
+use quorun_engine::languages::registry::Snapshot;
 use quorun_engine::limits::LEAST;
 use quorun_engine::submission::{Data, Draft, DraftFile};
 use quorun_ledger::Limits;
@@ -9,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{Runtime, refuse};
 use crate::base64_text;
-use crate::languages::or_blank;
+use crate::languages::{of_piston, or_blank, with_remedy};
 use crate::{Api, Refusal};
 
 /// Time limits of a run that names none, in milliseconds.
@@ -51,12 +52,24 @@ impl Request {
     }
 
     /// Returns the runtime that the request names.
-    pub fn runtime<'a>(&self, runtimes: &'a [Runtime]) -> Result<&'a Runtime, Refusal> {
+    pub fn runtime<'a>(
+        &self,
+        runtimes: &'a [Runtime],
+        known: &Snapshot,
+    ) -> Result<&'a Runtime, Refusal> {
         let (name, version) = (self.text("language")?, self.text("version")?);
         self.contents()?;
         let mut called = runtimes.iter().filter(|runtime| runtime.is_called(name));
         let found = called.find(|runtime| accepts(runtime, version));
-        found.ok_or_else(|| bad(format!("{name}-{version} runtime is unknown")))
+        found.ok_or_else(|| {
+            let error = format!("{name}-{version} runtime is unknown");
+            bad(with_remedy(error, of_piston(name), known))
+        })
+    }
+
+    /// Returns whether the request sets the wall-clock limit.
+    pub fn has_timeout(&self) -> bool {
+        matches!(self.number("run_timeout", u64::MAX), Ok(Some(_)))
     }
 
     /// Validates the request and turns it into a draft.
@@ -323,7 +336,7 @@ mod tests {
             ),
         ] {
             let request = Request::read(body.to_string().as_bytes()).unwrap();
-            let runtime = request.runtime(&runtimes);
+            let runtime = request.runtime(&runtimes, &Snapshot::default());
             let draft = runtime.and_then(|runtime| request.draft(runtime, &Limits::default()));
             let Err(Refusal::Own(status, answer)) = draft else {
                 panic!("{body} is valid");

@@ -184,12 +184,8 @@ fn no_runner(message: &str) -> Response {
 /// Returns why a language has no runner, with the image that has one.
 fn missing(name: &str, runner: Option<&Runner>, known: &Snapshot) -> String {
     let language = runner.map_or(name, |runner| &runner.language);
-    let image = known.extra_image(language);
-    let image = image.map(|image| format!("; the image {image} has it"));
-    format!(
-        "no runner for {name}: the cluster does not have the language {language}{}",
-        image.unwrap_or_default()
-    )
+    let error = format!("no runner for {name}: the cluster does not have the language {language}");
+    crate::languages::with_remedy(error, language, known)
 }
 
 /// Returns the names of the output files for the files that a client wants.

@@ -148,10 +148,17 @@ impl Snapshot {
         exact.or_else(|| called(true)).or_else(|| called(false))
     }
 
-    /// Returns the image that a node would need to offer an extra language.
+    /// Says how to get an extra language, if it is unknown because no node has its image.
     #[must_use]
-    pub fn extra_image(&self, name: &str) -> Option<&str> {
-        crate::languages::find(&self.extra, name).map(|language| language.image.as_str())
+    pub fn missing_image(&self, name: &str) -> Option<String> {
+        if self.find(name).is_some() {
+            return None;
+        }
+        let image = &crate::languages::find(&self.extra, name)?.image;
+        let remedy = quorun_executor::own_images::remedy(image);
+        Some(format!(
+            "no node has its image, {image}, which `{remedy}` provides"
+        ))
     }
 
     /// Returns the nodes that are not lost.

@@ -128,11 +128,8 @@ impl Invalid {
         let known: Vec<String> = known.map(|known| known.language.name.clone()).collect();
         let all = known.join(", ");
         let meant = nearest(name, known.iter().map(String::as_str));
-        let advice = match (languages.extra_image(name), meant) {
-            (Some(image), _) => format!(
-                "no node has its image, {image}, which `{}` provides; it has {all}",
-                quorun_executor::own_images::remedy(image)
-            ),
+        let advice = match (languages.missing_image(name), meant) {
+            (Some(missing), _) => format!("{missing}; it has {all}"),
             (None, Some(meant)) => format!("did you mean {meant}? It has {all}"),
             (None, None) => format!("it has {all}"),
         };

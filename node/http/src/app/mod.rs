@@ -47,6 +47,8 @@ pub struct Options {
     pub access: Access,
     /// Upper bounds of what a submission may request.
     pub ceilings: Ceilings,
+    /// Maximum number of submissions in a batch of Judge0's API.
+    pub judge0_max_batch: usize,
     /// File to which administrative calls are appended.
     pub audit_log: Option<std::path::PathBuf>,
     /// Share of the requests without a `traceparent` that are traced. `None` disables traces.

@@ -96,6 +96,7 @@ fn options(config: &Config) -> http::Options {
         id: config.id,
         access: config.access.clone(),
         ceilings: config.ceilings,
+        judge0_max_batch: config.settings.judge0_max_batch.into(),
         audit_log: config.settings.audit_log.clone(),
         trace_percent: config
             .collector
