@@ -8,6 +8,10 @@ use super::error::Invalid;
 /// Maximum number of rows and of columns.
 pub const MAX_TERMINAL_SIZE: u64 = 1000;
 
+/// Default wall-clock limit in milliseconds, unless the cluster's maximum is lower. The clock runs
+/// while a person thinks.
+pub const WALL_MS: u64 = 600_000;
+
 /// Validates the size of a terminal. `field` is its name in errors.
 ///
 /// # Errors
@@ -58,5 +62,29 @@ pub fn terminal(
             "a terminal is for somebody who talks to the program: send \"interactive\": true with it",
         )),
         Some(asked) => terminal_size("terminal", asked).map(Some),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::submission::{Draft, sample};
+
+    #[test]
+    fn person_has_time_to_type() {
+        for (interactive, asked, wall_ms) in [
+            (true, None, sample::CEILINGS.limits.wall_ms),
+            (true, Some(1000), 1000),
+            (false, None, 5000),
+        ] {
+            let mut draft = Draft {
+                language: "bash".to_owned(),
+                source: Some("read".to_owned()),
+                interactive,
+                ..Draft::default()
+            };
+            draft.limits.wall_ms = asked;
+            let limits = sample::rules().check(draft).unwrap().limits;
+            assert_eq!((limits.cpu_ms, limits.wall_ms), (2000, wall_ms));
+        }
     }
 }

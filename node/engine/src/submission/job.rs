@@ -76,6 +76,10 @@ impl Rules<'_> {
             .transpose()?;
         let terminal = interactive::terminal(draft.interactive, draft.terminal.as_ref())?;
         interactive::check(draft.interactive, &tests)?;
+        if draft.interactive && draft.limits.wall_ms.is_none() {
+            let wall_ms = interactive::WALL_MS.min(self.ceilings.limits.wall_ms);
+            limits.wall_ms = limits.wall_ms.max(wall_ms);
+        }
         let (cases, judged_by, repeats) =
             match named.as_ref().map(|(_, manifest)| &manifest.judging) {
                 Some(judging) => (&judging.tests, &judging.checker, judging.passes),
