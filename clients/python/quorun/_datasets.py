@@ -69,6 +69,8 @@ class Tests:
     """The row's own first solutions, as whole programs."""
     crate_imports: list[str] = field(default_factory=list)
     """Lines of the prompt that import crates of Rust. They are removed, because there are no crates."""
+    doubt: str = ""
+    """Why a right answer can fail, although the tests can be run."""
 
     def read_prompt(self) -> Prompt:
         return Prompt(self.prompt, self.entry_point, family(self.language))
@@ -182,7 +184,7 @@ def _keep_arguments(tests: Tests) -> None:
     cases = [case for fields in tests.readings for case in fields.get("tests", []) if isinstance(case.get("arguments"), list)]
     arguments = [list(case["arguments"]) for case in cases]
     if family(tests.language) == "ruby" and not _is_json(arguments, ()):
-        raise ValueError("an argument has a key that is no string, which a function in Ruby would get as a string")
+        tests.doubt = "an argument has a key that is no string, which a function in Ruby gets as a string"
     if family(tests.language) != "python" or _is_json(arguments, (_Tuple, bytes, complex, set)):
         return
 

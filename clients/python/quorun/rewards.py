@@ -14,6 +14,7 @@ from ._batch import CONCURRENCY
 from ._client import RETRY_S, TIMEOUT_S, AsyncClient
 from ._datasets import Fields, Tests, plain, program, read
 from ._loop import block
+from ._transport import log
 from .errors import JobError, QuorunError, RequestError, RowError
 from .markdown import extract_code, family
 from .options import JobOptions
@@ -63,8 +64,8 @@ class Reward:
 class Scorer:
     """Gives each answer the share of its tests that it passes, or with `binary` 1 for all and else 0.
 
-    With `markdown=False`, an answer is the program itself. With `trust_tests`, answers get 0 even if the row's own solution
-    does too, or if its prompt imports a missing library. `options` are fields for every job.
+    With `markdown=False`, an answer is the program itself. `trust_tests` skips the trials for rows that cannot be passed: those
+    whose own solution gets 0, or whose prompt imports a missing library. `options` are fields for every job.
     """
 
     def __init__(
@@ -94,21 +95,39 @@ class Scorer:
         self._source_names: dict[str, str] = {}
 
     def score(self, answers: Iterable[str], tests: Iterable[object]) -> list[float]:
-        """Returns the score of each answer for the tests at the same position. Raises for the first bad row."""
+        """Returns the score of each answer for the tests at the same position. Raises for the first bad row.
+
+        A row that cannot be passed keeps its scores, with a warning in the log.
+        """
         return block(self.score_async(list(answers), list(tests)))
 
     async def score_async(self, answers: Sequence[str], tests: Sequence[object]) -> list[float]:
-        rewards = await self.judge_async(answers, tests)
+        return [reward.score or 0.0 for reward in await self._scored(answers, tests)]
+
+    async def _scored(self, answers: Sequence[str], tests: Sequence[object]) -> list[Reward]:
+        """Returns rewards for a caller that cannot skip a row. One that cannot be passed must not end its training."""
+        found, doubts = await self._judge_all(answers, tests)
+        for index, doubt in doubts.items():
+            log.warning("row %d of the batch keeps its score, but may be impossible to pass: %s", index, doubt)
+        rewards = self._counted(found)
         for reward in rewards:
             if reward.error:
                 raise reward.error
-        return [reward.score or 0.0 for reward in rewards]
+        return rewards
 
     def judge(self, answers: Iterable[str], tests: Iterable[object]) -> list[Reward]:
         """Returns the reward of each answer, with its reason. A bad row does not affect the others."""
         return block(self.judge_async(list(answers), list(tests)))
 
     async def judge_async(self, answers: Sequence[str], tests: Sequence[object]) -> list[Reward]:
+        found, doubts = await self._judge_all(answers, tests)
+        for index, doubt in doubts.items():
+            error = found[index] = RowError(doubt)
+            error.index = index
+        return self._counted(found)
+
+    async def _judge_all(self, answers: Sequence[str], tests: Sequence[object]) -> tuple[list[Reward | QuorunError], dict[int, str]]:
+        """Returns the result of each answer, and by their indexes why rows cannot be passed."""
         if len(answers) != len(tests):
             raise ValueError(f"there are {len(answers)} answers, but tests for {len(tests)}")
 
@@ -116,36 +135,37 @@ class Scorer:
 
         async def judge(index: int) -> Reward:
             row = read(tests[index], self._options)
-            if not self._trust_tests and (row.solutions or row.prompt):
+            if not self._trust_tests and (row.solutions or row.prompt or row.doubt):
                 indexes_by_row.setdefault(_digest(row), []).append(index)
             return await self._reward(row.from_markdown(answers[index]) if self._markdown else answers[index], row, self._binary)
 
         found = await self._each(tests, judge)
-        await self._confirm_zeros(tests, list(indexes_by_row.values()), found)
+        return found, await self._doubts(tests, list(indexes_by_row.values()), found)
 
+    def _counted(self, found: list[Reward | QuorunError]) -> list[Reward]:
         rewards = [Reward(None, "bad_row", item.args[0], error=item) if isinstance(item, QuorunError) else item for item in found]
         self.reasons.update(reward.reason for reward in rewards)
         return rewards
 
-    async def _confirm_zeros(self, tests: Sequence[object], groups: list[list[int]], found: list[Reward | QuorunError]) -> None:
-        """Replaces the rewards of the rows that cannot be passed here by errors. A group has the indexes of one row."""
+    async def _doubts(self, tests: Sequence[object], groups: list[list[int]], found: list[Reward | QuorunError]) -> dict[int, str]:
+        """Returns why rows cannot be passed here, by their indexes. A group has the indexes of one row."""
         groups_by_first = {group[0]: group for group in groups}
 
         async def confirm(first: int) -> None:
             rewards = [found[index] for index in groups_by_first.get(first, [])]
             scores = [reward.score for reward in rewards if isinstance(reward, Reward) and reward.job]
-            if all(scores):
+            if all(score == 1 for score in scores):
                 return
             row = read(tests[first], self._options)
-            await self._try_imports(row)
+            if row.doubt:
+                raise RowError(row.doubt)
+            if not all(scores):
+                await self._try_imports(row)
             if not any(scores):
                 await self._try_solutions(row)
 
-        for first, fault in enumerate(await self._each(tests, confirm)):
-            if fault is not None:
-                for index in groups_by_first[first]:
-                    error = found[index] = RowError(fault.args[0])
-                    error.index = index
+        faults = await self._each(tests, confirm)
+        return {index: fault.args[0] for first, fault in enumerate(faults) if fault for index in groups_by_first[first]}
 
     async def _try_imports(self, row: Tests) -> None:
         """Raises if the prompt imports a library that the language lacks."""
@@ -171,7 +191,7 @@ class Scorer:
             if reward.score:
                 self._remember(row)
                 return
-        raise RowError(f"its own solution fails too (job {reward.job}): {reward.message or reward.reason}; trust_tests=True gives 0 anyway")
+        raise RowError(f"its own solution fails too (job {reward.job}): {reward.message or reward.reason}; trust_tests=True skips this")
 
     def _remember(self, trial: object) -> None:
         if len(self._passed_trials) >= _MAX_REMEMBERED:
@@ -200,7 +220,7 @@ class Scorer:
             for is_equal, name in (False, "an empty"), (True, "an always equal"):
                 if (await self._reward(row.stand_in(is_equal), row, True)).score:
                     return f"{name} program passes"
-            return None
+            return row.doubt if solution is None else None
 
         found = await self._each(tests, check)
         return {index: item if isinstance(item, str) else item.args[0] for index, item in enumerate(found) if item}

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from ._datasets import plain
+from ._loop import block
 from .rewards import REASONS, Scorer
 
 _UNUSED = {"reward_router_address", "reward_model_tokenizer"}
@@ -35,9 +36,7 @@ def compute_score_with_reason(
     data_source: object, solution_str: str, ground_truth: object, extra_info: object = None, **settings: Any
 ) -> dict[str, float]:
     """Like `compute_score`, but also has 1 for the reason of the score and 0 for all others. verl keeps them as extra information."""
-    [reward] = _scorer(settings).judge([solution_str], [ground_truth])
-    if reward.error:
-        raise reward.error
+    [reward] = block(_scorer(settings)._scored([solution_str], [ground_truth]))
     return {"score": reward.score or 0.0} | {reason: float(reason == reward.reason) for reason in REASONS}
 
 

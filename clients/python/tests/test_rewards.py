@@ -7,6 +7,7 @@ import pytest
 from servers import scripted
 
 from quorun import Client, ClusterError, JobError, Limits, RequestError, RowError, verl
+from quorun._datasets import read
 from quorun._prompt import Prompt
 from quorun.rewards import Scorer, extract_code
 from quorun.trl import CodeReward
@@ -48,8 +49,16 @@ def test_zero_needs_a_row_that_can_be_passed() -> None:
     scorer = Scorer(limits=LIMITS)
     rewards = scorer.judge([EXIT] * 3, [bad, good, dict(bad)])
     assert [(reward.score, reward.error and reward.error.index) for reward in rewards] == [(None, 0), (0, None), (None, 2)]
-    assert scorer.score([EXIT, HALF], [bad, dict(bad)]) == [0, 0.5]
-    assert Scorer(trust_tests=True).score([EXIT], [bad]) == [0]
+    assert [reward.score for reward in scorer.judge([EXIT, HALF], [bad, dict(bad)])] == [0, 0.5]
+    assert Scorer(trust_tests=True).judge([EXIT], [bad])[0].score == 0
+
+
+def test_row_that_cannot_be_passed_ends_no_training(caplog: pytest.LogCaptureFixture) -> None:
+    row = {"test_list": ASSERTIONS, "code": "import absent"}
+    assert Scorer(limits=LIMITS).score([EXIT], [row]) == [0]
+    assert verl.compute_score("", EXIT, row, limits=LIMITS) == 0
+    assert verl.compute_score_with_reason("", EXIT, row, limits=LIMITS)["score"] == 0
+    assert caplog.text.count("its own solution fails too") == 3
 
 
 def test_arguments_arrive_unchanged() -> None:
@@ -57,9 +66,13 @@ def test_arguments_arrive_unchanged() -> None:
     row = {"fn_name": "showIt", "inputs": [(value,) for value in values], "outputs": list(map(repr, values))}
     answers = ["def show_it(x): return repr(x)", "class Solution:\n  def showIt(self, x): return repr(x)", "def showIt(x): return '[None]'"]
     assert Scorer(markdown=False, limits=LIMITS).score(answers, [row] * 3) == [1, 1, 0.2]
-    for bad in row | {"language": "ruby"}, row | {"inputs": [[(object(),)]] * 5}:
-        with pytest.raises(RowError, match="argument"):
-            Scorer().score([RIGHT], [bad])
+    with pytest.raises(RowError, match="argument"):
+        Scorer().score([RIGHT], [row | {"inputs": [[(object(),)]] * 5}])
+
+
+def test_changed_key_is_a_doubt_and_no_error() -> None:
+    row = {"fn_name": "f", "inputs": [[{1: 2}]], "outputs": [2]}
+    assert "key that is no string" in read(row, {"language": "ruby"}).doubt
 
 
 def test_bad_row_is_named_and_the_others_have_reasons() -> None:
