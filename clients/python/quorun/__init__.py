@@ -3,7 +3,7 @@
 from ._blocking import Client, Session
 from ._client import AsyncClient, AsyncSession
 from .errors import BuildError, ClusterError, JobError, QuorunError, RequestError, RowError
-from .options import Case, Limits, Submission
+from .options import Case, Limits, Signature, Submission
 from .results import Build, CaseEnded, Environment, Event, Job, LogEntry, Output, Replaced, Run, StateChanged
 
 __all__ = [
@@ -28,6 +28,7 @@ __all__ = [
     "RowError",
     "Run",
     "Session",
+    "Signature",
     "StateChanged",
     "Submission",
 ]

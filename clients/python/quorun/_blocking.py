@@ -57,6 +57,7 @@ class Client:
     put_problem = _blocking(AsyncClient.put_problem)
     problem = _blocking(AsyncClient.problem)
     delete_problem = _blocking(AsyncClient.delete_problem)
+    starters = _blocking(AsyncClient.starters)
     environments = _blocking(AsyncClient.environments)
     environment = _blocking(AsyncClient.environment)
     environment_build = _blocking(AsyncClient.environment_build)

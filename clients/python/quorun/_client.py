@@ -17,7 +17,7 @@ from ._builds import build_path, follow_build
 from ._events import follow
 from ._transport import WAIT_S, Transport, segment
 from .errors import JobError, RequestError
-from .options import EnvironmentOptions, JobOptions, ProblemOptions, RunOptions, SessionChange, SessionOptions, Submission
+from .options import EnvironmentOptions, JobOptions, ProblemOptions, RunOptions, SessionChange, SessionOptions, Signature, Submission
 from .results import (
     Build,
     ChangedPath,
@@ -31,6 +31,7 @@ from .results import (
     SessionFile,
     SessionInfo,
     SessionProcess,
+    Starters,
 )
 
 TIMEOUT_S = 3600
@@ -154,6 +155,11 @@ class AsyncClient:
 
     async def delete_problem(self, name: str) -> None:
         await self.request("DELETE", f"/v1/problems/{segment(name)}")
+
+    async def starters(self, signature: Signature, *, result_argument: int | None = None) -> Starters:
+        """Returns the code with which a learner begins, in each language."""
+        body = {"signature": signature, "result_argument": result_argument}
+        return Starters.model_validate(await self.request("POST", "/v1/starters", body))
 
     async def build_environment(
         self,

@@ -54,12 +54,72 @@ class Case(_Input, total=False):
     checker_args: Sequence[str]
 
 
+class CustomCase(TypedDict, total=False):
+    """Input with which a learner tries a program."""
+
+    arguments: Sequence[Any]
+    returns: Any
+    stdin: str
+    expected: str
+
+
+class Column(TypedDict):
+    name: str
+    type: str
+
+
+class Parameter(Column, total=False):
+    node_of: str
+    tail_of: str
+    passed: bool
+
+
+class Method(TypedDict, total=False):
+    name: Required[str]
+    parameters: Sequence[Parameter]
+    returns: str
+
+
+class Table(TypedDict):
+    name: str
+    columns: Sequence[Column]
+
+
+Signature = TypedDict(
+    "Signature",
+    {
+        "name": str,
+        "parameters": Sequence[Parameter],
+        "returns": str,
+        "returns_node_of": str,
+        "returns_copy_of": str,
+        "returns_length": bool,
+        "class": str,
+        "constructor": Sequence[Parameter],
+        "methods": Sequence[Method],
+        "round_trip": bool,
+        "tables": Sequence[Table],
+        "columns": Sequence[Column],
+    },
+    total=False,
+)
+"""A function, a class with `methods`, or an SQL problem with `tables`."""
+
+
+class Terminal(TypedDict):
+    rows: int
+    columns: int
+
+
 class _Judging(TypedDict, total=False):
     tests: Sequence[Case]
     function: str
+    signature: Signature
+    result_argument: int
     setup: str
     tolerance: float
     any_order: bool
+    any_order_depths: Sequence[int]
     share_process: bool
     unit_tests: Mapping[str, Any]
     stop_on_failure: bool
@@ -76,6 +136,11 @@ class JobOptions(_Input, _Judging, total=False):
     idempotency_key: str
     entrypoint: str
     problem: str
+    test_set: str
+    samples_only: bool
+    custom_tests: Sequence[CustomCase]
+    interactive: bool
+    terminal: Terminal
     outputs: Sequence[str]
     compile_args: Sequence[str]
     commands: Mapping[str, Sequence[str]]
@@ -98,9 +163,17 @@ class Submission(JobOptions, total=False):
 
 class ProblemOptions(_Judging, total=False):
     title: str
+    statement: str
+    statement_format: str
+    pictures: Sequence[File]
+    starter: Sequence[File]
+    shared_with: Sequence[str]
+    grader: Mapping[str, Any]
     time_factors: Mapping[str, float]
     compile_args: Sequence[str]
     solution: Mapping[str, Any]
+    keep_solution: bool
+    fill_expected: bool
     source_kb: int
     languages: Sequence[str]
     included: Mapping[str, Any]
@@ -169,3 +242,5 @@ class RunOptions(_SessionOrRun, total=False):
     stdin: str
     repeat: bool
     background: bool
+    interactive: bool
+    terminal: Terminal

@@ -45,8 +45,17 @@ class _Judged(Process):
         return self.verdict == "accepted"
 
 
+class Argument(_Answer):
+    name: str
+    value: str
+    """JSON text, which may be cut."""
+
+
 class CaseResult(_Judged):
     name: str | None
+    hidden: bool = False
+    arguments: list[Argument] = []
+    expected: str | None = None
     returned: str | None = None
     """The function's result as JSON text, which may be cut."""
 
@@ -66,6 +75,8 @@ class Job(_Judged):
     state: str
     node: int | None
     attempts: int
+    labels: list[str] = []
+    queue_position: int | None = None
     waiting_for: str | None = None
     compile: Process | None
     files: list[OutputFile]
@@ -160,6 +171,17 @@ class Problem(_Answer):
     title: str | None
     version: int
     tests: int
+    signature: dict[str, Any] | None = None
+    result_argument: int | None = None
+    starters: dict[str, str] = {}
+    """Source with which a learner begins, by language."""
+
+
+class Starters(_Answer):
+    starters: dict[str, str]
+    """Source with which a learner begins, by language."""
+    unavailable: dict[str, str]
+    """Why a language has none."""
 
 
 class LogEntry(_Answer):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from servers import eventually
 
-from quorun import AsyncClient, AsyncSession, CaseEnded, Client, Job, Output, RequestError, Session, Submission, options
+from quorun import AsyncClient, AsyncSession, CaseEnded, Client, Job, Output, RequestError, Session, Signature, Submission, options
 
 
 def test_failed_program_is_a_result(client: Client) -> None:
@@ -34,6 +34,16 @@ def test_files_and_problems(client: Client, tmp_path: Path) -> None:
     client.delete_file(sha256)
     with pytest.raises(RequestError, match="404"):
         client.download(sha256)
+
+
+def test_signature_gives_starters_and_custom_runs(client: Client) -> None:
+    signature: Signature = {"name": "square", "parameters": [{"name": "n", "type": "int"}], "returns": "int"}
+    source = "class Solution:\n  def square(self, n): return n * n"
+    solution = {"language": "python", "source": source}
+    client.put_problem("square", signature=signature, tests=[{"arguments": [2]}], solution=solution, keep_solution=True, fill_expected=True)
+    assert client.problem("square").starters["python"] == client.starters(signature).starters["python"]
+    [case] = client.run("python", source.replace("*", "+"), problem="square", custom_tests=[{"arguments": [3]}]).tests
+    assert (case.arguments[0].name, case.arguments[0].value, case.returned, case.expected) == ("n", "3", "6", "9")
 
 
 def test_stream_carries_long_and_binary_output(client: Client) -> None:
@@ -131,10 +141,16 @@ def test_both_clients_have_the_same_calls() -> None:
         assert blocking == asynchronous
 
 
-def test_options_are_fields_of_the_api(client: Client) -> None:
+def test_options_are_the_fields_of_the_api(client: Client) -> None:
     schemas = client.request("GET", "/openapi.json")["components"]["schemas"]
     names = {
         "Case": "TestCase",
+        "CustomCase": "CustomTest",
+        "Signature": "Signature",
+        "Parameter": "SignatureParameter",
+        "Method": "SignatureMethod",
+        "Table": "SignatureTable",
+        "Column": "SignatureColumn",
         "File": "SourceFile",
         "ProblemOptions": "ProblemContent",
         "SessionOptions": "NewSession",
@@ -146,5 +162,6 @@ def test_options_are_fields_of_the_api(client: Client) -> None:
         "Limits": "Limits",
     }
     local = {"idempotency_key", "dockerfile_path"}
+    positional = {"code", "command"}
     for ours, theirs in names.items():
-        assert getattr(options, ours).__annotations__.keys() - schemas[theirs]["properties"].keys() <= local, ours
+        assert getattr(options, ours).__annotations__.keys() - local == schemas[theirs]["properties"].keys() - positional, ours

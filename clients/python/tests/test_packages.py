@@ -7,7 +7,10 @@ import subprocess
 import sys
 from pathlib import Path
 
+from schemas import declarations
 from servers import Cluster
+
+from quorun import Client
 
 ROOT = Path(__file__).parents[3]
 
@@ -47,11 +50,12 @@ def test_training_guide_leaves_out_tests_that_check_nothing(cluster: Cluster) ->
     assert len(Path("release/train.jsonl").read_text().splitlines()) == 1
 
 
-def test_typescript(cluster: Cluster, gate: Path) -> None:
-    shutil.copy(ROOT / "clients/typescript/tests/client.test.ts", "release")
+def test_typescript(cluster: Cluster, client: Client, gate: Path) -> None:
+    shutil.copytree(ROOT / "clients/typescript/tests", "release", dirs_exist_ok=True)
+    Path("release/api.ts").write_text(declarations(client.request("GET", "/openapi.json")))
     Path("git/manual.ts").write_text(examples("docs/reference/clients.md", "ts", cluster))
     options = "--strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --types node"
-    run("release", "node_modules/.bin/tsc", *options.split(), "client.test.ts", "../git/manual.ts")
+    run("release", "node_modules/.bin/tsc", *options.split(), "client.test.ts", "types.test.ts", "../git/manual.ts")
     assert run("git", "node", "manual.js").stdout == "accepted hello\n\n1\n2\n3\n"
     pids = " ".join(str(process.pid) for process in cluster.processes.values())
     run("release", "node", "client.test.js", PIDS=pids, GATE=str(gate))

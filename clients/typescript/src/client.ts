@@ -7,10 +7,12 @@ import type {
   JobOptions,
   ProblemOptions,
   SessionOptions,
+  Signature,
+  StarterOptions,
   Submission,
 } from "./options.js";
 import { ProgressBar } from "./progress.js";
-import type { Build, Environment, Job, JobEvent, Problem } from "./results.js";
+import type { Build, Environment, Job, JobEvent, Problem, Starters } from "./results.js";
 import { Session } from "./session.js";
 import { type ClientOptions, type Content, segment, Transport } from "./transport.js";
 import { finish, follow } from "./waiting.js";
@@ -166,6 +168,11 @@ export class Client {
 
   async deleteProblem(name: string): Promise<void> {
     await this.request("DELETE", `/v1/problems/${segment(name)}`);
+  }
+
+  /** Returns the code with which a learner begins, in each language. */
+  starters(signature: Signature, options: StarterOptions = {}): Promise<Starters> {
+    return this.request("POST", "/v1/starters", { ...options, signature });
   }
 
   /** Builds `NAME` or `NAME:TAG`, and returns the build when it is ready. */

@@ -51,12 +51,62 @@ export interface Case extends Input {
   checker_args?: string[];
 }
 
-interface Judging {
+/** Input with which a learner tries a program. */
+export type CustomCase = Pick<Case, "arguments" | "returns" | "stdin" | "expected">;
+
+export interface Column {
+  name: string;
+  type: string;
+}
+
+export interface Parameter extends Column {
+  node_of?: string;
+  tail_of?: string;
+  passed?: boolean;
+}
+
+export interface Method {
+  name: string;
+  parameters?: Parameter[];
+  returns?: string;
+}
+
+export interface Table {
+  name: string;
+  columns: Column[];
+}
+
+/** A function, a class with `methods`, or an SQL problem with `tables`. */
+export interface Signature extends Partial<Method> {
+  returns_node_of?: string;
+  returns_copy_of?: string;
+  returns_length?: boolean;
+  class?: string;
+  /** Every object inherits a `constructor`, so the type must admit that one too. */
+  constructor?: Parameter[] | (typeof Object.prototype)["constructor"];
+  methods?: Method[];
+  round_trip?: boolean;
+  tables?: Table[];
+  columns?: Column[];
+}
+
+export interface StarterOptions {
+  result_argument?: number;
+}
+
+interface Interaction {
+  interactive?: boolean;
+  terminal?: { rows: number; columns: number };
+}
+
+interface Judging extends StarterOptions {
   tests?: Case[];
   function?: string;
+  signature?: Signature;
   setup?: string;
   tolerance?: number;
   any_order?: boolean;
+  any_order_depths?: number[];
   share_process?: boolean;
   unit_tests?: Record<string, unknown>;
   stop_on_failure?: boolean;
@@ -70,10 +120,13 @@ interface Judging {
   requires?: string[];
 }
 
-export interface JobOptions extends Input, Judging {
+export interface JobOptions extends Input, Judging, Interaction {
   idempotency_key?: string;
   entrypoint?: string;
   problem?: string;
+  test_set?: string;
+  samples_only?: boolean;
+  custom_tests?: CustomCase[];
   outputs?: string[];
   compile_args?: string[];
   commands?: { compile?: string[]; run: string[] };
@@ -95,9 +148,17 @@ export interface Submission extends JobOptions {
 
 export interface ProblemOptions extends Judging {
   title?: string;
+  statement?: string;
+  statement_format?: string;
+  pictures?: SourceFile[];
+  starter?: SourceFile[];
+  shared_with?: string[];
+  grader?: Record<string, unknown>;
   time_factors?: Record<string, number>;
   compile_args?: string[];
   solution?: Record<string, unknown>;
+  keep_solution?: boolean;
+  fill_expected?: boolean;
   source_kb?: number;
   languages?: string[];
   included?: Record<string, unknown>;
@@ -164,7 +225,7 @@ export interface EnvironmentOptions extends Abortable {
   onLog?: (entry: LogEntry) => unknown;
 }
 
-export interface RunOptions extends SessionOrRun, Abortable {
+export interface RunOptions extends SessionOrRun, Interaction, Abortable {
   context?: string;
   stdin?: string;
   repeat?: boolean;

@@ -1,4 +1,5 @@
-/** Answers of the cluster. They also have the fields of the HTTP API that are not declared here. */
+/** Responses of the cluster. `/docs` on each node explains their fields. */
+import type { ProblemOptions, Signature, SourceFile, Submission } from "./options.js";
 
 export type Verdict =
   | "accepted"
@@ -24,9 +25,14 @@ export interface Process {
   memory_kb: number | null;
 }
 
+export interface Compilation extends Process {
+  cached: boolean;
+  truncated: boolean;
+}
+
 interface Judged extends Process {
   verdict: Verdict | null;
-  cause?: { party: string; reason: string };
+  cause?: { party: string; reason: string; signal?: number };
   message: string | null;
   score: number | null;
   points?: number;
@@ -37,6 +43,19 @@ export interface CaseResult extends Partial<Judged> {
   name: string | null;
   /** The function's result as JSON text, which may be cut. */
   returned?: string;
+  /** Its arguments, likewise. */
+  arguments?: { name: string; value: string }[];
+  expected?: string | null;
+  expected_base64?: string;
+  expected_sha256?: string;
+  stdin?: string;
+  stdin_base64?: string;
+  stdin_sha256?: string;
+  hidden: boolean;
+  group?: string;
+  weight?: number;
+  limits?: { cpu_ms: number | null; wall_ms: number | null };
+  team_message?: string;
 }
 
 export interface OutputFile {
@@ -47,7 +66,35 @@ export interface OutputFile {
   truncated?: boolean;
   /** Hash for `download`, if the file is truncated. */
   sha256?: string;
+  size?: number;
+  not_stored?: string;
 }
+
+export interface GroupResult {
+  name: string;
+  verdict: Verdict | null;
+  points: number;
+  max_points: number;
+}
+
+/** State of a job's callback. */
+export interface Delivery {
+  url: string;
+  state: "waiting" | "pending" | "delivered" | "failed";
+  next_attempt_at: string | null;
+  attempts: { at: string | null; status: number | null; error: string | null }[];
+}
+
+export interface Connections {
+  host: string;
+  port: number;
+  outcome: "connected" | "refused" | "failed" | "over_limit";
+  count: number;
+  sent: number;
+  received: number;
+}
+
+type Phase = "commit" | "queued" | "attempt" | "compile" | "run" | "overhead" | "total";
 
 export interface Job extends Judged {
   id: string;
@@ -55,7 +102,7 @@ export interface Job extends Judged {
   node: number | null;
   attempts: number;
   waiting_for?: string;
-  compile: Process | null;
+  compile: Compilation | null;
   files: OutputFile[];
   tests: CaseResult[];
   tests_passed: number | null;
@@ -63,10 +110,38 @@ export interface Job extends Judged {
   /** Framework that has run the unit tests, or `command`. */
   framework?: string;
   max_points?: number;
+  groups?: GroupResult[];
+  language: string;
+  labels: string[];
+  owner?: string;
+  priority: "high" | "normal" | "low";
+  problem?: string;
+  samples_only?: boolean;
+  queue_position?: number;
+  wait_estimate_ms?: number | null;
+  submitted_at: string;
+  started_at: string | null;
+  finished_at: string | null;
+  timings: Record<`${Phase}_ms`, number | null>;
+  callback?: Delivery;
+  connections?: Connections[];
+  left_out?: boolean;
+  rejudge_of?: string;
+  replaced_by?: Pick<
+    Job,
+    "id" | "verdict" | "score" | "points" | "max_points" | "tests_passed" | "tests_total"
+  >;
+  source?: string;
+  source_base64?: string;
+  source_files?: SourceFile[];
+  entrypoint?: string;
+  compile_args?: string[];
+  submission?: Submission;
 }
 
 /** A run of a session. */
 export interface Run extends Job {
+  session: string;
   run: number;
   pid?: number;
   /** Values, plots and tables by media type. */
@@ -76,6 +151,7 @@ export interface Run extends Job {
   error: { name: string; value: string; traceback: string } | null;
   restored: {
     from_run: number;
+    files: boolean;
     state: string;
     lost: string[];
     changed: string[];
@@ -88,6 +164,7 @@ export interface Run extends Job {
 export interface SessionFile {
   path: string;
   size: number;
+  modified_at: string;
 }
 
 export interface PathEntry extends SessionFile {
@@ -95,7 +172,6 @@ export interface PathEntry extends SessionFile {
   mode: string;
   owner: string;
   group: string;
-  modified_at: string;
   target?: string;
 }
 
@@ -113,6 +189,11 @@ export interface SessionProcess {
 }
 
 export interface SessionInfo {
+  id: string;
+  job: string;
+  language: string;
+  owner: string | null;
+  created_at: string;
   state: "live" | "parked";
   node: number | null;
   run: number;
@@ -133,6 +214,24 @@ export interface Problem {
   title: string | null;
   version: number;
   tests: number;
+  owner: string | null;
+  shared_with?: string[];
+  created_at: string;
+  changed_at: string;
+  signature?: Signature;
+  result_argument?: number;
+  /** Source with which a learner begins, by language. */
+  starters?: Record<string, string>;
+  /** Jobs that have judged the model solution and an empty submission. */
+  trial?: { solution: string | null; empty: string };
+  content?: ProblemOptions;
+}
+
+export interface Starters {
+  /** Source with which a learner begins, by language. */
+  starters: Record<string, string>;
+  /** Why a language has none. */
+  unavailable: Record<string, string>;
 }
 
 export interface LogEntry {
@@ -163,7 +262,13 @@ export interface Environment {
 
 /** After `replaced`, the job begins again on another node. Discard its output so far. */
 export type JobEvent =
-  | { type: "state"; state: Job["state"]; node: number | null }
+  | {
+      type: "state";
+      state: Job["state"];
+      node: number | null;
+      attempt: number;
+      waiting_for?: string;
+    }
   | { type: "output"; stream: "stdout" | "stderr"; text: string; base64?: string }
   | ({ type: "test"; index: number } & CaseResult)
   | { type: "replaced" }

@@ -57,6 +57,19 @@ test("a function is judged", async () => {
   assert.deepEqual([job.score, job.tests[1].returned], [0.5, "6"]);
 });
 
+test("a starter fails with named arguments", async () => {
+  const signature = { name: "sort", parameters: [{ name: "nums", type: "int[]" }] };
+  const { starters } = await client.starters(signature, { result_argument: 0 });
+  const tests = [{ arguments: [[2, 1]], returns: [1, 2] }];
+  const job = await client.run("python", starters.python, {
+    signature,
+    result_argument: 0,
+    tests,
+    limits,
+  });
+  assert.deepEqual([job.score, job.tests[0].arguments], [0, [{ name: "nums", value: "[2,1]" }]]);
+});
+
 test("files and problems", async () => {
   const content = new Uint8Array(300_000).fill(255);
   const sha256 = await client.upload(new Blob([content]));

@@ -1,0 +1,75 @@
+/**
+ * Compiles only if the client's types agree with the OpenAPI document, from which `test_packages.py`
+ * writes `api.ts`. An error names the path of each field that differs.
+ */
+import type * as own from "quorun";
+import type * as api from "./api.js";
+
+/** Paths of the fields that only one side has, or whose value the receiver does not accept. */
+type Differences<Sent, Received, Path extends string = ""> = unknown extends Received
+  ? never
+  : Sent extends (infer Item)[]
+    ? Differences<Item, Extract<Received, unknown[]>[number], `${Path}[]`>
+    : Sent extends object
+      ? OfObjects<Sent, Extract<Received, object>, Path>
+      : Sent extends Received | undefined
+        ? never
+        : Path;
+
+/** An object that may have any keys is not compared further. */
+type OfObjects<Sent, Received, Path extends string> = [Received] extends [never]
+  ? Path
+  : string extends keyof Sent | keyof Received
+    ? never
+    : {
+        [Key in (keyof Sent | keyof Received) & string]: Key extends keyof Sent & keyof Received
+          ? Differences<Sent[Key], Received[Key], `${Path}.${Key}`>
+          : `${Path}.${Key}`;
+      }[(keyof Sent | keyof Received) & string];
+
+type Only<Found extends Allowed, Allowed = never> = Found;
+
+/** A request within a response is compared as a request. */
+type Echoed = `.${"submission" | "content" | "signature"}.${string}`;
+
+/** See the comment on this field. Its parameters are compared as those of a function. */
+type Inherited = `.signature.constructor.${string}`;
+
+export type Requests = [
+  Only<Differences<own.Submission, api.Submission>, ".idempotency_key" | Inherited>,
+  Only<Differences<own.ProblemOptions, api.ProblemContent>, Inherited>,
+  Only<Differences<own.StarterOptions, api.StartersRequest>, ".signature">,
+  Only<Differences<own.SessionOptions, api.NewSession>>,
+  Only<Differences<own.SessionChange, api.SessionChange>>,
+  Only<Differences<own.RunOptions, api.NewRun>, ".signal" | ".code" | ".command">,
+  Only<
+    Differences<own.EnvironmentOptions, api.NewEnvironment>,
+    ".signal" | ".folder" | ".dockerfile_path" | ".onLog"
+  >,
+];
+
+/** The client fills these in for one build, and an environment does not have them. */
+type Logs = `.${"log" | "warnings"}`;
+
+export type Responses = [
+  Only<Differences<api.Job, own.Job>, Echoed>,
+  Only<Differences<api.SessionRun, own.Run>, Echoed>,
+  Only<Differences<api.StoredProblem, own.Problem>, Echoed>,
+  Only<Differences<api.Starters, own.Starters>>,
+  Only<Differences<api.Session, own.SessionInfo>>,
+  Only<Differences<api.SessionFile, own.SessionFile>>,
+  Only<Differences<api.SessionProcess, own.SessionProcess>>,
+  Only<Differences<api.PathEntry, own.PathEntry>>,
+  Only<Differences<api.ChangedPath, own.ChangedPath>>,
+  Only<Differences<api.Build, own.Build>, Logs>,
+  Only<Differences<api.Environment, own.Environment>, `.builds[]${Logs}`>,
+];
+
+/** The comparison finds each kind of difference. */
+export type Found = Only<
+  ".a[].missing" | ".a[].surplus" | ".b" | ".c",
+  Differences<
+    { a: { missing?: 1 }[]; b: 1 | null; c: { d: 1 } },
+    { a: { surplus?: 1 }[]; b: 1; c: 1 }
+  >
+>;
