@@ -9,6 +9,7 @@ from typing import Any
 
 Function = Callable[..., Any]
 
+TIME = re.compile(r"(\d{4})\W?(\d\d|\d\b)\W?(\d\d?)(?:[ T](\d\d?):(\d\d?)(?::(\d\d?))?)?")
 FORMATS = {f"%{same}": f"%{same}" for same in "%abdHIjmpSTwYy"} | {
     "%c": "%-m",
     "%e": "%-d",
@@ -37,8 +38,18 @@ def or_null(function: Function) -> Function:
     return call
 
 
+def substring_index(text: object, separator: str, count: int) -> str:
+    parts = str(text).split(separator) if separator else []
+    return separator.join(parts[count:] if count < 0 else parts[:count])
+
+
 def time(value: object) -> datetime:
-    return datetime.fromisoformat(str(value))
+    """Reads a date or a time. MySQL also takes 2024-1-5, 2024/01/05 and 20240105."""
+    found = TIME.match(str(value))
+    if not found:
+        raise ValueError(value)
+    year, month, day, hour, minute, second = map(int, found.groups("0"))
+    return datetime(year, month, day, hour, minute, second)
 
 
 def add_days(value: object, days: int) -> str:
@@ -57,10 +68,16 @@ FUNCTIONS: list[tuple[str, int, Function]] = [
     ("CHAR_LENGTH", 1, or_null(lambda text: len(str(text)))),
     ("LEFT", 2, or_null(lambda text, count: str(text)[: max(count, 0)])),
     ("RIGHT", 2, or_null(lambda text, count: str(text)[-count:] if count > 0 else "")),
+    ("SUBSTRING_INDEX", 3, or_null(substring_index)),
     ("REGEXP", 2, or_null(lambda pattern, text: bool(re.search(pattern, str(text))))),
     ("YEAR", 1, or_null(lambda value: time(value).year)),
     ("MONTH", 1, or_null(lambda value: time(value).month)),
     ("DAY", 1, or_null(lambda value: time(value).day)),
+    ("HOUR", 1, or_null(lambda value: time(value).hour)),
+    ("DAYOFMONTH", 1, or_null(lambda value: time(value).day)),
+    ("DAYOFWEEK", 1, or_null(lambda value: time(value).isoweekday() % 7 + 1)),
+    ("DAYOFYEAR", 1, or_null(lambda value: time(value).timetuple().tm_yday)),
+    ("WEEKDAY", 1, or_null(lambda value: time(value).weekday())),
     ("DATEDIFF", 2, or_null(lambda end, start: time(end).toordinal() - time(start).toordinal())),
     ("ADDDATE", 2, or_null(add_days)),
     ("SUBDATE", 2, or_null(lambda value, days: add_days(value, -days))),

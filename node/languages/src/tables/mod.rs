@@ -127,7 +127,8 @@ impl Tables {
                 _ = writeln!(starter, "-- Write SQLite statements that change {name}.");
             }
         }
-        Ok(starter + "\n")
+        // This is the most common reason why a solution for MySQL gives other rows.
+        Ok(starter + "--\n-- In SQLite, 1 / 2 is 0, and 1.0 / 2 is 0.5.\n\n")
     }
 
     pub(crate) fn install(&self, plan: &mut Plan) -> Result<(), Refusal> {

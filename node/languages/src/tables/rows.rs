@@ -6,7 +6,8 @@ use super::{Column, ColumnType, Goal, Tables};
 use crate::signature::Mismatch;
 use crate::signature::conform::{items, list, unexpected};
 
-const RESULT: &str = "the result";
+/// Subject of a message that explains why the result is invalid.
+const RESULT: &str = "it";
 
 impl Tables {
     pub(crate) fn input(&self, arguments: &[u8]) -> Result<String, Mismatch> {
@@ -48,7 +49,7 @@ impl Tables {
 
         let mut rows = Vec::new();
         for (index, row) in found.iter().enumerate() {
-            let place = || format!("row {} of the result", index + 1);
+            let place = || format!("row {}", index + 1);
             let values = cells(columns, row).map_err(|error| error.within(&place()))?;
             let mut row = Vec::new();
             for (Column { name, ty }, position) in columns.iter().zip(&positions) {

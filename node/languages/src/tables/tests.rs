@@ -96,8 +96,8 @@ fn columns_of_a_result_are_found_by_name() {
         ("null", "the program has no query"),
         (r#"[["id","x"],[]]"#, "not (id, x); name a column with AS"),
         (r#"[["id","a b","id"],[]]"#, "not (id, a b, id)"),
-        (r#"[["id","a b"],[[1]]]"#, "row 1 of the result should be"),
-        (r#"[["id","a b"],[["1",0]]]"#, "id in row 1 of the result"),
+        (r#"[["id","a b"],[[1]]]"#, "row 1 should be"),
+        (r#"[["id","a b"],[["1",0]]]"#, "id in row 1 should be"),
     ] {
         let error = result(record).unwrap_err().to_string();
         assert!(error.contains(words), "{error}");
