@@ -8,6 +8,8 @@ pub const INI: &str = "domjudge-problem.ini";
 pub const TIME_LIMIT: &str = ".timelimit";
 /// File in which some juries note the memory limit in MiB.
 pub const MEMORY_LIMIT: &str = ".memlimit";
+/// File that makes the cases function tests, and has their signature.
+pub const FUNCTION_FILE: &str = "function.json";
 /// Folders of the programs that check inputs.
 pub const INPUT_VALIDATORS: [&str; 2] = ["input_validators", "input_format_validators"];
 /// Folders of the programs that check outputs.
@@ -37,7 +39,7 @@ const MARKS: [&[&str]; 5] = [
     &["config.yaml"],
 ];
 /// Folders and files of a package of Kattis that the reader uses, without the validators.
-const PARTS: [&str; 10] = [
+const PARTS: [&str; 11] = [
     "data",
     "graders",
     "include",
@@ -45,6 +47,7 @@ const PARTS: [&str; 10] = [
     "problem.yml",
     "submissions",
     "submissions.json",
+    FUNCTION_FILE,
     INI,
     MEMORY_LIMIT,
     TIME_LIMIT,

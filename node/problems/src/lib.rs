@@ -43,13 +43,13 @@ pub use files::{Files, PackageFile};
 pub use grader::GradingPlan;
 pub use grading::Scoring;
 pub use group::{Aggregation, Group, Test};
-pub use layout::Layout;
+pub use layout::{FUNCTION_FILE, Layout};
 pub use programs::PackageProgram;
 pub use rule::{Outcome, Rule, TestOutcome};
 pub use settings::{Limits, ProblemSettings};
 pub use solutions::Solution;
 pub use timing::Timing;
-pub use yaml::as_json as yaml_as_json;
+pub use yaml::{as_json as yaml_as_json, as_json_text as yaml_as_json_text};
 
 /// Choices that a package leaves to its reader.
 #[derive(Clone, Debug, Default)]

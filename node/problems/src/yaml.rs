@@ -24,6 +24,8 @@ const MAX_KEY: usize = 1024;
 pub struct Node {
     line: usize,
     value: Value,
+    /// True for a scalar that is a string by its style or tag, whatever it looks like.
+    is_quoted: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -64,6 +66,14 @@ impl Size {
 }
 
 impl Node {
+    const fn new(line: usize, value: Value) -> Self {
+        Self {
+            line,
+            value,
+            is_quoted: false,
+        }
+    }
+
     fn size(&self) -> Size {
         let (bytes, depth) = match &self.value {
             Value::Null => (0, 0),
@@ -112,7 +122,7 @@ fn parse(text: &str) -> anyhow::Result<Node> {
     for event in Parser::new_from_str(text) {
         let (event, span) = event?;
         let line = span.start.line();
-        let node = |value| Node { line, value };
+        let node = |value| Node::new(line, value);
         let depth = open.len();
         let mut count = |node: &Node| {
             total.add(node.size(), depth);
@@ -121,14 +131,16 @@ fn parse(text: &str) -> anyhow::Result<Node> {
                 .map_err(|error| anyhow!("line {line}: {error}"))
         };
         let (anchor, done) = match event {
-            Event::Scalar(text, style, anchor, _) => {
+            Event::Scalar(text, style, anchor, tag) => {
                 let absent = matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
                 let value = if absent && style == ScalarStyle::Plain {
                     Value::Null
                 } else {
                     Value::Scalar(text.into_owned())
                 };
-                let node = node(value);
+                let mut node = node(value);
+                node.is_quoted =
+                    style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix == "str");
                 count(&node)?;
                 (anchor, node)
             }
@@ -172,8 +184,7 @@ fn parse(text: &str) -> anyhow::Result<Node> {
             Value::Null | Value::Scalar(_) => {}
         }
     }
-    let (line, value) = (1, Value::Null);
-    Ok(Node { line, value })
+    Ok(Node::new(1, Value::Null))
 }
 
 /// Parses a text as JSON whose scalars are all strings.
@@ -194,6 +205,49 @@ pub fn as_json(text: &str) -> anyhow::Result<serde_json::Value> {
         }
     }
     convert(parse(text)?)
+}
+
+/// Converts a text to JSON with types. A scalar without quotes is a Boolean or a number if JSON would
+/// read it as one, and keeps its digits.
+///
+/// # Errors
+/// Returns an error that names the line if the text is not YAML, or JSON cannot express it.
+pub fn as_json_text(text: &str) -> anyhow::Result<String> {
+    json_text(&parse(text)?)
+}
+
+fn json_text(node: &Node) -> anyhow::Result<String> {
+    Ok(match &node.value {
+        Value::Null => "null".to_owned(),
+        Value::Scalar(text) => {
+            let lower = text.to_ascii_lowercase();
+            let is_literal =
+                lower.parse::<bool>().is_ok() || lower.parse::<serde_json::Number>().is_ok();
+            if is_literal && !node.is_quoted {
+                lower
+            } else {
+                serde_json::to_string(text)?
+            }
+        }
+        Value::List(items) => {
+            let items: Vec<_> = items.iter().map(json_text).collect::<anyhow::Result<_>>()?;
+            format!("[{}]", items.join(","))
+        }
+        Value::Map(members) => {
+            let mut entries = Vec::new();
+            for (key, value) in members {
+                let Value::Scalar(name) = &key.value else {
+                    bail!("line {}: a key must be a name", key.line);
+                };
+                entries.push(format!(
+                    "{}:{}",
+                    serde_json::to_string(name)?,
+                    json_text(value)?
+                ));
+            }
+            format!("{{{}}}", entries.join(","))
+        }
+    })
 }
 
 /// A mapping of a file.
@@ -401,8 +455,7 @@ impl Keys {
     /// Takes a mapping; an empty one if the key is not there.
     pub fn keys(&mut self, name: &str) -> anyhow::Result<Self> {
         let prefix = format!("{}{name}.", self.prefix);
-        let (line, value) = (1, Value::Null);
-        let node = self.take(name).unwrap_or(Node { line, value });
+        let node = self.take(name).unwrap_or(Node::new(1, Value::Null));
         Self::of(&self.file, prefix, node)
     }
 

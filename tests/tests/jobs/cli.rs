@@ -2,6 +2,8 @@
 
 #[path = "cli_class.rs"]
 mod class;
+#[path = "cli_functions.rs"]
+mod functions;
 
 use std::io::Write;
 use std::path::Path;

@@ -29,6 +29,12 @@ pub struct PutArgs {
     /// File or folder of a model solution, which must pass; repeatable
     #[arg(long, value_name = "PATH")]
     solution: Vec<PathBuf>,
+    /// Store the solution, to compute the expected values of `run --case`. Other owners cannot read it
+    #[arg(long, requires = "solution")]
+    keep_solution: bool,
+    /// Take the expected values that the test cases lack from the solution
+    #[arg(long, requires = "solution")]
+    fill_expected: bool,
     /// Further argument of the compiler, such as -DALL_TESTS; repeatable
     #[arg(
         long,
@@ -75,6 +81,14 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     if !args.compile_arg.is_empty() {
         problem["compile_args"] = json!(args.compile_arg);
     }
+    // Older nodes reject these fields, even if they are false.
+    if args.keep_solution {
+        problem["keep_solution"] = true.into();
+    }
+    if args.fill_expected {
+        problem["fill_expected"] = true.into();
+    }
+
     let path = super::path(&args.name)?;
     let stored =
         trial::store_problem(&client, &path, &problem, &args.tests, &args.solution).await?;

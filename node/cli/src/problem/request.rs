@@ -2,11 +2,12 @@
 
 use anyhow::ensure;
 use quorun_api::submission::MAX_TESTS;
-use quorun_problems::{Aggregation, Group, Package, Test};
+use quorun_problems::{Aggregation, FUNCTION_FILE, Group, Package, Test};
 use serde_json::{Map, Value, json};
 
 use super::contents::Contents;
 use super::validators;
+use crate::run::function_tests;
 
 /// Returns the problem that a package describes, without limits. Large contents are put aside in
 /// `contents`.
@@ -19,7 +20,18 @@ pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result
         "the package has {count} test cases; a problem can have {MAX_TESTS}"
     );
     let groups = flatten(&package.groups);
-    let (role, judge) = validators::judge(package, contents)?;
+
+    let function = function_tests::of_package(package)?;
+    let (role, judge) = if function.is_some() && package.validators.is_empty() {
+        ensure!(
+            package.tests().all(|test| test.validator_args.is_empty()),
+            "the default validator's arguments do not apply to function tests; set tolerance in {FUNCTION_FILE}"
+        );
+        ("checker", Value::Null)
+    } else {
+        validators::judge(package, contents)?
+    };
+
     let tests = groups
         .iter()
         .flat_map(|group| group.tests.iter().map(move |test| (group, test)));
@@ -56,6 +68,9 @@ pub fn request(package: &Package, contents: &mut Contents<'_>) -> anyhow::Result
         "tests": cases,
     });
     request[role] = judge;
+    for (name, value) in function.into_iter().flatten() {
+        request[name] = value;
+    }
     if has_groups {
         request["groups"] = groups.into_iter().map(group).collect();
     }

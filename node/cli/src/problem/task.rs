@@ -5,12 +5,14 @@ use std::io::Write as _;
 use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use http::Method;
+use quorun_api::language::LanguageList;
 use quorun_api::problems::MAX_PICTURES;
 use quorun_api::submission::MAX_FILES;
+use quorun_client::Client;
 use quorun_client::error::usage;
 use quorun_client::target::Target;
 use quorun_text::statement::{Picture, format_of, pictures};
@@ -117,15 +119,19 @@ pub struct StartArgs {
     /// Folder for the starter files. Files that are there stay as they are
     #[arg(default_value = ".")]
     folder: PathBuf,
+    /// Language of the starter code, for a problem with a signature
+    #[arg(long, value_name = "NAME")]
+    lang: Option<String>,
     #[command(flatten)]
     target: Target,
 }
 
 pub async fn start(args: &StartArgs) -> anyhow::Result<ExitCode> {
     let path = problem_path(&args.name, "include=content");
-    let problem: Value = args.target.client()?.ask(Method::GET, &path, None).await?;
+    let client = args.target.client()?;
+    let problem: Value = client.ask(Method::GET, &path, None).await?;
     let content = &problem["content"];
-    for file in content["starter"].as_array().into_iter().flatten() {
+    for file in &starter_files(&client, &problem, args.lang.as_deref()).await? {
         let name = file["name"].as_str().unwrap_or_default();
         let label = printable::line(name);
         let done = save(&args.folder, name, file).with_context(|| label.to_string())?;
@@ -140,6 +146,52 @@ pub async fn start(args: &StartArgs) -> anyhow::Result<ExitCode> {
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the author's starter files, and the starter that the signature gives for the language
+/// `asked` unless one of these files is in that language.
+async fn starter_files(
+    client: &Client,
+    problem: &Value,
+    asked: Option<&str>,
+) -> anyhow::Result<Vec<Value>> {
+    let mut files = problem["content"]["starter"]
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    let generated = problem["starters"].as_object().into_iter().flatten();
+    let names = Vec::from_iter(generated.map(|(name, _)| name.as_str()));
+    let choice = format!("--lang takes {}", printable::line(&names.join(", ")));
+    let asked = match (asked, &names[..]) {
+        (Some(name), _) | (None, &[name]) => name,
+        (None, []) => return Ok(files),
+        (None, _) => {
+            eprintln!("quorun: for starter code, {choice}");
+            return Ok(files);
+        }
+    };
+    let missing = || {
+        let reason = if names.is_empty() {
+            "it has no signature"
+        } else {
+            &choice
+        };
+        usage(&anyhow!("the problem has no starter in {asked}; {reason}"))
+    };
+
+    let list: LanguageList = client.ask(Method::GET, job::LANGUAGES, None).await?;
+    let language = job::find(&list.languages, Some(asked), Path::new(""))?.ok_or_else(missing)?;
+    let is_in_language = |file: &Value| {
+        let name = Path::new(file["name"].as_str().unwrap_or_default());
+        name.extension() == Path::new(&language.source).extension()
+    };
+    if !files.iter().any(is_in_language) {
+        let source = problem["starters"][&language.name]
+            .as_str()
+            .ok_or_else(missing)?;
+        files.push(job::file(&language.source, &[], Some(source)));
+    }
+    Ok(files)
 }
 
 /// Writes a starter file unless it exists, and says what has happened.

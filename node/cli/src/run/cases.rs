@@ -8,6 +8,7 @@ use quorun_api::words::Verdict;
 use serde_json::Value;
 
 use super::super::table::{cell, score, table};
+use super::case_details;
 use super::difference::Difference;
 use crate::{outcome, printable};
 
@@ -37,7 +38,7 @@ pub fn line(test: &TestEvent) -> String {
 }
 
 /// Returns the title of a case: its number, counted from 1, and its name if it has one.
-fn title(number: impl Display, name: Option<&str>) -> String {
+pub(super) fn title(number: impl Display, name: Option<&str>) -> String {
     match name {
         Some(name) => format!("test {number} ({})", printable::line(name)),
         None => format!("test {number}"),
@@ -166,6 +167,12 @@ pub fn failure(n: usize, test: &TestResult, judging: &Value) -> String {
     let error = error.or_else(|| stderr.lines().next_back());
     let message = in_one_line(&test.message.clone().flatten().unwrap_or_default());
     let reason = match (test.verdict, error) {
+        _ if case_details::is_call(test) => match (&test.returned, case_details::expected(test)) {
+            (Some(returned), Some(expected)) if message.is_empty() => {
+                in_one_line(&format!("returned {returned}, expected {expected}"))
+            }
+            _ => message,
+        },
         (Some(Verdict::WrongAnswer), _) => {
             match difference(test, &judging["tests"][n], &judging["checker"]) {
                 Some(Ok(Difference {

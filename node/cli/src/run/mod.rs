@@ -1,12 +1,14 @@
 //! The `quorun run` command.
 
 pub(crate) mod attach;
+mod case_details;
 pub mod cases;
 mod difference;
 mod each;
 mod end_of_input;
 mod file_name;
 mod file_watcher;
+pub(crate) mod function_tests;
 mod grader;
 mod handin;
 pub(crate) mod input;
@@ -23,7 +25,7 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::Args;
@@ -97,9 +99,14 @@ pub struct RunArgs {
     /// Judge the program by a stored problem; OWNER/NAME for one that is shared with you
     #[arg(long, value_name = "NAME", conflicts_with = "test_files")]
     problem: Option<String>,
-    /// With --problem: try only its tests that are not hidden, which is no submission
+    /// With --problem: run only the sample tests, without recording a score
     #[arg(long, requires = "problem")]
     samples: bool,
+    /// With --problem: run your own test case, without recording a score. It is the arguments of a
+    /// function, such as '[2,7], 9', or else the program's input; repeatable
+    #[arg(long, value_name = "INPUT", requires = "problem", allow_hyphen_values = true,
+        conflicts_with_all = ["samples", "each", "test_files"])]
+    case: Vec<String>,
     /// Judge each file, folder or archive as a separate program, or each student of an export; exit
     /// with 1 if one fails, with 3 if all fail alike, and with 125 if one was not judged
     #[arg(long, requires = "judged", conflicts_with = "watch")]
@@ -128,6 +135,9 @@ pub struct RunArgs {
     /// True if unit tests load the program.
     #[arg(skip)]
     is_library: bool,
+    /// True if `case` has the arguments of a function.
+    #[arg(skip)]
+    is_function: bool,
     /// Write the files that the program creates into this folder
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
@@ -153,15 +163,45 @@ impl RunArgs {
             .is_some_and(|name| name.ends_with(file))
     }
 
-    async fn has_unit_tests(&self, client: &Client) -> bool {
-        let Some(problem) = &self.problem else {
-            return self.tests.has_unit_tests();
+    /// Finds out how the tests use the program.
+    async fn inspect_tests(&mut self, client: &Client) -> anyhow::Result<()> {
+        let Some(name) = &self.problem else {
+            self.is_library = self.tests.has_unit_tests();
+            return Ok(());
         };
-        // The submission reports a problem that does not exist.
-        let found = client
-            .ask::<Value>(Method::GET, &problem_path(problem, ""), None)
-            .await;
-        found.is_ok_and(|problem| problem["tests"] == 0)
+        let query = if self.case.is_empty() {
+            ""
+        } else {
+            "include=content"
+        };
+        let path = problem_path(name, query);
+        match client.ask::<Value>(Method::GET, &path, None).await {
+            Ok(problem) => {
+                self.is_library = problem["tests"] == 0;
+                self.is_function = function_tests::are_in(&problem["content"]);
+            }
+            // The submission reports a problem that does not exist.
+            Err(_) if self.case.is_empty() => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Returns the test case for a value of `--case`.
+    fn custom_test(&self, input: &str) -> anyhow::Result<Value> {
+        if !self.is_function {
+            let lines = input.strip_suffix('\n').unwrap_or(input);
+            return Ok(json!({ "stdin": format!("{lines}\n") }));
+        }
+
+        // As text, numbers keep all their digits.
+        let arguments = format!("[{input}]");
+        if serde_json::from_str::<serde::de::IgnoredAny>(&arguments).is_err() {
+            return Err(errors::usage(&anyhow!(
+                "--case {input}: it should be JSON values with commas between them, such as '[2,7], \"text\"'"
+            )));
+        }
+        Ok(json!({ "stdin": arguments }))
     }
 
     fn is_judged(&self) -> bool {
@@ -171,6 +211,11 @@ impl RunArgs {
     /// Returns the members of a submission that say how it is judged, or null.
     fn judging(&self) -> anyhow::Result<Value> {
         match &self.problem {
+            Some(name) if !self.case.is_empty() => {
+                let tests = self.case.iter().map(|input| self.custom_test(input));
+                let tests: Value = tests.collect::<anyhow::Result<_>>()?;
+                Ok(json!({ "problem": name, "custom_tests": tests }))
+            }
             Some(name) if self.samples => Ok(json!({ "problem": name, "samples_only": true })),
             Some(name) => Ok(json!({ "problem": name })),
             None => self.tests.read(),
@@ -201,7 +246,7 @@ pub fn run(mut args: RunArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode
         let client = args.target.client()?;
         args.files = system::expand_wildcards(&args.files).into_owned();
         input::check(&args)?;
-        args.is_library = args.has_unit_tests(&client).await;
+        args.inspect_tests(&client).await?;
         if let Some(folder) = &args.output {
             // Before the program runs, not after it.
             outputs::prepare(folder)?;
@@ -368,6 +413,13 @@ async fn run_handin(
 
 /// Prints how a job ended, and a hint if one applies.
 fn finish(args: &RunArgs, request: &Value, judging: &Value, job: &Job) -> anyhow::Result<()> {
+    if !args.case.is_empty() {
+        eprint!("{}", printable::lines(&outcome::compiler(job)));
+        // `judging` is the job with the inputs and expected outputs of its cases.
+        let details = case_details::all(&client::parse(judging)?);
+        return out::write((details + &cases::report(job)).as_bytes());
+    }
+
     if let ([judged, _, ..], true) = (&args.files[..], request["tests"].is_array()) {
         let judged = printable::line(&judged.display().to_string());
         eprintln!(
@@ -559,12 +611,16 @@ pub fn show_end(job: &Job, judging: &Value) -> anyhow::Result<()> {
         eprintln!("quorun: framework: {}", printable::line(framework));
     }
     eprint!("{}", printable::lines(&outcome::compiler(job)));
-    eprint!("{}", cases::failures(job));
-    eprint!(
-        "{}",
-        cases::first_difference(job, judging).unwrap_or_default()
-    );
-    out::write(cases::report(job).as_bytes())
+    if let Some(call) = case_details::first_failed_call(job) {
+        eprint!("{call}");
+    } else {
+        eprint!("{}", cases::failures(job));
+        eprint!(
+            "{}",
+            cases::first_difference(job, judging).unwrap_or_default()
+        );
+    }
+    out::write((case_details::unchecked_calls(job) + &cases::report(job)).as_bytes())
 }
 
 /// Prints an event other than the last one.

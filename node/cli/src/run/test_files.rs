@@ -7,13 +7,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::builder::NonEmptyStringValueParser;
 use quorun_client::error::usage;
-use quorun_problems::{Package, ReadOptions, yaml_as_json};
+use quorun_problems::{Package, ReadOptions, yaml_as_json, yaml_as_json_text};
 use quorun_text::{decode, document, sheet};
 use serde_json::{Map, Value, json};
 
-use super::{job, unit_files};
+use super::{function_tests, job, unit_files};
 
-/// Members of a submission that a file of test cases can have.
+/// Members of a submission that a file of test cases can have, besides those of function tests.
 const JUDGING: [&str; 8] = [
     "tests",
     "unit_tests",
@@ -44,7 +44,8 @@ const TEXTS: [&str; 12] = [
 #[derive(clap::Args, Clone, Debug, Default)]
 #[group(id = "test_files", multiple = true)]
 pub struct TestArgs {
-    /// Test cases: a file in JSON, TOML, YAML or CSV, or a folder of .in and .out files
+    /// Test cases: a file in JSON, TOML, YAML or CSV, or a folder of .in and .out files. With a
+    /// signature, they call a function
     #[arg(long, value_name = "FILE")]
     tests: Option<PathBuf>,
     /// Checker of the test cases: lines, exact, tokens, floats, contains or regex [default: lines]
@@ -190,20 +191,34 @@ fn read(path: &Path) -> anyhow::Result<Value> {
             .iter()
             .any(|extension| document::is(path, extension))
     };
-    let value = if path.is_dir() || is(&["zip"]) {
-        pairs(path)
-    } else if is(&["csv", "tsv"]) {
-        table(&text_of(path)?)
-    } else if is(&["yaml", "yml"]) {
-        yaml_as_json(&text_of(path)?).map(|value| document::lower(typed(value)))
+    let label = || path.display().to_string();
+    if path.is_dir() || is(&["zip"]) {
+        return pairs(path).and_then(members).with_context(label);
+    }
+    if is(&["csv", "tsv"]) {
+        return table(&text_of(path)?).and_then(members).with_context(label);
+    }
+
+    let (value, json) = if is(&["yaml", "yml"]) {
+        let text = text_of(path)?;
+        let value = typed(yaml_as_json(&text).with_context(label)?);
+        (value, yaml_as_json_text(&text).with_context(label)?)
     } else if is(&["toml"]) {
-        Ok(document::read_toml(path)?)
+        let value = document::read_toml(path)?;
+        let json = value.to_string();
+        (value, json)
     } else {
-        Ok(document::read_json(path)?)
+        let json = document::text_of(path)?;
+        let value =
+            serde_json::from_str(&json).with_context(|| format!("{} is not JSON", label()))?;
+        (value, json)
     };
-    value
-        .and_then(members)
-        .with_context(|| path.display().to_string())
+
+    let mut members = members(document::lower(value)).with_context(label)?;
+    if function_tests::are_in(&members) {
+        function_tests::take_verbatim(&mut members, &json).with_context(label)?;
+    }
+    Ok(members)
 }
 
 fn pairs(path: &Path) -> anyhow::Result<Value> {
@@ -248,7 +263,10 @@ fn pairs(path: &Path) -> anyhow::Result<Value> {
             }
             Ok(case)
         });
-    cases.collect()
+
+    let mut members = function_tests::of_package(&package)?.unwrap_or_default();
+    members.insert("tests".to_owned(), cases.collect::<anyhow::Result<_>>()?);
+    Ok(members.into())
 }
 
 fn table(text: &str) -> anyhow::Result<Value> {
@@ -382,11 +400,9 @@ fn members(value: Value) -> anyhow::Result<Value> {
         Value::Object(members) => members,
         _ => bail!("neither a list of test cases nor an object with tests"),
     };
-    if let Some(name) = members
-        .keys()
-        .find(|name| !JUDGING.contains(&name.as_str()))
-    {
-        bail!("{name} is not one of {}", JUDGING.join(", "));
+    let known = [&JUDGING[..], &function_tests::MEMBERS[..]].concat();
+    if let Some(name) = members.keys().find(|name| !known.contains(&name.as_str())) {
+        bail!("{name} is not one of {}", known.join(", "));
     }
     if let Some(own) = members.get("unit_tests") {
         ensure!(
@@ -499,6 +515,35 @@ mod tests {
         assert_eq!(
             read("a.toml", "stop_on_failure = true\n[[tests]]").unwrap()["stop_on_failure"],
             true
+        );
+    }
+
+    #[test]
+    fn function_tests_keep_their_values() {
+        let arguments = r#"["x","1",true,{"name":2.0}]"#;
+        let long = "123456789012345678901234567890";
+        let json = format!(
+            r#"{{"Function": "x", "tests": [{{"arguments": {arguments}, "Returns": {long}}}]}}"#
+        );
+        let yaml = format!(
+            "function: x\ntests:\n- arguments: [x, '1', True, {{name: 2.0}}]\n  returns: {long}"
+        );
+        let toml =
+            "function = 'x'\n[[tests]]\narguments = ['x', '1', true, {name = 2.0}]\nreturns = 'no'";
+        for (name, text, returns) in [
+            ("a.json", &*json, long),
+            ("a.yaml", &*yaml, long),
+            ("a.toml", toml, "\"no\""),
+        ] {
+            let expected =
+                json!({ "function": "x", "tests": [{ "stdin": arguments, "expected": returns }] });
+            assert_eq!(read(name, text).unwrap(), expected, "{name}");
+        }
+
+        let both = read("a.yaml", "function: f\ntests: [{arguments: [], input: a}]");
+        assert!(
+            format!("{:#}", both.unwrap_err())
+                .ends_with("test 1: arguments cannot be combined with stdin")
         );
     }
 
