@@ -16,7 +16,7 @@ use quorun_tests::{Cluster, Figures, program};
 use serde_json::{Value, json};
 
 /// Reference pages with examples, in the order in which these are run.
-const PAGES: [&str; 13] = [
+const PAGES: [&str; 14] = [
     "docs/reference/api.md",
     "docs/reference/following.md",
     "docs/reference/custom-languages.md",
@@ -29,6 +29,7 @@ const PAGES: [&str; 13] = [
     "docs/reference/limits.md",
     "docs/reference/environments.md",
     "docs/reference/functions.md",
+    "docs/reference/signatures.md",
     "docs/reference/compatibility.md",
 ];
 /// Folder whose pages are all run.
