@@ -11,6 +11,7 @@ use std::path::Path;
 use quorun_ledger::job::{JobSpec, Outcome};
 use quorun_ledger::language::{Language, SOURCE_PLACEHOLDER};
 
+pub use crate::families::csharp::stack_overflow;
 use crate::families::{RUNTIMES, python};
 use crate::plan::words;
 use crate::runtime::{End, ErrorLine};

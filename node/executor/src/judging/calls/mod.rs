@@ -42,6 +42,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use bytes::Bytes;
 use quorun_languages::file;
+use quorun_languages::runtime_errors::stack_overflow;
 use quorun_ledger::Content;
 use quorun_ledger::job::{Calls, JobResult, Outcome, Output, Party, Reason, TestCase, Verdict};
 use quorun_warden::protocol::Collect;
@@ -212,6 +213,7 @@ impl<'a> Batch<'a> {
 
         let interrupts_next = (1..self.cases.len()).contains(&results.len());
         if results.is_empty() {
+            let exception = exception.or_else(|| stack_overflow(&mut run.output.stderr));
             let raised = exception.and_then(|text| raised(&self.cases[0], &run.outcome, &text));
             let checked =
                 raised.or_else(|| self.without_record(run.outcome.verdict, file.truncated));
