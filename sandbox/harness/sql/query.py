@@ -5,13 +5,13 @@ import re
 import sqlite3
 import sys
 from collections.abc import Iterator
-from contextlib import closing
 from typing import Any
 
 import mysql_functions
 
 MAX_ITEMS = 2_000_000
 TOKEN = re.compile(r"""(?P<comment>(?:--|\#)[^\n]*|/\*.*?(?:\*/|\Z))|'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^]]*]?|\w+|\S""", re.DOTALL)
+READS = {sqlite3.SQLITE_SELECT, sqlite3.SQLITE_READ, sqlite3.SQLITE_FUNCTION, sqlite3.SQLITE_RECURSIVE}
 CHANGES = {sqlite3.SQLITE_INSERT, sqlite3.SQLITE_UPDATE, sqlite3.SQLITE_DELETE}
 
 encode = json.JSONEncoder(allow_nan=False, ensure_ascii=False, separators=(",", ":")).encode
@@ -44,17 +44,32 @@ def split(source: str) -> Iterator[tuple[int, str]]:
         yield start, code[start:]
 
 
-def create(tables: list[Any], case: list[Any]) -> sqlite3.Connection:
-    database = sqlite3.connect(":memory:", isolation_level=None)
-    database.execute("BEGIN")
-    for (table, columns), rows in zip(tables, case):
-        definitions = ", ".join(f"{quoted(name)} {storage}" for name, storage in columns)
-        database.execute(f"CREATE TABLE {quoted(table)} ({definitions})")
-        database.executemany(f"INSERT INTO {quoted(table)} VALUES ({','.join('?' * len(columns))})", rows)
-    database.execute("COMMIT")
+class Database(sqlite3.Connection):
+    """The tables of a problem, in memory."""
 
-    mysql_functions.define(database)
-    return database
+    def __init__(self, tables: list[Any]) -> None:
+        super().__init__(":memory:", isolation_level=None)
+        self.tables = tables
+        self.actions: set[int] = set()
+        """What the statements do that SQLite has compiled since the tables were filled."""
+        for table, columns in tables:
+            definitions = ", ".join(f"{quoted(name)} {storage}" for name, storage in columns)
+            self.execute(f"CREATE TABLE {quoted(table)} ({definitions})")
+        mysql_functions.define(self)
+        self.set_authorizer(self.note)
+
+    def note(self, action: int, *_: object) -> int:
+        self.actions.add(action)
+        return sqlite3.SQLITE_OK
+
+    def fill(self, case: list[Any]) -> None:
+        # The comment keeps a program's equal statement from being found in the cache, without its action.
+        self.execute("BEGIN -- fill")
+        for (table, columns), rows in zip(self.tables, case):
+            self.execute(f"DELETE FROM {quoted(table)} -- fill")
+            self.executemany(f"INSERT INTO {quoted(table)} VALUES ({','.join('?' * len(columns))})", rows)
+        self.commit()
+        self.actions.clear()
 
 
 def fetch(cursor: sqlite3.Cursor) -> tuple[str, str]:
@@ -87,15 +102,8 @@ def error_offset(database: sqlite3.Connection, statement: str) -> int:
     return len(statement.encode()[: max(offset, 0)].decode(errors="ignore"))
 
 
-def run(database: sqlite3.Connection, statements: list[tuple[int, str]], changed: str | None) -> tuple[str, str] | None:
+def run(database: Database, statements: list[tuple[int, str]], changed: str | None) -> tuple[str, str] | None:
     """Returns the result, if there is one. The rows of all other queries are printed."""
-    actions = set()
-
-    def note(action: int, *_: object) -> int:
-        actions.add(action)
-        return sqlite3.SQLITE_OK
-
-    database.set_authorizer(note)
     result = None
     for start, statement in statements:
         try:
@@ -112,7 +120,7 @@ def run(database: sqlite3.Connection, statements: list[tuple[int, str]], changed
         return result
     if result:
         print(*result, sep="\n")
-    if not actions & CHANGES:
+    if not database.actions & CHANGES:
         return None
     try:
         return fetch(database.execute(f"SELECT * FROM main.{quoted(changed)} NOT INDEXED"))
@@ -136,12 +144,18 @@ def main() -> None:
         schema = json.load(definitions)
     statements = list(split(source))
     cases = sys.stdin.buffer.read().split(b"\0")
+    database = Database(schema["tables"])
 
     with open("__quorun__/records", "w", encoding="utf-8") as records:
         for case in cases:
+            # To create a database takes longer than most queries, so one that was only read is used again.
+            if database.actions - READS:
+                database.close()
+                database = Database(schema["tables"])
+            database.fill(json.loads(case))
+
             try:
-                with closing(create(schema["tables"], json.loads(case))) as database:
-                    result = run(database, statements, schema["changed"])
+                result = run(database, statements, schema["changed"])
                 record = f"=[{','.join(result)}]" if result else "=null"
             except ResultError as error:
                 record = f"!{error}"
