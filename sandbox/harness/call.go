@@ -1,13 +1,11 @@
 // Calls a function of a Go program for each test case. `judging::calls` in the executor describes the protocol.
 //
-// It shares a package with the program, so all its names have a prefix.
+// It shares a file with the program, so all its names have a prefix.
 package main
 
 import (
 	qjson "encoding/json"
 	qfmt "fmt"
-	qio "io"
-	qos "os"
 	qreflect "reflect"
 	qstrings "strings"
 )
@@ -205,16 +203,5 @@ func quorunCall(name string, function qreflect.Value, text string) string {
 }
 
 func quorunRun(name string, function func() any) {
-	input, _ := qio.ReadAll(qos.Stdin)
-	records, _ := qos.Create("__quorun__/records")
-	cases := qstrings.Split(string(input), "\x00")
-	for _, arguments := range cases {
-		if _, err := records.WriteString(quorunCall(name, qreflect.ValueOf(function()), arguments) + "\n"); err != nil {
-			panic(err)
-		}
-		if len(cases) > 1 {
-			qos.Stdout.WriteString("\x00\x1e")
-			qos.Stderr.WriteString("\x00\x1e")
-		}
-	}
+	quorunEachCase(func(arguments string) string { return quorunCall(name, qreflect.ValueOf(function()), arguments) })
 }

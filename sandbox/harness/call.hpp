@@ -3,6 +3,8 @@
 // It comes before the program, whose macros would change it, and is not optimized, which would double the time of a compilation.
 #pragma GCC push_options
 #pragma GCC optimize("O0")
+#include "uncaught.hpp"
+
 namespace quorun {
 using std::string;
 

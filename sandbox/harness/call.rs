@@ -4,15 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::fmt::Write as _;
 use std::hash::Hash;
-use std::io::Write as _;
 
-/// Names that problems assume.
-pub mod assumed {
-    pub use std::cell::RefCell;
-    pub use std::cmp::{Reverse, max, min};
-    pub use std::collections::*;
-    pub use std::rc::Rc;
-}
+include!("cases.rs");
 
 /// Reads JSON that the node has validated.
 #[derive(Clone)]
@@ -133,7 +126,7 @@ returned! {
     [] char => |value, out| write_text(&value.to_string(), out);
     [T: Returned + ?Sized] &T => |value, out| T::write(value, out);
     [T: Returned] Option<T> => |value, out| match value { Some(value) => value.write(out), None => ().write(out) };
-    [T: Returned, E: std::fmt::Debug] Result<T, E> => |value, out| value.as_ref().expect("the function has failed").write(out);
+    [T: Returned, E: std::fmt::Debug] Result<T, E> => |value, out| value.as_ref().unwrap_or_else(|error| fail(error)).write(out);
     [T: Returned] [T] => |value, out| write_list(value, out);
     [T: Returned, const N: usize] [T; N] => |value, out| write_list(value, out);
     [T: Returned] Vec<T> => |value, out| write_list(value, out);
@@ -341,26 +334,21 @@ fn argument<T: Argument>(from: &mut Reader) -> Result<T, String> {
     })
 }
 
-/// Writes the record that `call` returns for each test case.
-fn each_case(call: &dyn Fn(Reader) -> String) {
-    let cases = std::io::read_to_string(std::io::stdin()).expect("the arguments");
-    let mut records = std::fs::File::create("__quorun__/records").expect("the file of results");
-    for arguments in cases.split('\0') {
-        records
-            .write_all((call(Reader(arguments)) + "\n").as_bytes())
-            .expect("room for the result");
-        if arguments.len() < cases.len() {
-            print!("\0\x1e");
-            eprint!("\0\x1e");
-        }
-        std::io::stdout().flush();
-    }
+/// Ends the program as a panic does, but names no line of the harness.
+fn fail(error: &dyn std::fmt::Debug) -> ! {
+    let message = format!("the function has failed: {error:?}");
+    eprintln!("{message}");
+    std::panic::resume_unwind(Box::new(message))
 }
 
 pub fn run<Arguments>(function: impl Function<Arguments>) {
-    each_case(&|from| function.record(from).unwrap_or_else(|record| record));
+    each_case(|arguments| {
+        let record = function.record(Reader(&String::from_utf8_lossy(arguments)));
+        record.unwrap_or_else(|record| record).leak().as_bytes()
+    });
 }
 
 pub fn missing(name: &str) {
-    each_case(&|_| format!("?the program has no function {name}"));
+    let record: &str = format!("?the program has no function {name}").leak();
+    each_case(|_| record.as_bytes());
 }

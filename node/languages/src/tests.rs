@@ -232,12 +232,20 @@ fn unknown_language_has_no_harness() {
 }
 
 #[test]
+fn cpp_program_stays_as_the_compiler_quotes_it() {
+    let program = "int f(int a) {\n  return typo;\n}\n";
+    let mut plan = with_calls(plan("cpp", program), Some("f"));
+    plan.prepare(None).unwrap();
+    assert_eq!(plan.program().unwrap(), program);
+}
+
+#[test]
 fn only_missing_nodes_are_declared() {
     let program = "struct TreeNode {}; ListNode *f(TreeNode *root);";
     let mut plan = with_calls(plan("cpp", program), Some("f"));
     plan.prepare(None).unwrap();
 
-    let source = plan.program().unwrap();
+    let source = crate::plan::text(&plan.spec.files[1]).unwrap();
     assert_eq!(source.matches("struct ListNode").count(), 1);
     assert_eq!(source.matches("struct TreeNode").count(), 1);
 }
@@ -258,7 +266,7 @@ proptest! {
     }
 
     #[test]
-    fn any_program_keeps_its_lines(code in CODE, package in "(package a;)?", language in "go|java|rust") {
+    fn any_program_keeps_its_lines(code in CODE, package in "(package a;)?", language in "java|rust") {
         let program = format!("{package}{code}\nLAST sort.Ints");
         let mut plan = with_calls(plan(&language, &program), Some("f"));
         plan.prepare(None).unwrap();

@@ -9,6 +9,7 @@ pub(crate) mod java;
 pub(crate) mod javascript;
 pub(crate) mod kotlin;
 mod lua;
+mod native;
 pub(crate) mod perl;
 pub(crate) mod php;
 pub(crate) mod python;

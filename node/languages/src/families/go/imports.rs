@@ -37,8 +37,9 @@ pub(super) const OF_TESTS: [Package<'_>; 9] = [
     ("time", "Now"),
 ];
 
-/// Returns a source as the package `main`, which imports those of the packages that it uses.
-pub(super) fn main_package(source: &str, packages: &[Package<'_>]) -> String {
+/// Returns the imports that a source lacks among the packages, each behind a semicolon, and
+/// declarations that use them.
+pub(super) fn missing(source: &str, packages: &[Package<'_>]) -> (String, String) {
     let tokens = tokens(source);
     // Imports come before the first block.
     let head = match tokens.iter().find(|token| **token == "{") {
@@ -64,8 +65,13 @@ pub(super) fn main_package(source: &str, packages: &[Package<'_>]) -> String {
             uses += &format!("var _ = {name}.{member}\n");
         }
     }
+    (imports, uses)
+}
 
-    match tokens[..] {
+/// Returns a source as the package `main`, which imports those of the packages that it uses.
+pub(super) fn main_package(source: &str, packages: &[Package<'_>]) -> String {
+    let (imports, uses) = missing(source, packages);
+    match tokens(source)[..] {
         [keyword @ "package", name, ..] => {
             let before = &source[..start_of(keyword, source)];
             let rest = &source[end_of(name, source)..];

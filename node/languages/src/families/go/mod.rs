@@ -1,7 +1,9 @@
 //! Go.
 
 mod assertions;
+mod embed;
 mod imports;
+mod typed;
 
 use quorun_ledger::Language;
 
@@ -9,6 +11,7 @@ use crate::functions::{Declaration, Functions, NodeTypes, Target, without_main};
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, file};
 use crate::runtime::{End, Runtime};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 use crate::tokens::tokens;
 
@@ -35,6 +38,11 @@ impl Support for Go {
         Some(self)
     }
 
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        language.compile.as_ref()?;
+        Some(self)
+    }
+
     fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {
         Some(Assertions::Joined(self))
     }
@@ -53,7 +61,6 @@ impl Functions for Go {
             None => "nil".to_owned(),
         };
 
-        let package = imports::main_package(&program, &imports::OF_PROBLEMS);
         let nodes = NODES
             .missing(&plan.spec.files)?
             .replace("package main\n", "");
@@ -61,13 +68,7 @@ impl Functions for Go {
             "quorunRun({:?}, func() any {{ return {function} }})",
             target.function
         );
-        plan.set_program(format!("{package}func main() {{ {call} }}\n{nodes}"));
-
-        let harness = harness!("call.go");
-        add_to_package(plan, "quorun-call.go", harness);
-        // This copy creates the folder in which the harness writes its records.
-        plan.spec.files.push(harness.file());
-        Ok(())
+        embed::harness(plan, harness!("call.go"), &nodes, &call)
     }
 }
 

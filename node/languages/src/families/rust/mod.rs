@@ -1,13 +1,16 @@
 //! Rust.
 
 mod assertions;
+mod typed;
 
 use quorun_ledger::Language;
 
+use super::native::{caller_path, compile_wrapper};
 use crate::functions::{Functions, NodeTypes, Target, without_main};
 use crate::harness::harness;
-use crate::plan::{Plan, TooLarge};
+use crate::plan::{Plan, TooLarge, file};
 use crate::runtime::{End, Runtime};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 use crate::tokens::tokens;
 
@@ -31,6 +34,11 @@ impl Support for Rust {
         Some(self)
     }
 
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        language.compile.as_ref()?;
+        Some(self)
+    }
+
     fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {
         Some(Assertions::Joined(self))
     }
@@ -42,19 +50,44 @@ impl Functions for Rust {
         let program = without_main(&plan.program()?, "fn");
 
         let lines: [&str; _] = [
-            &program,
             &format!(
                 "#[path = {:?}] mod quorun;",
                 harness.path_from_program(plan)
             ),
-            "#[allow(unused_imports)] use quorun::assumed::*;",
+            "quorun::import!(assumed);",
             &caller(&tokens(&program), target),
             &NODES.missing(&plan.spec.files)?,
         ];
-        plan.set_program(lines.join("\n"));
-        plan.spec.files.push(harness.file());
-        Ok(())
+        let files = [harness.file(), harness!("cases.rs").file()];
+        plan.spec.files.extend(files);
+        add_items(plan, &lines.join("\n"))
     }
+}
+
+/// Adds items to the root of the crate. They have a `main`, which replaces that of the program.
+fn add_items(plan: &mut Plan, items: &str) -> Result<(), TooLarge> {
+    let mut program = without_main(&plan.program()?, "fn");
+    let include = |path: &str| format!("include!({:?});", path.rsplit('/').next().unwrap_or(path));
+
+    // An unclosed bracket is reported at the end of its file, which must then be the program's end.
+    let wrapper = format!("{}\n{items}", include(&plan.spec.entrypoint));
+    if !has_open_bracket(&program) || !compile_wrapper(plan, &wrapper) {
+        let path = caller_path(plan);
+        // A program can end with a doc comment, which needs an item.
+        program += &format!("\nconst _: () = (); {}", include(&path));
+        plan.spec.files.push(file(&path, items.to_owned()));
+    }
+    plan.set_program(program);
+    Ok(())
+}
+
+fn has_open_bracket(program: &str) -> bool {
+    let steps = tokens(program).into_iter().map(|token| match token {
+        "(" | "[" | "{" => 1,
+        ")" | "]" | "}" => -1,
+        _ => 0,
+    });
+    steps.sum::<i32>() > 0
 }
 
 /// Returns the `main` that hands the function to the harness, and the items that it needs.

@@ -1,5 +1,8 @@
 //! C, and what C++ shares with it.
 
+mod typed;
+pub(super) mod wrapper;
+
 use quorun_ledger::Language;
 
 use crate::harness::harness;
@@ -10,6 +13,7 @@ use crate::joined::{
     Joined, RENAMED, TypeCheck, behind_main, main_of, split_preamble, within_main,
 };
 use crate::plan::{Plan, TooLarge};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 use crate::tokens::{end_of, is_letter, is_name, start_of, tokens};
 
@@ -54,6 +58,11 @@ impl Support for C {
                 .compile_args
                 .insert(0, "-DONLINE_JUDGE".to_owned());
         }
+    }
+
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        language.compile.as_ref()?;
+        Some(self)
     }
 
     fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {

@@ -1,16 +1,19 @@
 //! C++. Its assertions are those of [C](super::c), with exceptions and operators.
 
+mod typed;
+
 use quorun_ledger::{JobSpec, Language};
 use quorun_text::values::Value;
 
 use super::c::{self, C, UNKNOWN};
 use crate::functions::{Declaration, Functions, NodeTypes, Target};
-use crate::harness::harness;
+use crate::harness::{Harness, harness};
 use crate::insertions::Insertions;
 use crate::joined::operators::{Body, Guard, Head};
 use crate::joined::{Joined, TypeCheck, main_of};
 use crate::plan::{Plan, TooLarge};
 use crate::runtime::{End, Runtime};
+use crate::signature::Typed;
 use crate::support::{Assertions, Support};
 use crate::tokens::{end_of, start_of, tokens};
 
@@ -56,6 +59,11 @@ impl Support for Cpp {
         Some(self)
     }
 
+    fn typed(&self, language: &Language) -> Option<&dyn Typed> {
+        language.compile.as_ref()?;
+        Some(self)
+    }
+
     fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {
         Some(Assertions::Joined(self))
     }
@@ -63,33 +71,45 @@ impl Support for Cpp {
 
 impl Functions for Cpp {
     fn install(&self, plan: &mut Plan, target: &Target<'_>) -> Result<(), TooLarge> {
-        let harness = harness!("call.hpp");
         let program = plan.program()?;
         let call = match target.find(&tokens(&program)) {
             Some(Declaration { class, name, .. }) => {
-                format!("run(quorun::choose(&{}::{name}, 0))", class.unwrap_or(""))
+                format!(
+                    "quorun::run(quorun::choose(&{}::{name}, 0));",
+                    class.unwrap_or("")
+                )
             }
-            None => format!("missing({:?})", target.function),
+            None => format!("quorun::missing({:?});", target.function),
         };
 
-        let lines: [&str; _] = [
-            // It comes first, so that the precompiled one is used.
-            "#include <bits/stdc++.h>",
-            &parameter_macros(&plan.spec),
-            &format!("#include {:?}", harness.path_from_program(plan)),
-            "using namespace std;",
-            &NODES.missing(&plan.spec.files)?,
-            "#define main(...) quorun_main(__VA_ARGS__)",
-            &format!("#line 1 {:?}", plan.spec.entrypoint),
-            &program,
-            "\n#undef main",
-            "#line 1 \"the call of the function\"",
-            &format!("signed main() {{ quorun::{call}; }}\n"),
-        ];
-        plan.set_program(lines.join("\n"));
-        plan.spec.files.push(harness.file());
-        Ok(())
+        let macros = parameter_macros(&plan.spec);
+        let nodes = NODES.missing(&plan.spec.files)?;
+        wrap(plan, &macros, harness!("call.hpp"), &nodes, &call)
     }
+}
+
+/// Compiles the program behind the library, a harness with its `macros`, and the definitions of
+/// `nodes`, with `body` as its `main`.
+fn wrap(
+    plan: &mut Plan,
+    macros: &str,
+    harness: Harness,
+    nodes: &str,
+    body: &str,
+) -> Result<(), TooLarge> {
+    let head = [
+        // It comes first, so that the precompiled one is used.
+        "#include <bits/stdc++.h>",
+        macros,
+        &format!("#include {:?}", harness.path_from_program(plan)),
+        "using namespace std;",
+    ];
+    let body = format!("quorun::record_uncaught();\n{body}");
+    c::wrapper::wrap(plan, &head.join("\n"), nodes, &body)?;
+
+    let files = [harness.file(), harness!("uncaught.hpp").file()];
+    plan.spec.files.extend(files);
+    Ok(())
 }
 
 /// Returns the macros by which the harness chooses among overloads. They have as many parameters as
