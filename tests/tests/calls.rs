@@ -3,6 +3,7 @@
 mod eval;
 mod practice;
 mod python;
+mod signatures;
 mod sql;
 
 use quorun_tests::{Client, SharedCluster};
