@@ -11,7 +11,7 @@ pub(crate) const FILES: &[(&str, &[u8])] = &[
     ("chunk-WHHL7ACF.js", include_bytes!("../assets/chunk-WHHL7ACF.js.gz")),
     ("chunk-YSCBWAQJ.js", include_bytes!("../assets/chunk-YSCBWAQJ.js.gz")),
     ("clike-4T3B6FZ6.js", include_bytes!("../assets/clike-4T3B6FZ6.js.gz")),
-    ("console-R3T7VDLL.js", include_bytes!("../assets/console-R3T7VDLL.js.gz")),
+    ("console-6PQIG7SA.js", include_bytes!("../assets/console-6PQIG7SA.js.gz")),
     ("console-UM3VWYQV.css", include_bytes!("../assets/console-UM3VWYQV.css.gz")),
     ("dist-2BPCW4LG.js", include_bytes!("../assets/dist-2BPCW4LG.js.gz")),
     ("dist-C42H5P7P.js", include_bytes!("../assets/dist-C42H5P7P.js.gz")),

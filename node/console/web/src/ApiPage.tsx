@@ -2,14 +2,14 @@ import { ask } from "./api/client";
 import { currentNode, isHomeAlive } from "./api/connection";
 import { texts } from "./texts";
 import { usePoll } from "./ui/poll";
-import { Empty } from "./ui/status";
+import { Empty, Loading } from "./ui/status";
 
 const REFRESH = 5_000;
 
-/** Returns the address of the page at another node, if the console's own does not answer. */
-async function findSubstitute(signal: AbortSignal): Promise<string | undefined> {
+/** Returns the address of the page at another node, or null while the console's own answers. */
+async function findSubstitute(signal: AbortSignal): Promise<string | null> {
   if (await isHomeAlive()) {
-    return undefined;
+    return null;
   }
   // Any request moves on to a node that answers.
   await ask("v1/token", { signal });
@@ -22,15 +22,15 @@ export function ApiPage() {
   return (
     <main class="api-page" id="content">
       <h1 class="unseen">{texts.navigation.api}</h1>
-      {substitute ? (
+      {substitute === undefined && <Loading />}
+      {substitute === null && <iframe src="docs" title={texts.navigation.api} />}
+      {substitute && (
         <Empty>
           <p>{texts.api.gone}</p>
           <a class="button primary" href={substitute} target="_blank" rel="noreferrer">
             {texts.api.elsewhere}
           </a>
         </Empty>
-      ) : (
-        <iframe src="docs" title={texts.navigation.api} />
       )}
     </main>
   );

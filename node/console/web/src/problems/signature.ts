@@ -1,4 +1,5 @@
 /** The parts of a signature that name the values of a case. */
+import type { Submission } from "../api/client";
 import { itemsOf } from "../json";
 import { texts } from "../texts";
 
@@ -6,14 +7,6 @@ import { texts } from "../texts";
 export interface Parameter {
   name: string;
   type?: string;
-  columns?: Parameter[];
-}
-
-interface Signature {
-  parameters?: Parameter[];
-  methods?: { parameters?: Parameter[] }[];
-  round_trip?: boolean;
-  tables?: Parameter[];
   columns?: Parameter[];
 }
 
@@ -27,11 +20,7 @@ export interface Calls {
   isClass?: boolean;
 }
 
-interface Judging {
-  signature?: unknown;
-  function?: string | null;
-  result_argument?: number | null;
-}
+type Judging = Pick<Submission, "signature" | "function" | "result_argument">;
 
 /** Returns undefined unless the cases are function tests. */
 export function callsOf(judging: Judging | null | undefined): Calls | undefined {
@@ -39,8 +28,7 @@ export function callsOf(judging: Judging | null | undefined): Calls | undefined 
     return judging?.function ? {} : undefined;
   }
 
-  // The node has validated it.
-  const { parameters, methods, round_trip, tables, columns } = judging.signature as Signature;
+  const { parameters, methods, round_trip, tables, columns } = judging.signature;
   if (tables) {
     const changed = tables[judging.result_argument ?? 0];
     return { parameters: tables, columns: columns ?? changed?.columns };
