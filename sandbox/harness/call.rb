@@ -90,6 +90,7 @@ module QuorunHarness
   def self.hide_harness(error, path)
     while error
       frames = error.backtrace.to_a.reject { _1.include?("__quorun__/") }
+      frames.pop while frames.last&.start_with?("<internal:")
       error.set_backtrace(frames.empty? ? [path] : frames) unless error.frozen?
       error = error.cause
     end

@@ -144,6 +144,11 @@ each_language!(
     python, javascript, typescript, ruby, php, java, c, cpp, go, rust
 );
 
+#[test]
+async fn pypy() {
+    check("pypy", include_str!("signatures/python.toml")).await;
+}
+
 #[test(needs = is_built("jvm"))]
 async fn kotlin() {
     check("kotlin", include_str!("signatures/kotlin.toml")).await;
