@@ -99,4 +99,4 @@ def start(path: str) -> Callable[[Any], str]:
     return partial(call, load(path, lambda _used: {name: globals()[name] for name in NODES}), names)
 
 
-run_cases(start)
+run_cases(start, max_recursion=1_000_000)

@@ -17,7 +17,6 @@ SLOW = {"statistics": {"mean", "median", "mode", "stdev", "variance"}, "sortedco
 """Further modules, which are imported only for one of these names."""
 MAX_ITEMS = 2_000_000
 MAX_DEPTH = 200
-MAX_RECURSION = 1_000_000
 MAX_FRAMES = 1000
 MAX_SUMMARY = 1000
 native_cache = vars(functools)["_lru_cache_wrapper"]
@@ -147,22 +146,22 @@ def summary(error: BaseException) -> str:
         return type(error).__name__
 
 
-def recursion_limit() -> int:
+def recursion_limit(max_recursion: int) -> int:
     if sys.implementation.name != "pypy":
-        return MAX_RECURSION
+        return max_recursion
     import resource
 
     # PyPy allows about 790 bytes of stack for each unit of the limit, and crashes if the stack is smaller.
     stack_bytes, _ = resource.getrlimit(resource.RLIMIT_STACK)
-    return stack_bytes // 820 if stack_bytes > 0 else MAX_RECURSION
+    return stack_bytes // 820 if stack_bytes > 0 else max_recursion
 
 
-def run_cases(start: Callable[[str], Callable[[Any], str]]) -> None:
+def run_cases(start: Callable[[str], Callable[[Any], str]], max_recursion: int) -> None:
     """Runs all cases, and ends the process. `start` loads the program at a path, and returns a function from a case to its record."""
     del sys.argv[0]
     cases = sys.stdin.buffer.read().split(b"\0")
     streams = sys.stdout, sys.stderr
-    sys.setrecursionlimit(recursion_limit())
+    sys.setrecursionlimit(recursion_limit(max_recursion))
     sys.set_int_max_str_digits(0)
     vars(functools)["_lru_cache_wrapper"] = deep_cache
 

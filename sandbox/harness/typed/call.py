@@ -209,4 +209,5 @@ def start(path: str) -> Callable[[Any], str]:
     return record
 
 
-run_cases(start)
+# Endless recursion reaches this limit before it fills the default memory.
+run_cases(start, max_recursion=500_000)
