@@ -16,7 +16,7 @@ use quorun_tests::{Cluster, Figures, program};
 use serde_json::{Value, json};
 
 /// Reference pages with examples, in the order in which these are run.
-const PAGES: [&str; 14] = [
+const PAGES: [&str; 15] = [
     "docs/reference/api.md",
     "docs/reference/following.md",
     "docs/reference/custom-languages.md",
@@ -30,6 +30,7 @@ const PAGES: [&str; 14] = [
     "docs/reference/environments.md",
     "docs/reference/functions.md",
     "docs/reference/signatures.md",
+    "docs/reference/sql.md",
     "docs/reference/compatibility.md",
 ];
 /// Folder whose pages are all run.
