@@ -18,7 +18,7 @@
 //! Other keys replace the problem's fields.
 
 use quorun_harness::by_profile;
-use quorun_tests::{Client, SharedCluster, eventually};
+use quorun_tests::{Client, Cluster, Executor, Plan, SharedCluster, eventually};
 use serde_json::{Map, Value, json};
 
 use super::limits;
@@ -89,9 +89,7 @@ async fn check_starter(client: &Client, language: &str, problem: &Value) -> Resu
     Err(done)
 }
 
-async fn check(language: &str, programs: &str) {
-    let cluster = SharedCluster::with_containers().await;
-    let client = cluster.any();
+async fn check(client: &Client, language: &str, programs: &str) {
     eventually("the language is offered", async || {
         let response = client.get(&format!("/v1/languages/{language}")).await;
         (response.status == 200)
@@ -134,7 +132,8 @@ macro_rules! each_language {
             #[test]
             async fn $name() {
                 let programs = include_str!(concat!("signatures/", stringify!($name), ".toml"));
-                check(stringify!($name), programs).await;
+                let cluster = SharedCluster::with_containers().await;
+                check(cluster.any(), stringify!($name), programs).await;
             }
         )+
     };
@@ -151,10 +150,22 @@ async fn pypy() {
 
 #[test(needs = is_built("jvm"))]
 async fn kotlin() {
-    check("kotlin", include_str!("signatures/kotlin.toml")).await;
+    let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1)).await;
+    check(
+        cluster.any(),
+        "kotlin",
+        include_str!("signatures/kotlin.toml"),
+    )
+    .await;
 }
 
 #[test(needs = is_built("dotnet"))]
 async fn csharp() {
-    check("csharp-dotnet", include_str!("signatures/csharp.toml")).await;
+    let cluster = Cluster::start(Plan::new(Executor::Docker).nodes(1)).await;
+    check(
+        cluster.any(),
+        "csharp-dotnet",
+        include_str!("signatures/csharp.toml"),
+    )
+    .await;
 }
