@@ -212,14 +212,15 @@ impl Runner<'_> {
     }
 }
 
-/// Returns whether a class in Python, Java or Ruby has a base that is neither among the test files
-/// nor a part of the framework. The base decides which tests there are, and a control run lacks it.
+/// Returns whether a test class in Python, Java or Ruby has a base that is neither among the test
+/// files nor in the framework. The base decides which tests there are, and a control run lacks it.
 fn inherits_from_outside(sources: &Sources<'_>) -> bool {
     let heading = fixed(
-        r"(?m)^(?:\w+ )*class \w+\s*(?:\(|< |extends |implements )\s*([\w.:]+(?:,\s*[\w.:]+)*)",
+        r"(?m)^(?:\w+ )*class \w+\s*(?:\(|< |extends |implements )\s*([\w.:]+(?:,\s*[\w.:]+)*).*(?:\n(?:[ \t\r{#].*)?)*",
     );
     let standard =
         fixed(r"^(?:(?:IsolatedAsyncio)?TestCase|Test|Spec|object|\w*(?:Error|Exception))$");
+    let test_class = fixed(r"\A.*Test|(?:def|void) test|@Test");
     let definition = fixed(r"\b(?:class|interface) (\w+)");
 
     let text = Vec::from_iter(sources.texts()).join("\n");
@@ -232,6 +233,7 @@ fn inherits_from_outside(sources: &Sources<'_>) -> bool {
         let mut bases = found[1]
             .split(',')
             .filter_map(|path| path.trim().rsplit(['.', ':']).next());
-        bases.any(|base| !standard.is_match(base) && defined.iter().all(|name| name != base))
+        test_class.is_match(&found[0])
+            && bases.any(|base| !standard.is_match(base) && defined.iter().all(|name| name != base))
     })
 }

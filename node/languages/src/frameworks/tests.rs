@@ -335,10 +335,15 @@ fn absent_base_class_is_no_fault_of_the_tests() {
             "python",
             "unittest",
             "t.py",
-            "class T(TestCase, own.Base): pass",
+            "class T(own.Base):\n\n def test_a(self): pass",
         ),
-        ("java", "junit", "T.java", "public class T extends Base {}"),
-        ("ruby", "minitest", "t.rb", "class T < Own::Base\nend"),
+        (
+            "java",
+            "junit",
+            "T.java",
+            "public class OwnTest extends Base {}",
+        ),
+        ("ruby", "minitest", "t.rb", "class OwnTest < Own::Base\nend"),
     ] {
         for (base, expected) in [("", None), ("class Base", Some(Fault::NoTest(framework)))] {
             let mut tests = unit_tests(&[(name, &format!("{source}\n{base}"))]);
@@ -350,6 +355,13 @@ fn absent_base_class_is_no_fault_of_the_tests() {
             );
         }
     }
+}
+
+#[test]
+fn base_of_a_helper_hides_no_tests() {
+    let source = "class Counter(dict):\n pass\nclass Grader:\n def test_a(self): pass";
+    let fault = emptiness("python", &unit_tests(&[("t.py", source)]), "1..0", "1..0");
+    assert_eq!(fault, Some(Fault::NoTest("pytest")));
 }
 
 #[test]
