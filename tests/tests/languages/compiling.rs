@@ -1,7 +1,7 @@
 //! Compilations that jobs share, and the Java compiler that keeps running.
 
 use futures::future::join_all;
-use quorun_tests::Cluster;
+use quorun_tests::{Cluster, SharedCluster};
 use serde_json::{Value, json};
 
 #[test]
@@ -159,4 +159,16 @@ async fn benchmark_compares_with_the_plain_toolchain() {
     let names = ["python", "ruby", "perl", "php", "c", "geometric mean"];
     assert_eq!(rows, names, "{output:?}");
     assert!(table.contains("for a job in turns"), "{output:?}");
+}
+
+/// On a busy node, seconds can pass between the arrival of the sources and their compilation.
+#[test]
+async fn go_builds_a_module_with_old_sources() {
+    let cluster = SharedCluster::with_containers().await;
+    let script = "echo 'module a' > go.mod; echo 'package main; func main() {}' > a.go
+        touch -d '1 minute ago' go.mod a.go; go build";
+    let limits = json!({ "cpu_ms": 20_000, "wall_ms": 60_000 });
+    let job = json!({ "language": "bash", "source": script, "limits": limits });
+    let done = cluster.any().run(&job).await;
+    assert_eq!(done["verdict"], "accepted", "{done}");
 }
