@@ -247,6 +247,12 @@ impl Rules<'_> {
             let detail = "samples_only: all tests of the problem are hidden";
             return Err(Invalid::new("samples_only", detail));
         }
+        if is_custom && name.contains('/') && relies_on_hidden_output(manifest) {
+            return Err(Invalid::new(
+                "custom_tests",
+                "custom_tests: all tests of the problem are hidden; its owner can add a visible one, or set keep_solution",
+            ));
+        }
         let own_limits = draft.limits != LimitsRequest::default();
         for (other, there) in [
             ("test_set", field == "test_set"),
@@ -376,6 +382,14 @@ fn check_all_judged(tests: &[TestCase], checker: &Checker) -> Result<(), Invalid
         return Err(Invalid::new(&field, detail));
     }
     Ok(())
+}
+
+/// Returns whether a custom test would be the only way to read a problem's included files, or the
+/// messages of its checker. An owner who keeps a solution has asked for such tests.
+fn relies_on_hidden_output(manifest: &Manifest) -> bool {
+    let judging = &manifest.judging;
+    let has_secrets = judging.checker.program().is_some() || !manifest.included.is_empty();
+    has_secrets && !has_samples(judging) && judging.solution.is_none()
 }
 
 fn has_samples(judging: &JobSpec) -> bool {
@@ -550,6 +564,33 @@ mod tests {
                 ..LimitsRequest::default()
             },
             ..ProblemDraft::default()
+        }
+    }
+
+    #[test]
+    fn custom_test_shows_no_more_than_a_sample() {
+        for (name, hidden, refused) in [
+            ("author/p", true, Some("custom_tests")),
+            ("author/p", false, None),
+            ("p", true, None),
+        ] {
+            let file = DraftFile::new("secret.py", Data::Text("1".to_owned()));
+            let problem = ProblemDraft {
+                included: [("python".to_owned(), vec![file])].into(),
+                ..ProblemDraft::default()
+            };
+            let mut rules = store(1, problem).unwrap();
+            let (stored, mut manifest) = rules.problems.remove("p").unwrap();
+            Arc::make_mut(&mut manifest).judging.tests[0].hidden = hidden;
+            rules.problems.insert(name.to_owned(), (stored, manifest));
+
+            let draft = Draft {
+                problem: Some(name.to_owned()),
+                custom_tests: Some(vec![DraftTest::default()]),
+                ..solution(Data::Text("1".to_owned()))
+            };
+            let field = rules.check(draft).err().map(|error| error.field);
+            assert_eq!(field.as_deref(), refused, "{name} {hidden}");
         }
     }
 
