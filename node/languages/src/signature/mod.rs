@@ -55,6 +55,8 @@ mod results;
 mod tests;
 mod types;
 
+use std::collections::HashSet;
+
 pub use self::types::{Link, NodeKind, Type};
 use crate::plan::Plan;
 use crate::prepare::Refusal;
@@ -194,14 +196,19 @@ impl Signature {
     #[must_use]
     pub fn types(&self) -> Vec<&Type> {
         let mut types = Vec::new();
-        for parameter in self.constructor() {
-            parameter.ty.collect(&mut types);
+        let mut seen = HashSet::new();
+        for ty in self.declared_types() {
+            ty.collect(&mut types, &mut seen);
         }
+        types
+    }
+
+    /// Returns the type of each parameter and result.
+    fn declared_types(&self) -> Vec<&Type> {
+        let mut types = Vec::from_iter(self.constructor().iter().map(|parameter| &parameter.ty));
         for method in self.methods() {
             let parameters = method.parameters.iter().map(|parameter| &parameter.ty);
-            for ty in parameters.chain(&method.returns) {
-                ty.collect(&mut types);
-            }
+            types.extend(parameters.chain(&method.returns));
         }
         types
     }
@@ -209,7 +216,7 @@ impl Signature {
     /// Returns the kinds of its nodes, in the order of their tables.
     #[must_use]
     pub fn node_kinds(&self) -> Vec<NodeKind> {
-        let types = self.types();
+        let types = Vec::from_iter(self.declared_types().into_iter().map(Type::innermost));
         let mut kinds = NodeKind::ALL.to_vec();
         kinds.retain(|kind| types.contains(&&Type::Node(*kind)));
         kinds

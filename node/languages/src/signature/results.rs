@@ -57,9 +57,9 @@ impl Signature {
     #[must_use]
     pub fn record_growth(&self) -> u64 {
         // A node of 2 bytes becomes a row with four indices, and so small a number can get 17 digits.
-        let grows = |ty: &&Type| matches!(ty, Type::Node(_) | Type::Double);
+        let grows = |ty: &&Type| matches!(ty.innermost(), Type::Node(_) | Type::Double);
         // A harness may escape a character of 2 bytes with 6.
-        if self.types().iter().any(grows) {
+        if self.declared_types().iter().any(grows) {
             16
         } else {
             3

@@ -285,6 +285,17 @@ fn each_call_has_the_types_of_its_method() {
     );
 }
 
+#[test]
+fn nested_types_are_listed_once_from_within() {
+    let signature = function("map<int,TreeNode[]>", &json!({"returns": "int?"}));
+    let names = Vec::from_iter(signature.types().into_iter().map(ToString::to_string));
+    assert_eq!(
+        names.join(" "),
+        "int TreeNode TreeNode[] map<int,TreeNode[]> int?"
+    );
+    assert_eq!(signature.node_kinds(), [NodeKind::Tree]);
+}
+
 proptest! {
     /// However a program has linked its nodes, the result is an error or valid notation.
     #[test]

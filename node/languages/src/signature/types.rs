@@ -1,12 +1,13 @@
 //! The types of a signature, and their names.
 
+use std::collections::HashSet;
 use std::fmt;
 
 /// Maximum number of lists, maps and options within each other.
 const MAX_DEPTH: usize = 8;
 
 /// Type of a parameter or a result.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Type {
     /// Signed integer of 32 bits.
     Int,
@@ -33,7 +34,7 @@ pub enum Type {
 }
 
 /// A class of nodes. Each has the field `val`, which is an `int`, and links to its like.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NodeKind {
     /// Singly linked list.
     List,
@@ -183,27 +184,36 @@ impl Type {
     /// Returns whether a value of this type can contain nodes.
     #[must_use]
     pub fn has_nodes(&self) -> bool {
+        matches!(self.innermost(), Self::Node(_))
+    }
+
+    /// Returns the type of the values within all its lists, maps and options.
+    pub(super) fn innermost(&self) -> &Self {
         match self {
-            Self::Node(_) => true,
-            Self::Array(inner) | Self::List(inner) | Self::Map(_, inner) => inner.has_nodes(),
-            Self::Optional(inner) => inner.has_nodes(),
-            _ => false,
+            Self::Array(inner)
+            | Self::List(inner)
+            | Self::Map(_, inner)
+            | Self::Optional(inner) => inner.innermost(),
+            _ => self,
         }
     }
 
-    /// Adds the types within this one and then itself, unless they are there.
-    pub(super) fn collect<'a>(&'a self, types: &mut Vec<&'a Self>) {
+    /// Adds the types within this one and then itself, unless they have been seen.
+    pub(super) fn collect<'a>(&'a self, types: &mut Vec<&'a Self>, seen: &mut HashSet<&'a Self>) {
+        if !seen.insert(self) {
+            return;
+        }
         match self {
-            Self::Array(inner) | Self::List(inner) | Self::Optional(inner) => inner.collect(types),
+            Self::Array(inner) | Self::List(inner) | Self::Optional(inner) => {
+                inner.collect(types, seen);
+            }
             Self::Map(key, value) => {
-                key.collect(types);
-                value.collect(types);
+                key.collect(types, seen);
+                value.collect(types, seen);
             }
             _ => {}
         }
-        if !types.contains(&self) {
-            types.push(self);
-        }
+        types.push(self);
     }
 }
 
