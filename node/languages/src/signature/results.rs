@@ -66,6 +66,19 @@ impl Signature {
         }
     }
 
+    /// Returns whether a short record can stand for a huge result, because its parts share nodes.
+    #[must_use]
+    pub fn result_can_repeat_nodes(&self) -> bool {
+        let repeats = |ty: &Type| match ty {
+            Type::Node(NodeKind::List | NodeKind::Random | NodeKind::Graph) => false,
+            _ => ty.has_nodes(),
+        };
+        self.methods().into_iter().any(|method| {
+            let observed = method.observed().map(|index| &method.parameters[index].ty);
+            method.returns.iter().chain(observed).any(repeats)
+        })
+    }
+
     /// Returns whether the arguments must be read to understand a result.
     pub(super) const fn result_depends_on_case(&self) -> bool {
         match &self.shape {

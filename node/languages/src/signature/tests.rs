@@ -296,6 +296,20 @@ fn nested_types_are_listed_once_from_within() {
     assert_eq!(signature.node_kinds(), [NodeKind::Tree]);
 }
 
+#[test]
+fn trees_and_collections_can_repeat_nodes() {
+    for (ty, repeats) in [
+        ("TreeNode", true),
+        ("ListNode[]", true),
+        ("ListNode", false),
+        ("int[][]", false),
+    ] {
+        assert_eq!(identity(ty).result_can_repeat_nodes(), repeats, "{ty}");
+        let changed = Signature::parse(&declared(ty, &json!({"returns": "void"})), Some(0));
+        assert_eq!(changed.unwrap().result_can_repeat_nodes(), repeats, "{ty}");
+    }
+}
+
 proptest! {
     /// However a program has linked its nodes, the result is an error or valid notation.
     #[test]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorun_languages::CaseFormat;
+use quorun_languages::{CaseFormat, Interface};
 use quorun_ledger::Content;
 use quorun_ledger::job::{Argument, Calls, Cause, JobResult, Party, Reason, TestCase};
 use quorun_text::values::Value;
@@ -24,6 +24,8 @@ const MAX_CHECKED: usize = 16 << 20;
 const MAX_SHOWN_ARGUMENTS: usize = 32;
 /// Maximum total size of the arguments that the results of a job show, in bytes.
 const MAX_SHOWN_BYTES: usize = 1 << 20;
+/// Stands for the length of values that can take long however short they are.
+const ANY_LENGTH: usize = usize::MAX;
 
 /// The function or class that the cases of a task call.
 #[derive(Debug)]
@@ -145,7 +147,11 @@ impl<'a> Function<'a> {
             Some(_) => self.read(&case.stdin).await?,
             None => Bytes::new(),
         };
-        let result = self.compute(arguments.len() + record.len(), {
+        let length = match self.format.interface() {
+            Some(Interface::Code(signature)) if signature.result_can_repeat_nodes() => ANY_LENGTH,
+            _ => arguments.len() + record.len(),
+        };
+        let result = self.compute(length, {
             let arguments = arguments.clone();
             move |format| read_result(format, &arguments, record)
         });
@@ -190,7 +196,12 @@ impl<'a> Function<'a> {
         let mut expected = self.read(expected).await?;
         let tolerance = self.calls.tolerance.get();
         let depths = self.calls.unordered_depths();
-        let length = arguments.len() + expected.len() + result.len();
+        // Each depth in any order multiplies the work.
+        let length = if depths.len() > 1 {
+            ANY_LENGTH
+        } else {
+            arguments.len() + expected.len() + result.len()
+        };
         let checked = self.compute(length, move |format| {
             if let Some(interface) = format.interface() {
                 let Ok(normalized) = interface.expected(Some(&arguments), &expected) else {
