@@ -34,6 +34,7 @@ impl CaseFormat {
         let result_argument = calls.result_argument;
         if let Some(json) = &calls.signature {
             let interface = Interface::parse(json, result_argument)?;
+            check_order(&interface, calls)?;
             return Ok(Some(Self::Typed(Box::new(interface))));
         }
         let function = calls.function.clone();
@@ -113,6 +114,23 @@ impl CaseFormat {
         };
         format!("the {kind} {name} cannot be called")
     }
+}
+
+/// Rejects any order for the calls on an object, with which a stack would pass as a queue.
+fn check_order(interface: &Interface, calls: &Calls) -> Result<(), Mismatch> {
+    if let Interface::Code(signature) = interface
+        && matches!(signature.shape, Shape::Class { .. })
+        && calls.unordered_depths().contains(&0)
+    {
+        let field = if calls.any_order {
+            "any_order"
+        } else {
+            "any_order_depths"
+        };
+        let message = "would let the calls on an object swap their results; for the lists that methods return, set any_order_depths to [1]";
+        return Err(Mismatch::new(message).within(field));
+    }
+    Ok(())
 }
 
 fn check_untyped(arguments: &[u8], result_argument: Option<usize>) -> Result<(), Mismatch> {

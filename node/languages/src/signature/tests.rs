@@ -1,9 +1,11 @@
 //! Tests of the node's side. The cluster's tests run the harnesses.
 
 use proptest::prelude::*;
+use quorun_ledger::Calls;
 use serde_json::{Value, json};
 
 use super::{NodeKind, Signature};
+use crate::CaseFormat;
 
 /// Returns `f(a)` with this type for parameter and result, and further fields.
 fn declared(ty: &str, fields: &Value) -> String {
@@ -307,6 +309,25 @@ fn trees_and_collections_can_repeat_nodes() {
         assert_eq!(identity(ty).result_can_repeat_nodes(), repeats, "{ty}");
         let changed = Signature::parse(&declared(ty, &json!({"returns": "void"})), Some(0));
         assert_eq!(changed.unwrap().result_can_repeat_nodes(), repeats, "{ty}");
+    }
+}
+
+#[test]
+fn calls_on_an_object_keep_their_order() {
+    let class = json!({"class": "Queue", "methods": [{"name": "pop", "returns": "int[]"}]});
+    for (any_order, depth, refused) in [
+        (true, 1, Some("any_order")),
+        (false, 0, Some("any_order_depths")),
+        (false, 1, None),
+    ] {
+        let calls = Calls {
+            signature: Some(class.to_string()),
+            any_order,
+            any_order_depths: vec![depth],
+            ..Calls::default()
+        };
+        let path = CaseFormat::of(&calls).err().map(|error| error.path);
+        assert_eq!(path.as_deref(), refused);
     }
 }
 
