@@ -2,9 +2,11 @@
 
 use quorun_ledger::Language;
 
+use crate::family::Family;
 use crate::plan::Plan;
-use crate::prepare::{Refusal, starter};
+use crate::refusal::Refusal;
 use crate::signature::{Mismatch, Signature};
+use crate::support::Typed;
 use crate::tables::Tables;
 
 /// What a program is given, and what it must give back.
@@ -85,7 +87,7 @@ impl Interface {
     /// Returns the reason why the problem cannot be solved in this language.
     pub fn starter(&self, language: &Language) -> Result<String, Refusal> {
         match self {
-            Self::Code(signature) => starter(language, signature),
+            Self::Code(signature) => Ok(typed(language, signature)?.starter(signature)),
             Self::Tables(tables) => tables.starter(language),
         }
     }
@@ -96,8 +98,18 @@ impl Interface {
     /// Returns the reason why the job cannot be run.
     pub fn install(&self, plan: &mut Plan) -> Result<(), Refusal> {
         match self {
-            Self::Code(signature) => plan.install_signature(signature),
+            Self::Code(signature) => typed(&plan.language, signature)?.install(plan, signature),
             Self::Tables(tables) => tables.install(plan),
         }
+    }
+}
+
+fn typed(language: &Language, signature: &Signature) -> Result<&'static dyn Typed, Refusal> {
+    let typed = Family::of(language)
+        .and_then(|family| family.support().typed(language))
+        .ok_or_else(|| Refusal::NoSignatures(language.name.clone()))?;
+    match typed.check(signature) {
+        Ok(()) => Ok(typed),
+        Err(reason) => Err(Refusal::Inexpressible(language.name.clone(), reason)),
     }
 }

@@ -1,71 +1,18 @@
 //! Turns a job as submitted into the plan that the executor runs.
 
 use quorun_ledger::Language;
-use quorun_ledger::job::{Calls, Cause, Party, Reason};
+use quorun_ledger::job::Calls;
 
 use crate::case_format::CaseFormat;
 use crate::family::Family;
 use crate::functions::{Functions, Target};
 use crate::joined::Joined;
-use crate::plan::{Plan, TooLarge};
-use crate::signature::{Mismatch, Signature, Typed};
+use crate::plan::Plan;
+use crate::refusal::Refusal;
 use crate::support::{Assertions, Support};
 
 /// Variable from which a harness without a signature learns the `result_argument`.
 const RESULT_ARGUMENT: &str = "QUORUN_RESULT_ARGUMENT";
-
-/// Reason why a job cannot be run.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
-    /// The language of this name has no harness for functions.
-    #[error(
-        "functions can be tested in Python, JavaScript, TypeScript, Java, C++, Go, Rust and Ruby, not in {0}; a signature in place of function also serves C, PHP, C# and Kotlin"
-    )]
-    NoFunctions(String),
-    /// The language of this name has no harness for signatures.
-    #[error(
-        "a signature can be called in Python, JavaScript, TypeScript, Java, C++, C, Go, Rust, Ruby, PHP, C# and Kotlin, not in {0}"
-    )]
-    NoSignatures(String),
-    /// The language of this name cannot express the signature, for this reason.
-    #[error("this signature cannot be called in {0}: {1}")]
-    Inexpressible(String, String),
-    /// The language of this name can show a changed argument only with a signature.
-    #[error("result_argument needs a signature in place of function in {0}")]
-    NeedsSignature(String),
-    /// The signature has a mistake.
-    #[error(transparent)]
-    InvalidSignature(#[from] Mismatch),
-    /// The language of this name has no harness for assertions.
-    #[error("assertions can be run in the standard languages, not in {0}")]
-    NoAssertions(String),
-    /// The assertion would accept any result.
-    #[error(
-        "the assertion decides nothing: it has no way to fail; let it assert, throw, or exit with another code than 0"
-    )]
-    CannotFail,
-    /// A source cannot be rewritten.
-    #[error(transparent)]
-    TooLarge(#[from] TooLarge),
-}
-
-impl Refusal {
-    /// Returns the cause with which the job ends.
-    #[must_use]
-    pub fn cause(&self) -> Cause {
-        match self {
-            Self::CannotFail | Self::InvalidSignature(_) => {
-                Party::Checker.failed(Reason::InvalidResult)
-            }
-            Self::NoFunctions(_)
-            | Self::NoSignatures(_)
-            | Self::Inexpressible(..)
-            | Self::NeedsSignature(_)
-            | Self::NoAssertions(_)
-            | Self::TooLarge(_) => Party::Program.failed(Reason::NotStarted),
-        }
-    }
-}
 
 fn support(language: &Language) -> Option<&'static dyn Support> {
     Family::of(language).map(Family::support)
@@ -75,24 +22,6 @@ fn functions(language: &Language) -> Result<&'static dyn Functions, Refusal> {
     support(language)
         .and_then(|support| support.functions(language))
         .ok_or_else(|| Refusal::NoFunctions(language.name.clone()))
-}
-
-fn typed(language: &Language, signature: &Signature) -> Result<&'static dyn Typed, Refusal> {
-    let typed = support(language)
-        .and_then(|support| support.typed(language))
-        .ok_or_else(|| Refusal::NoSignatures(language.name.clone()))?;
-    match typed.check(signature) {
-        Ok(()) => Ok(typed),
-        Err(reason) => Err(Refusal::Inexpressible(language.name.clone(), reason)),
-    }
-}
-
-/// Returns the code with which a learner begins a problem.
-///
-/// # Errors
-/// Returns the reason why the signature cannot be called in this language.
-pub fn starter(language: &Language, signature: &Signature) -> Result<String, Refusal> {
-    Ok(typed(language, signature)?.starter(signature))
 }
 
 fn assertions(language: &Language) -> Result<Assertions<'static>, Refusal> {
@@ -160,14 +89,6 @@ impl Plan {
         }
         self.arrange();
         Ok(())
-    }
-
-    /// Adds the harness that makes the calls of a signature.
-    ///
-    /// # Errors
-    /// Returns the reason why the job cannot be run.
-    pub fn install_signature(&mut self, signature: &Signature) -> Result<(), Refusal> {
-        typed(&self.language, signature)?.install(self, signature)
     }
 
     fn install_harness(&mut self, calls: &Calls, assertion: Option<&str>) -> Result<(), Refusal> {

@@ -5,7 +5,8 @@ use quorun_ledger::Language;
 use crate::functions::Functions;
 use crate::joined::Joined;
 use crate::plan::Plan;
-use crate::signature::Typed;
+use crate::refusal::Refusal;
+use crate::signature::Signature;
 
 /// What a family needs beyond its definition. By default, it needs nothing and has no harness.
 pub(crate) trait Support {
@@ -33,6 +34,20 @@ pub(crate) trait Support {
     /// Returns how assertions are run, if that is possible with the commands of a definition.
     fn assertions(&self, _language: &Language) -> Option<Assertions<'_>> {
         None
+    }
+}
+
+/// A family whose programs can be called by a signature.
+pub(crate) trait Typed {
+    /// Returns the code with which a learner begins. It compiles, and solves nothing.
+    fn starter(&self, signature: &Signature) -> String;
+
+    /// Lets a plan start the harness, which makes the calls of the signature.
+    fn install(&self, plan: &mut Plan, signature: &Signature) -> Result<(), Refusal>;
+
+    /// Says what the family cannot express, such as a method whose name is one of its keywords.
+    fn check(&self, _signature: &Signature) -> Result<(), String> {
+        Ok(())
     }
 }
 

@@ -6,9 +6,9 @@ use quorun_ledger::Language;
 use super::reflection::{self, Declarations, parameter_list};
 use crate::harness::harness;
 use crate::plan::{Plan, file, text, words};
-use crate::prepare::Refusal;
-use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type, Typed};
-use crate::support::Support;
+use crate::refusal::Refusal;
+use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type};
+use crate::support::{Support, Typed};
 
 /// The namespaces that problems assume. The program's own classes hide those of `_Nodes`.
 const USINGS: &str = "using System; using System.Collections; using System.Collections.Generic; \

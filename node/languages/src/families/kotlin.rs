@@ -8,9 +8,9 @@ use super::java::typed::check_inherited;
 use super::reflection::{self, Declarations, parameter_list};
 use crate::harness::harness;
 use crate::plan::{Plan, text, words};
-use crate::prepare::Refusal;
-use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type, Typed};
-use crate::support::Support;
+use crate::refusal::Refusal;
+use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type};
+use crate::support::{Support, Typed};
 use crate::tokens::{is_letter, start_of, tokens};
 
 /// The imports that problems assume. `quorun` has the nodes, which the program's own classes hide.

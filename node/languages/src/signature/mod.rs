@@ -58,22 +58,6 @@ mod types;
 use std::collections::HashSet;
 
 pub use self::types::{Link, NodeKind, Type};
-use crate::plan::Plan;
-use crate::prepare::Refusal;
-
-/// A family whose programs can be called by a signature.
-pub(crate) trait Typed {
-    /// Returns the code with which a learner begins. It compiles, and solves nothing.
-    fn starter(&self, signature: &Signature) -> String;
-
-    /// Lets a plan start the harness, which makes the calls of the signature.
-    fn install(&self, plan: &mut Plan, signature: &Signature) -> Result<(), Refusal>;
-
-    /// Says what the family cannot express, such as a method whose name is one of its keywords.
-    fn check(&self, _signature: &Signature) -> Result<(), String> {
-        Ok(())
-    }
-}
 
 /// What a program defines, and how it is called.
 ///

@@ -19,7 +19,7 @@ use serde_json::json;
 
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, file, words};
-use crate::prepare::Refusal;
+use crate::refusal::Refusal;
 
 const HARNESS: Harness = harness!("sql/query.py");
 const FUNCTIONS: Harness = harness!("sql/mysql_functions.py");

@@ -13,8 +13,7 @@ use crate::joined::{
     Joined, RENAMED, TypeCheck, behind_main, main_of, split_preamble, within_main,
 };
 use crate::plan::{Plan, TooLarge};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 use crate::tokens::{end_of, is_letter, is_name, start_of, tokens};
 
 /// Name without a type. The compiler does not check the types of an expression with it.

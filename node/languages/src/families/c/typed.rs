@@ -9,8 +9,9 @@ use crate::families::native::calls::{self, ENCODED, RESULT, Statements};
 use crate::families::native::{capitalized, identifier, missing_nodes, node_comments};
 use crate::harness::harness;
 use crate::plan::Plan;
-use crate::prepare::Refusal;
-use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type, Typed};
+use crate::refusal::Refusal;
+use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type};
+use crate::support::Typed;
 
 /// Names in the assumed headers that a problem might give its function.
 const LIBRARY: &str = "abort abs acos asin atan atof atoi atol bsearch calloc cbrt ceil clock cos \

@@ -13,8 +13,7 @@ use crate::joined::operators::{Body, Guard, Head};
 use crate::joined::{Joined, TypeCheck, main_of};
 use crate::plan::{Plan, TooLarge};
 use crate::runtime::{End, Runtime};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 use crate::tokens::{end_of, start_of, tokens};
 
 /// No function has more parameters, and the generated code grows with them.

@@ -6,8 +6,9 @@ use crate::families::native::calls::{self, Statements};
 use crate::families::native::{self, Spelling, missing_nodes, node_comments};
 use crate::harness::harness;
 use crate::plan::Plan;
-use crate::prepare::Refusal;
-use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type, Typed};
+use crate::refusal::Refusal;
+use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type};
+use crate::support::Typed;
 
 /// Keywords beyond those of C, and the types that a starter names.
 const RESERVED: &str = "and and_eq bitand bitor catch char8_t char16_t char32_t class co_await \

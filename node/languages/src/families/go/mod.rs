@@ -11,8 +11,7 @@ use crate::functions::{Declaration, Functions, NodeTypes, Target, without_main};
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, file};
 use crate::runtime::{End, Runtime};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 use crate::tokens::tokens;
 
 const NODES: NodeTypes = NodeTypes {

@@ -4,8 +4,9 @@ use super::{Go, embed};
 use crate::families::native::{self, capitalized, missing_nodes, node_comments};
 use crate::harness::harness;
 use crate::plan::Plan;
-use crate::prepare::Refusal;
-use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type, Typed};
+use crate::refusal::Refusal;
+use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type};
+use crate::support::Typed;
 use crate::tokens::tokens;
 
 /// Keywords, and the names that starters and the harness need.

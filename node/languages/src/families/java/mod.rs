@@ -14,8 +14,8 @@ use crate::functions::{Functions, Target};
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Runtime};
-use crate::signature::{NodeKind, Typed};
-use crate::support::{Assertions, Support};
+use crate::signature::NodeKind;
+use crate::support::{Assertions, Support, Typed};
 use crate::tokens::{end_of, tokens};
 
 /// The imports that problems assume.

@@ -2,7 +2,8 @@ use bytes::Buf;
 
 use super::{Java, UNTYPED_HARNESS, classes, install, server};
 use crate::plan::Plan;
-use crate::signature::{Signature, Typed};
+use crate::signature::Signature;
+use crate::support::Typed;
 
 fn signature(class: &str, name: &str) -> Signature {
     let json =
@@ -22,8 +23,7 @@ fn take_list(request: &mut &[u8]) -> Vec<String> {
 fn running_compiler_gets_the_harness_separately() {
     let mut typed = Plan::example("java", &[("Main.java", "public class Solution {}")]);
     let mut untyped = typed.clone();
-    typed
-        .install_signature(&signature("Solution", "f"))
+    Java.install(&mut typed, &signature("Solution", "f"))
         .unwrap();
     install(&mut untyped, UNTYPED_HARNESS, &[]).unwrap();
 

@@ -3,8 +3,9 @@
 use super::{Java, TYPED_HARNESS, classes, layout};
 use crate::families::reflection::{self, Declarations, parameter_list};
 use crate::plan::Plan;
-use crate::prepare::Refusal;
-use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type, Typed};
+use crate::refusal::Refusal;
+use crate::signature::{Method, NodeKind, Parameter, Shape, Signature, Type};
+use crate::support::Typed;
 
 const KEYWORDS: &str = "abstract assert boolean break byte case catch char class const continue \
     default do double else enum extends false final finally float for goto if implements import \

@@ -8,8 +8,7 @@ use crate::functions::{Functions, Target};
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 
 const HEAP_IS_FULL: &str = "JavaScript heap out of memory";
 

@@ -3,12 +3,13 @@
 use super::{JavaScript, install_calls};
 use crate::harness::harness;
 use crate::plan::Plan;
-use crate::prepare::Refusal;
+use crate::refusal::Refusal;
 use crate::signature::interpreted::{
     SIGNATURE_FLAG, Spelling, block_comment, in_place_advice, is_class, node_comments, prefixed,
     unreserved,
 };
-use crate::signature::{Link, Method, NodeKind, Signature, Type, Typed};
+use crate::signature::{Link, Method, NodeKind, Signature, Type};
+use crate::support::Typed;
 
 const RESERVED: &str = "Infinity NaN arguments await break case catch class const constructor \
     continue debugger default delete do else enum eval export extends false finally for function \

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::starter;
+use crate::Interface;
 
 fn signature(json: &Value) -> Signature {
     Signature::parse(&json.to_string(), None).unwrap()
@@ -24,7 +24,7 @@ fn unknown_command_compiles_the_harness_in_the_entrypoint() {
     let mut plan = Plan::example("c", &[("main.c", "void f() {}")]);
     plan.language.compile = Some(vec!["make".to_owned()]);
     let function = signature(&json!({"name": "f", "parameters": [], "returns": "int"}));
-    plan.install_signature(&function).unwrap();
+    Interface::Code(function).install(&mut plan).unwrap();
     assert!(plan.program().unwrap().contains("quorun_next_case"));
 }
 
@@ -62,7 +62,9 @@ fn starters_avoid_names_that_are_taken() {
             "free(&mut self, a: Vec<i32>, a_size: i32, for_: bool)",
         ),
     ] {
-        let code = starter(&Plan::example(language, &[("", "")]).language, &class).unwrap();
+        let code = Interface::Code(class.clone())
+            .starter(&Plan::example(language, &[("", "")]).language)
+            .unwrap();
         assert!(code.contains(expected), "{code}");
     }
 }

@@ -11,8 +11,7 @@ use crate::joined::script::{mask_literals, missing_calls, quoted, without_last_e
 use crate::joined::{Joined, SyntaxCheck};
 use crate::plan::{Plan, TooLarge, file, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 use crate::tokens::{comment, masked_tokens};
 
 pub(super) const RUNTIME: Runtime = Runtime {

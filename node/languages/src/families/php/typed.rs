@@ -3,11 +3,12 @@
 use super::Php;
 use crate::harness::harness;
 use crate::plan::Plan;
-use crate::prepare::Refusal;
+use crate::refusal::Refusal;
 use crate::signature::interpreted::{
     Spelling, block_comment, in_place_advice, node_comments, prefixed, unreserved,
 };
-use crate::signature::{Link, Method, NodeKind, Signature, Type, Typed};
+use crate::signature::{Link, Method, NodeKind, Signature, Type};
+use crate::support::Typed;
 
 /// Keywords and usual built-in classes, in lower case.
 const RESERVED_CLASSES: &str = "abstract and array arrayiterator as attribute bool break callable \

@@ -9,8 +9,7 @@ use crate::functions::{Functions, Target};
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 
 const CALLS: Harness = harness!("call.py");
 /// It lies beside [`PROGRAM`], so that Python finds that.

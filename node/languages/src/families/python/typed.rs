@@ -2,11 +2,12 @@
 
 use super::{PROGRAM, Python, TYPED_CALLS};
 use crate::plan::Plan;
-use crate::prepare::Refusal;
+use crate::refusal::Refusal;
 use crate::signature::interpreted::{
     Spelling, in_place_advice, line_comment, node_comments, prefixed, unreserved,
 };
-use crate::signature::{Link, Method, NodeKind, Signature, Type, Typed};
+use crate::signature::{Link, Method, NodeKind, Signature, Type};
+use crate::support::Typed;
 
 const RESERVED: &str = "False None True and as assert async await break class continue def del \
     elif else except finally for from global if import in is lambda nonlocal not or pass raise \

@@ -8,8 +8,7 @@ use crate::functions::{Functions, Target};
 use crate::harness::{Harness, harness};
 use crate::plan::{Plan, TooLarge, program_word};
 use crate::runtime::{End, Interpreter, Runtime};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 
 pub(super) const RUNTIME: Runtime = Runtime {
     out_of_memory: &[(End::Exit(1), "(NoMemoryError)")],

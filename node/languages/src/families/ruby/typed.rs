@@ -3,12 +3,13 @@
 use super::{Ruby, install_calls};
 use crate::harness::harness;
 use crate::plan::Plan;
-use crate::prepare::Refusal;
+use crate::refusal::Refusal;
 use crate::signature::interpreted::{
     SIGNATURE_FLAG, Spelling, in_place_advice, is_class, line_comment, node_comments, prefixed,
     unreserved,
 };
-use crate::signature::{Link, Method, NodeKind, Signature, Type, Typed};
+use crate::signature::{Link, Method, NodeKind, Signature, Type};
+use crate::support::Typed;
 use crate::tokens::name_parts;
 
 const KEYWORDS: &str = "alias and begin break case class def do else elsif end ensure false for \

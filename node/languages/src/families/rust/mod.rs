@@ -10,8 +10,7 @@ use crate::functions::{Functions, NodeTypes, Target, without_main};
 use crate::harness::harness;
 use crate::plan::{Plan, TooLarge, file};
 use crate::runtime::{End, Runtime};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 use crate::tokens::tokens;
 
 const NODES: NodeTypes = NodeTypes {

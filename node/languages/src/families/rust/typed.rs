@@ -5,8 +5,9 @@ use crate::families::native::calls::{self, Statements};
 use crate::families::native::{Spelling, identifier, missing_nodes, node_comments};
 use crate::harness::{Harness, harness};
 use crate::plan::Plan;
-use crate::prepare::Refusal;
-use crate::signature::{Answer, Method, NodeKind, Parameter, Shape, Signature, Type, Typed};
+use crate::refusal::Refusal;
+use crate::signature::{Answer, Method, NodeKind, Parameter, Shape, Signature, Type};
+use crate::support::Typed;
 use crate::tokens::name_parts;
 
 /// Keywords, and the names that starters and all types have.

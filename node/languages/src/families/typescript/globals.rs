@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use quorun_ledger::language::SOURCE_PLACEHOLDER;
 
 use crate::families::javascript::typed::node_class;
-use crate::family::Family;
 use crate::plan::{Plan, TooLarge, file, text};
 use crate::signature::interpreted::{assumed_nodes, prefixed};
 use crate::signature::{Link, NodeKind};
@@ -23,7 +22,7 @@ pub(super) fn declare(plan: &mut Plan, kinds: &[NodeKind]) -> Result<(), TooLarg
     let mut words = BTreeSet::new();
     let mut has_unread_source = false;
     let files = plan.spec.files.iter();
-    let sources = files.filter(|file| Family::of_file(&file.name) == Some(Family::TypeScript));
+    let sources = files.filter(|file| file.name.ends_with(".ts"));
     let sources = Vec::from_iter(sources.map(text));
     for source in &sources {
         match source {

@@ -8,8 +8,7 @@ use quorun_ledger::Language;
 use super::javascript::JavaScript;
 use crate::functions::{Functions, Target};
 use crate::plan::{Plan, TooLarge};
-use crate::signature::Typed;
-use crate::support::{Assertions, Support};
+use crate::support::{Assertions, Support, Typed};
 
 pub(crate) struct TypeScript;
 

@@ -4,11 +4,12 @@ use super::{TypeScript, globals};
 use crate::families::javascript::JavaScript;
 use crate::families::javascript::typed::{identifier, install_harness, node_class};
 use crate::plan::Plan;
-use crate::prepare::Refusal;
+use crate::refusal::Refusal;
 use crate::signature::interpreted::{
     Spelling, block_comment, in_place_advice, is_class, node_comments, prefixed, unreserved,
 };
-use crate::signature::{Method, NodeKind, Signature, Type, Typed};
+use crate::signature::{Method, NodeKind, Signature, Type};
+use crate::support::Typed;
 
 const RESERVED_TYPES: &str = "any bigint boolean never number object string symbol unknown";
 
