@@ -188,6 +188,11 @@ async fn solution_fills_in_long_lists() {
     assert!(stored["content"]["tests"][1]["stdin_sha256"].is_string());
     assert_eq!(stored["content"]["tests"][2]["expected"], "[2,1]");
 
+    let case =
+        json!({ "stdin_sha256": stored["content"]["tests"][1]["stdin_sha256"], "returns": [] });
+    let huge = json!({ "signature": problem["signature"], "tests": vec![case; 250], "limits": { "cpu_ms": 100, "wall_ms": 200 } });
+    assert_has(&put(client, "huge", &huge).await.expect(413), "268435456");
+
     let done = client
         .run(&job("return x", &json!({ "problem": "reverse" })))
         .await;
@@ -314,6 +319,29 @@ async fn kept_solution_stays_secret() {
         author.get("/v1/results").await.expect(200)["owners"],
         json!([])
     );
+
+    // Without a kept solution, a checker of outputs gets only its owner's cases.
+    let case = json!({ "stdin": "1", "expected": "1" });
+    let contest = json!({ "shared_with": ["*"], "checker": problem["checker"], "tests": [case] });
+    put(&author, "contest", &contest).await.expect(201);
+    for (case, status) in [(case, 422), (json!({ "stdin": "1" }), 202)] {
+        let custom = json!({ "problem": "author/contest", "custom_tests": [case] });
+        learner
+            .post_json("/v1/jobs", &with(program("pass"), &custom))
+            .await
+            .expect(status);
+    }
+}
+
+#[test]
+async fn hidden_case_needs_an_expected_value() {
+    let cluster = SharedCluster::with_containers().await;
+    let fields = json!({ "function": "f", "tests": [{ "arguments": [1] }, { "arguments": [1], "hidden": true }] });
+    let answer = cluster
+        .any()
+        .post_json("/v1/jobs", &job("pass", &fields))
+        .await;
+    assert_eq!(answer.expect(422)["field"], "tests[1].returns");
 }
 
 #[test]

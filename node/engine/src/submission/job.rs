@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorun_languages::frameworks::{self, replaces};
 use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority};
 
+use super::calls::check_judged;
 use super::draft::{Data, Draft};
 use super::error::Invalid;
 use super::judging::Judging;
@@ -114,6 +115,8 @@ impl Rules<'_> {
             .and_then(|(_, manifest)| manifest.judging.grader.as_deref());
         let requires =
             self.requirements(&draft.requires, language, [judged_by.program(), grader])?;
+        // A visible case without an expected value serves to show the result.
+        check_judged(&tests, &checker, |case| case.hidden)?;
         if let (Some(custom), Some((_, manifest))) = (draft.custom_tests, &named) {
             tests = self.custom_tests(custom, manifest, &limits)?;
         }

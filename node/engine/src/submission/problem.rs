@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use quorun_api::problems::{DEFAULT_INCLUDED, MAX_PICTURES, MAX_STATEMENT};
 use quorun_api::submission::LimitsRequest;
-use quorun_ledger::{
-    Checker, JobProblem, JobSpec, Limits, Manifest, ProblemLimits, SourceFile, TestCase,
-};
+use quorun_ledger::{Checker, JobProblem, JobSpec, Limits, Manifest, ProblemLimits, SourceFile};
 use quorun_text::statement::{FORMATS, PICTURES, is_picture};
 
-use super::draft::{Data, Draft, DraftFile, ProblemDraft};
+use super::calls::check_judged;
+use super::draft::{Data, Draft, DraftFile, DraftTest, ProblemDraft};
 use super::error::{Invalid, InvalidKind};
 use super::job::compile_args;
 use super::judging::Judging;
@@ -80,7 +79,7 @@ impl Rules<'_> {
             stop_on_failure,
         } = self.judging(draft.judging, &[], &limits)?;
         if !draft.fill_expected {
-            check_all_judged(&tests, &checker)?;
+            check_judged(&tests, &checker, |_| true)?;
         }
         // Each submission is checked with its own limits. This rejects what none of them could meet.
         let least = draft.limits.wall_ms.or(draft.limits.cpu_ms);
@@ -253,6 +252,15 @@ impl Rules<'_> {
                 "custom_tests: all tests of the problem are hidden; its owner can add a visible one, or set keep_solution",
             ));
         }
+        if let Some(tests) = &draft.custom_tests
+            && name.contains('/')
+            && feeds_trusting_checker(tests, &manifest.judging)
+        {
+            return Err(Invalid::new(
+                "custom_tests",
+                "custom_tests: the problem's checker judges own inputs only if its owner has set keep_solution",
+            ));
+        }
         let own_limits = draft.limits != LimitsRequest::default();
         for (other, there) in [
             ("test_set", field == "test_set"),
@@ -369,27 +377,20 @@ impl Rules<'_> {
     }
 }
 
-/// Rejects a function test that every result would pass.
-fn check_all_judged(tests: &[TestCase], checker: &Checker) -> Result<(), Invalid> {
-    let compares = checker
-        .calls()
-        .is_some_and(|calls| calls.is_function() && calls.checker.is_none());
-    if compares && let Some(n) = tests.iter().position(|case| case.expected.is_none()) {
-        let field = format!("tests[{n}].returns");
-        let detail = format!(
-            "{field} is missing, so any result would pass; add it, a checker, or a solution with fill_expected"
-        );
-        return Err(Invalid::new(&field, detail));
-    }
-    Ok(())
-}
-
 /// Returns whether a custom test would be the only way to read a problem's included files, or the
 /// messages of its checker. An owner who keeps a solution has asked for such tests.
 fn relies_on_hidden_output(manifest: &Manifest) -> bool {
     let judging = &manifest.judging;
     let has_secrets = judging.checker.program().is_some() || !manifest.included.is_empty();
     has_secrets && !has_samples(judging) && judging.solution.is_none()
+}
+
+/// Returns whether custom tests would reach a checker of outputs unasked. Those of contests take
+/// the input and the answer for the jury's, and may evaluate them.
+fn feeds_trusting_checker(tests: &[DraftTest], judging: &JobSpec) -> bool {
+    let is_run =
+        tests.iter().any(|test| test.expected.is_some()) || !judging.unanswered().is_empty();
+    is_run && matches!(judging.checker, Checker::Program(_)) && judging.solution.is_none()
 }
 
 fn has_samples(judging: &JobSpec) -> bool {

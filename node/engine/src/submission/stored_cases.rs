@@ -14,6 +14,8 @@ use crate::caller::Principal;
 
 /// Maximum size of a case's arguments, and of its value, in bytes. Nodes convert them in memory.
 const MAX_VALUE: u64 = 16 << 20;
+/// Maximum total size of the values, in bytes. One request has them all validated.
+const MAX_TOTAL: u64 = 256 << 20;
 
 impl Submissions {
     /// Stores the largest arguments and values of a draft with a signature, until the others fit the
@@ -56,6 +58,17 @@ impl Submissions {
             return Ok(());
         };
         let format = Arc::new(format);
+
+        let values = spec
+            .tests
+            .iter()
+            .flat_map(|case| case.expected.iter().chain([&case.stdin]));
+        let total: u64 = values.map(Content::size).sum();
+        if total > MAX_TOTAL {
+            return Err(Invalid::too_large("tests", MAX_TOTAL)
+                .with_value(total)
+                .into());
+        }
 
         for (n, case) in spec.tests.iter().enumerate() {
             if case.stdin.stored().is_none()
