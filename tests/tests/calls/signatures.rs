@@ -145,7 +145,13 @@ each_language!(
 
 #[test]
 async fn pypy() {
-    check("pypy", include_str!("signatures/python.toml")).await;
+    let cluster = SharedCluster::with_containers().await;
+    check(
+        cluster.any(),
+        "pypy",
+        include_str!("signatures/python.toml"),
+    )
+    .await;
 }
 
 #[test(needs = is_built("jvm"))]
