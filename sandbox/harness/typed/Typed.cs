@@ -354,7 +354,11 @@ namespace __quorun__ {
         readonly List<Form> arguments = new List<Form>();
         readonly List<Form> parameters = new List<Form>();
         readonly Form returns;
-        readonly int observed = -1;
+
+        /// <summary>The argument that is written after the call. It need not be passed.</summary>
+        readonly Form observed;
+        readonly int observedIndex = -1;
+        object observedValue;
 
         public Member(IDictionary description, List<Table> tables) {
             this.tables = tables;
@@ -366,7 +370,10 @@ namespace __quorun__ {
                 if (form != null) parameters.Add(form);
             }
             if (description["returns"] != null) returns = new Form(description["returns"], tables);
-            if (description["observed"] != null) observed = Parser.Integer(description["observed"]);
+            if (description["observed"] != null) {
+                observed = new Form(description["observed"], tables);
+                observedIndex = Parser.Integer(description["observed_index"]);
+            }
         }
 
         bool Fits(MethodBase candidate) {
@@ -406,7 +413,13 @@ namespace __quorun__ {
             var values = new object[declared.Length];
             int count = 0;
             for (int n = 0; n < arguments.Count; n++) {
-                if (arguments[n] != null) values[count] = arguments[n].Read(json[first + n], declared[count++].ParameterType);
+                if (arguments[n] != null) {
+                    values[count] = arguments[n].Read(json[first + n], declared[count].ParameterType);
+                    if (n == observedIndex) observedValue = values[count];
+                    count++;
+                } else if (n == observedIndex) {
+                    observedValue = observed.Read(json[first + n], typeof(object));
+                }
             }
             while (count < values.Length) values[count++] = Type.Missing;
             return values;
@@ -421,7 +434,7 @@ namespace __quorun__ {
             record.Open('[');
             if (returns == null) record.Scalar(null);
             else returns.Write(result, record);
-            if (observed >= 0) parameters[observed].Write(values[observed], record);
+            if (observed != null) observed.Write(observedValue, record);
             foreach (Table table in tables) table.Write(record);
             record.Close(']');
         }

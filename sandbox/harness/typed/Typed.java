@@ -252,7 +252,11 @@ public class Typed extends Harness {
         final List<Form> arguments = new ArrayList<>();
         final List<Form> parameters = new ArrayList<>();
         final Form returns;
-        final Number observed;
+
+        /** The argument that is written after the call. It need not be passed. */
+        Form observed;
+        int observedIndex = -1;
+        Object observedValue;
 
         Executable target;
         Type[] types;
@@ -266,7 +270,10 @@ public class Typed extends Harness {
                 if (form != null) parameters.add(form);
             }
             returns = description.get("returns") == null ? null : new Form(description.get("returns"));
-            observed = (Number) description.get("observed");
+            if (description.get("observed_index") instanceof Number index) {
+                observed = new Form(description.get("observed"));
+                observedIndex = index.intValue();
+            }
         }
 
         boolean fits(Executable candidate) {
@@ -302,10 +309,17 @@ public class Typed extends Harness {
 
         Object[] readArguments() {
             Object[] values = new Object[types.length];
-            int n = 0;
-            for (Form form : arguments) {
-                if (form == null) parse();
-                else values[n] = form.read(types[n++]);
+            int count = 0;
+            for (int n = 0; n < arguments.size(); n++) {
+                if (arguments.get(n) != null) {
+                    values[count] = arguments.get(n).read(types[count]);
+                    if (n == observedIndex) observedValue = values[count];
+                    count++;
+                } else if (n == observedIndex) {
+                    observedValue = observed.read(Object.class);
+                } else {
+                    parse();
+                }
             }
             return values;
         }
@@ -321,7 +335,7 @@ public class Typed extends Harness {
             out.append('[');
             if (returns == null) out.append("null,");
             else returns.write(result);
-            if (observed != null) parameters.get(observed.intValue()).write(values[observed.intValue()]);
+            if (observed != null) observed.write(observedValue);
             for (Table table : tables) table.write();
             close(']');
         }

@@ -104,15 +104,14 @@ pub(super) fn describe<D: Declarations>(
         })
     });
     let methods = signature.methods().into_iter().map(|method| {
-        let observed = method
-            .passed()
-            .position(|(index, _)| Some(index) == method.observed());
+        let observed = method.observed().map(|index| &method.parameters[index].ty);
         json!({
             "name": method.name,
             "declaration": D::method(method),
             "arguments": describe_arguments(&method.parameters, &kinds),
             "returns": method.returns.as_ref().map(|ty| describe_type(ty, &kinds)),
-            "observed": observed,
+            "observed_index": method.observed(),
+            "observed": observed.map(|ty| describe_type(ty, &kinds)),
         })
     });
     let shape = match signature.shape {
