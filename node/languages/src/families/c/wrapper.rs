@@ -29,7 +29,8 @@ pub(crate) fn wrap(plan: &mut Plan, head: &str, nodes: &str, body: &str) -> Resu
         &program,
         "\n#undef main",
         &last_line,
-        "__attribute__((optimize(\"O0\"))) signed main(void) {",
+        // A leading attribute would attach to a class that lacks its semicolon.
+        "signed __attribute__((optimize(\"O0\"))) main(void) {",
         "#line 1 \"the call of the function\"",
         body,
         &last_line,
