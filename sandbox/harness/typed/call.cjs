@@ -98,6 +98,9 @@ function member(owner, method) {
 
 function call(owner, method, values) {
   const found = member(owner, method);
+  if (!found && owner && member(Object.getPrototypeOf(owner), method)) {
+    throw new CaseError(`?a property of the object hides its method ${method.names[0]}; rename the property`);
+  }
   if (!found) throw new CaseError(`?the program has no function ${method.names[0]}; expected \`${method.declaration}\``);
   const passed = method.passed.map((index) => values[index]);
   // Only the top level has no constructor. Its functions are called without `this`.

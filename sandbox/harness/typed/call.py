@@ -123,6 +123,8 @@ def member(owner: object, method: dict[str, Any]) -> Any:
 def call(owner: object, method: dict[str, Any], arguments: list[Any]) -> Any:
     function = member(owner, method)
     if function is None:
+        if member(type(owner), method):
+            raise CaseError(f"?an attribute of the object hides its method {method['names'][0]}; rename the attribute")
         raise CaseError(f"?the program has no method {method['names'][0]}; expected `{method['declaration']}` in `class {CLASS}`")
     return invoke(function, method, arguments)
 
