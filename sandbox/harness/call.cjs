@@ -26,7 +26,7 @@ function encode(value, depth = 0) {
   if (typeof value !== "object") throw new NotJson(typeof value === "number" ? String(value) : `a ${typeof value}`);
   if (Array.isArray(value) || ArrayBuffer.isView(value) || value instanceof Set) return `[${Array.from(value, inner)}]`;
   if (!(value instanceof Map) && ![null, Object.prototype].includes(Object.getPrototypeOf(value))) {
-    throw new NotJson(`an object of the class ${value.constructor?.name}`);
+    throw new NotJson(`an object of the class ${value.constructor?.name} in the place of a plain value`);
   }
   const entries = value instanceof Map ? [...value] : Object.entries(value);
   return `{${entries.map(([key, item]) => `${JSON.stringify(String(key))}:${inner(item)}`)}}`;

@@ -27,7 +27,7 @@ module QuorunHarness
     when nil, true, false, Integer, Float, String, Symbol then value
     when Array, Set then value.map { plain(_1, depth + 1) }
     when Hash then value.transform_values { plain(_1, depth + 1) }
-    else raise NotJson, "an object of the class #{value.class}"
+    else raise NotJson, "an object of the class #{value.class} in the place of a plain value"
     end
   end
 

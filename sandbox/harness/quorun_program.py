@@ -75,7 +75,7 @@ def plain(value: Any) -> Any:
         # A Decimal or a Fraction.
         numerator, denominator = value.as_integer_ratio()
         return numerator if denominator == 1 else numerator / denominator
-    raise TypeError(f"an object of the type {type(value).__name__}")
+    raise TypeError(f"an object of the type {type(value).__name__} in the place of a plain value")
 
 
 def drained(value: Any) -> Any:

@@ -127,7 +127,7 @@ final class Snapshot
         }
         if ($type === null || !is_iterable($value)) {
             if (is_object($value) && !$value instanceof \stdClass) {
-                throw new CaseError('!an object of the class ' . get_debug_type($value));
+                throw new CaseError('!an object of the class ' . get_debug_type($value) . ' in the place of a plain value');
             }
             return $value;
         }
