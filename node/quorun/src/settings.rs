@@ -624,7 +624,7 @@ mod tests {
             assert!(error.contains(&format!("..={bound}")), "{error}");
             documented += 1;
         }
-        assert_eq!(documented, 8);
+        assert_eq!(documented, 9);
         for wrong in [
             "--idle-s=0",
             "--max-memory-mb=15",

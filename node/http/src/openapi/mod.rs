@@ -410,7 +410,7 @@ mod tests {
                 }
             }
         }
-        assert_eq!(ids.len(), 83);
+        assert_eq!(ids.len(), 84);
     }
 
     /// Checks the limits that the attributes repeat as literals, because attributes take no
