@@ -143,7 +143,7 @@ impl Case<'_> {
 
         let mut arguments = Vec::new();
         for (index, (parameter, value)) in parameters.iter().zip(values).enumerate() {
-            let argument = self.read_argument(parameter, value, &arguments);
+            let argument = self.read_argument(parameter, value, &mut arguments);
             arguments.push(argument.map_err(|error| error.at(index))?);
         }
         Ok(arguments)
@@ -153,12 +153,14 @@ impl Case<'_> {
         &mut self,
         parameter: &Parameter,
         value: &Value<'_>,
-        earlier: &[Argument],
+        earlier: &mut [Argument],
     ) -> Result<Argument, Mismatch> {
         let mut rows = 0..0;
         let json = match (parameter.tail_of, parameter.node_of, &parameter.ty) {
             (Some(list), target, _) => {
-                self.link_tail(&earlier[list], &earlier[target.unwrap_or(list)], value)?;
+                if let Some(row) = earlier[target.unwrap_or(list)].row_at(value)? {
+                    self.link_tail(&mut earlier[list], row);
+                }
                 int(value)?.to_string()
             }
             (None, Some(_), _) if value.is_null() => write_pointer(None),
@@ -175,19 +177,12 @@ impl Case<'_> {
         Ok(Argument { json, rows })
     }
 
-    fn link_tail(
-        &mut self,
-        list: &Argument,
-        target: &Argument,
-        position: &Value<'_>,
-    ) -> Result<(), Mismatch> {
-        let Some(row) = target.row_at(position)? else {
-            return Ok(());
-        };
-        let tail = list.rows.clone().next_back();
-        let tail = tail.ok_or_else(|| unexpected("-1 for an empty list", position))?;
-        self.heap[NodeKind::List][tail].links[0] = Some(row);
-        Ok(())
+    fn link_tail(&mut self, list: &mut Argument, row: usize) {
+        match list.rows.clone().next_back() {
+            Some(tail) => self.heap[NodeKind::List][tail].links[0] = Some(row),
+            // A list without nodes of its own begins within the other.
+            None => list.json = write_pointer(Some(row)),
+        }
     }
 
     /// Returns the row of the one node of an argument that has this `val`.

@@ -86,6 +86,19 @@ fn answer(
     let returns_length = object.flag("returns_length")? == Some(true);
 
     let changed = result_argument.and_then(|index| function.parameters.get(index));
+    let is_reachable = |parameter: &Parameter| {
+        parameter.is_passed
+            || function
+                .parameters
+                .iter()
+                .any(|other| other.node_of == result_argument)
+    };
+    if !changed.is_none_or(is_reachable) {
+        return Err(result_argument_error(
+            "names an argument that the function cannot reach",
+        ));
+    }
+
     let changed = changed.map(|parameter| &parameter.ty);
     let is_list = matches!(changed, Some(Type::Array(_) | Type::List(_)));
     if returns_length && !(is_list && returns == Some(&Type::Int)) {

@@ -251,6 +251,23 @@ fn reference_is_judged_by_identity() {
 }
 
 #[test]
+fn list_can_begin_within_another() {
+    let parameters = json!([
+        {"name": "a", "type": "ListNode"}, {"name": "b", "type": "ListNode"},
+        {"name": "skip", "type": "int", "tail_of": "b", "node_of": "a"},
+    ]);
+    let meet = function("ListNode", &json!({"parameters": parameters}));
+    assert_eq!(input(&meet, "[[7,8],[],1]"), "[[[7,1],[8,-1]],0,1,1]");
+}
+
+#[test]
+fn changed_argument_must_be_reachable() {
+    let fields = json!({"parameters": [{"name": "a", "type": "int[]", "passed": false}]});
+    let error = Signature::parse(&declared("int", &fields), Some(0)).unwrap_err();
+    assert_eq!(error.path, "result_argument");
+}
+
+#[test]
 fn only_the_returned_length_counts() {
     let json = declared("int[]", &json!({"returns": "int", "returns_length": true}));
     let unique = Signature::parse(&json, Some(0)).unwrap();

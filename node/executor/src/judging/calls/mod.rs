@@ -12,7 +12,7 @@
 //! | record | function | assertion |
 //! | --- | --- | --- |
 //! | `=…` | the returned value, in JSON | its proof: a random word, from a file that the harness has removed |
-//! | `!…` | why the value is no JSON | why it has failed |
+//! | `!…` | why the value cannot be written | why it has failed |
 //! | `?…` | why it cannot be called | its proof, and why it has decided nothing |
 //! | `#…` | | its proof, and why it or the setup cannot be compiled |
 //! | `^…` | the uncaught exception, in one line | |
