@@ -48,7 +48,7 @@ fn starters_avoid_names_that_are_taken() {
         {"name": "aSize", "type": "int"},
         {"name": "for", "type": "bool"},
     ]);
-    let method = json!({"name": "free", "parameters": parameters});
+    let method = json!({"name": "free", "parameters": parameters, "returns": "int"});
     let class = signature(&json!({"class": "Pool", "constructor": [], "methods": [method]}));
     for (language, expected) in [
         (
