@@ -213,7 +213,9 @@ impl<'a> Batch<'a> {
 
         let interrupts_next = (1..self.cases.len()).contains(&results.len());
         if results.is_empty() {
-            let exception = exception.or_else(|| stack_overflow(&mut run.output.stderr));
+            let exception = exception
+                .or_else(|| stack_overflow(&mut run.output.stderr))
+                .or_else(|| crash(&run.outcome));
             let raised = exception.and_then(|text| raised(&self.cases[0], &run.outcome, &text));
             let checked =
                 raised.or_else(|| self.without_record(run.outcome.verdict, file.truncated));
@@ -315,6 +317,18 @@ fn split_records(file: &Bytes, cases: usize) -> (Vec<Bytes>, Option<Bytes>) {
         records.push(file.slice_ref(line));
     }
     (records, None)
+}
+
+/// Names the usual reasons for the signal of a crash, which has no exception.
+fn crash(outcome: &Outcome) -> Option<Bytes> {
+    let reasons = match outcome.signal? {
+        8 => "an integer was divided by zero, or the quotient is too large",
+        11 => {
+            "invalid memory access: look for a null pointer, an index out of range, or endless recursion"
+        }
+        _ => return None,
+    };
+    Some(Bytes::from(reasons))
 }
 
 /// Explains a runtime error by its exception. That text can quote the arguments, so for a hidden case
