@@ -137,14 +137,16 @@ async function main() {
     process.stderr.write(errors.report(error));
     return exit(1);
   };
+  const programHasHandler = () => process.listenerCount("uncaughtException") > 1;
   process.on("uncaughtException", (error) => {
-    if (process.listenerCount("uncaughtException") === 1) fail(error);
+    if (!programHasHandler()) fail(error);
   });
   try {
     const startTyped = () => require("./typed/call.cjs")({ load: () => load(path, true), run, encode, NotJson });
     const record = await (names === "--signature" ? startTyped() : startUntyped(path, names));
     await runCases(cases.length, (n) => record(cases[n]));
   } catch (error) {
+    if (programHasHandler()) throw error;
     if (!errors.isSyntaxErrorOfModule(error)) return fail(error);
     process.removeAllListeners("uncaughtException");
     throw error;
