@@ -1,6 +1,6 @@
 //! A problem is tried before it is stored.
 
-use quorun_tests::{Cluster, SharedCluster};
+use quorun_tests::{Cluster, SharedCluster, eventually};
 use reqwest::Method;
 use serde_json::json;
 
@@ -149,23 +149,33 @@ async fn failure_of_the_cluster_is_no_mistake_of_the_problem() {
     let cluster = Cluster::of_processes().await;
     cluster.last_rules().await;
     let client = cluster.any();
-    let put = async |path: &str, body| {
+    let problem = json!({
+        "tests": [{ "expected": "1" }], "limits": { "wall_ms": 60_000 },
+        "solution": { "language": "bash", "source": "sleep infinity" },
+    });
+    let put = client.send(
         client
-            .send(client.request(Method::PUT, path).json(&body))
-            .await
+            .request(Method::PUT, "/v1/problems/lost")
+            .json(&problem),
+    );
+
+    // A cancellation ends a trial as an overload does, and takes no minutes.
+    let cancel = async {
+        let jobs = eventually("both jobs of the trial exist", async || {
+            let list = client.get("/v1/jobs").await.expect(200);
+            let jobs = list["jobs"].as_array().filter(|jobs| jobs.len() == 2);
+            jobs.cloned().ok_or(list.to_string())
+        })
+        .await;
+        for job in jobs {
+            let path = format!("/v1/jobs/{}", job["id"].as_str().unwrap());
+            client.send(client.request(Method::DELETE, &path)).await;
+        }
     };
-
-    // A missing compiler has the same cause as an overload, and takes no minutes.
-    let language = json!({ "image": "quorun.invalid/none:1", "source": "a.x", "compile": ["/no/such"], "run": ["true"] });
-    put("/v1/languages/lost?wait=30", language)
-        .await
-        .expect(201);
-
-    let problem = json!({ "tests": [{ "expected": "1" }], "solution": { "language": "lost", "source": "1" } });
-    let response = put("/v1/problems/lost", problem).await;
+    let (response, ()) = tokio::join!(put, cancel);
     let refused = response.problem(503, "not-tried");
     assert!(
-        refused["detail"].to_string().contains("/no/such"),
+        refused["detail"].to_string().contains("cancelled"),
         "{refused:#}"
     );
     assert!(!response.header("retry-after").is_empty());
