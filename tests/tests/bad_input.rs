@@ -48,7 +48,7 @@ async fn unknown_language_lists_known_ones() {
         let problem = answer.problem(404, "unknown-language");
         let known = problem["languages"].as_array().expect("the known ones");
         assert!(known.contains(&"python".into()), "{problem}");
-        assert_eq!(known.len(), 17);
+        assert_eq!(known.len(), 18);
         assert!(problem["detail"].as_str().expect("text").contains("cobol"));
     }
     unharmed(client).await;

@@ -758,7 +758,7 @@ async fn the_languages_are_listed_with_their_limits() {
     let cluster = SharedCluster::join().await;
     let list = cluster.any().get("/v1/languages").await.expect(200);
     let languages = list["languages"].as_array().expect("languages");
-    assert_eq!(languages.len(), 17);
+    assert_eq!(languages.len(), 18);
     let python = languages
         .iter()
         .find(|language| language["name"] == "python")
