@@ -164,9 +164,11 @@ async fn rolling_upgrade_keeps_the_storage() {
     let files = [1, 2, 3].map(|seed| content(seed, 1_000));
     for (id, file) in (1..).zip(&files) {
         put(cluster.client(id), file).await.expect(201);
-        // The older program still accepts the storage.
-        cluster.node(3).stop().await;
-        cluster.node(3).restart().await;
+        // The older program still accepts the storage. Once its last node is lost, newer rules begin.
+        if id != 3 {
+            cluster.node(3).stop().await;
+            cluster.node(3).restart().await;
+        }
         cluster.node(id).stop().await;
         cluster.node(id).settings().program = None;
         cluster.node(id).restart().await;
