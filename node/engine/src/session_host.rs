@@ -1,4 +1,4 @@
-//! What the engine needs from the crate `quorun-sessions`, which is above it.
+//! The engine's interface to the crate `quorun-sessions`, which is above it.
 
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;

@@ -9,7 +9,7 @@ use super::syntax::{Syntax, imported_names, pattern, prepended, words};
 /// Languages in which a helper cannot be defined twice.
 const WITH_BRACES: [&str; 7] = ["c", "cpp", "go", "java", "javascript", "rust", "typescript"];
 
-/// What a prompt has before the function that it asks for.
+/// The part of a prompt before the function that it asks for.
 #[derive(Default)]
 pub struct Prompt {
     family: String,

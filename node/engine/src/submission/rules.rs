@@ -59,7 +59,8 @@ impl Rules<'_> {
 
     /// Returns an error if the standard input of a job or a test case is too large for the ledger.
     pub(super) fn check_stdin_size(&self, field: &str, stdin: &Content) -> Result<(), Invalid> {
-        let (size, limit) = (stdin.inline_size(), self.ceilings.stdin_bytes);
+        let size = stdin.inline_size();
+        let limit = self.ceilings.stdin_bytes;
         if size <= limit {
             return Ok(());
         }

@@ -66,7 +66,7 @@ struct Progress {
     given_back: BTreeSet<usize>,
     /// All cases that count are recorded.
     over: bool,
-    /// What became of the first run of each repeated case, by the case's index.
+    /// Outcome of the first run of each repeated case, by the case's index.
     first_runs: BTreeMap<usize, String>,
     /// Whole answers, if the job collects them.
     answers: Answers,

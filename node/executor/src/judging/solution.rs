@@ -16,7 +16,7 @@ pub(crate) fn take(task: &mut Task) -> Option<Task> {
     Some(task.helper(*language, spec))
 }
 
-/// What the solution has made of a task's cases, by their indices.
+/// The solution's answers and failures for a task's cases, by their indices.
 #[derive(Debug, Default)]
 pub(crate) struct Supplied {
     /// Beginnings of its answers.

@@ -190,7 +190,7 @@ fn with_imports(source: &str) -> String {
     source
 }
 
-/// What precedes the imports of a source: annotations of the file, and its package.
+/// The part of a source before its imports: annotations of the file, and its package.
 struct Header {
     /// Name of the package with a final dot, or nothing.
     package: String,

@@ -1,4 +1,4 @@
-//! What the families share whose harness finds the program's methods by reflection.
+//! Shared code of the families whose harness finds the program's methods by reflection.
 //!
 //! Such a harness is the same for all signatures, so no error of the compiler can be about it. Its
 //! first argument describes the signature in JSON. There, a type is one of:

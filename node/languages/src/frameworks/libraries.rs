@@ -1,4 +1,4 @@
-//! What tests lack in their control run, and whether that is a library.
+//! Finds what tests lack in their control run, and whether that is a library.
 //!
 //! The submission is missing there too, and `import area` looks like `import hypothesis`. A name is
 //! a library only if no file of the job can have it, and if one of these shows it:

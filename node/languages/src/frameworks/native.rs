@@ -1,4 +1,4 @@
-//! What the frameworks of C and C++ share: tests and submission become one program.
+//! Shared code of the frameworks of C and C++: tests and submission become one program.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What pytest and unittest share.
+//! Shared code of pytest and unittest.
 
 use quorun_ledger::Language;
 

@@ -35,7 +35,7 @@ pub(crate) struct Function<'a> {
     format: Arc<CaseFormat>,
 }
 
-/// What a result shows of its case.
+/// The parts of a case that its result shows.
 #[derive(Debug, Default)]
 pub(crate) struct Shown {
     pub(crate) arguments: Vec<Argument>,

@@ -1,4 +1,4 @@
-//! What C, C++, Go and Rust share to call a program's functions.
+//! Code that C, C++, Go and Rust share to call a program's functions.
 
 pub(super) mod calls;
 #[cfg(test)]
