@@ -317,6 +317,10 @@ impl Link {
 
     /// Sends the warden an archive, from which the next run takes its files.
     pub(crate) async fn load(&mut self, archive: &[u8]) -> Result<(), SandboxError> {
+        // The archive of an empty box has no parts, and the warden must learn of it too.
+        if archive.is_empty() {
+            return self.send(&Request::Load { data: Vec::new() }).await;
+        }
         for part in archive.chunks(MAX_OUTPUT) {
             let data = part.to_vec();
             self.send(&Request::Load { data }).await?;

@@ -475,3 +475,16 @@ proptest! {
         prop_assert!(!sound || read == events());
     }
 }
+
+#[tokio::test]
+async fn empty_archive_is_loaded() {
+    let (mut link, _to_node, mut from_node) = link();
+    link.load(&[]).await.unwrap();
+    drop(link);
+
+    let mut sent = Vec::new();
+    from_node.read_to_end(&mut sent).await.unwrap();
+    let mut expected = Vec::new();
+    protocol::encode(&Request::Load { data: Vec::new() }, &mut expected).unwrap();
+    assert_eq!(sent, expected);
+}
