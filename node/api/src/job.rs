@@ -45,6 +45,10 @@ pub struct Job {
     pub connections: Vec<Connections>,
     #[schema(required = true)]
     pub cpu_ms: Option<u64>,
+    /// End user of the job, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub end_user: Option<String>,
     /// With `include=source`: name of the file in `source_files` that is run or compiled.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

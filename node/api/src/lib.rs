@@ -14,6 +14,7 @@ pub mod attach;
 pub mod backup;
 pub mod bounded;
 pub mod cluster;
+pub mod end_user;
 pub mod environment;
 pub mod event;
 pub mod file;
@@ -29,6 +30,7 @@ pub mod rejudging;
 pub mod session;
 pub mod signature;
 pub mod submission;
+pub mod usage;
 pub mod words;
 
 use serde::{Deserialize, Deserializer};

@@ -257,6 +257,10 @@ pub struct Results {
 /// A row of the results.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 pub struct OwnerResults {
+    /// End user of that owner. Each has a row of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub end_user: Option<String>,
     pub owner: String,
     pub problems: BTreeMap<String, BestSubmission>,
 }

@@ -61,6 +61,11 @@ pub struct SessionRequest {
     /// Labels of its jobs.
     #[schema(value_type = Vec<String>, max_items = 14)]
     pub labels: BoundedVec<String, MAX_LABELS>,
+    /// Your own name for the user of your application that this is for, such as an account ID. Limits,
+    /// turns in the queue, results and usage go by it. A temporary token sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 128)]
+    pub end_user: Option<String>,
     /// Hosts that its runs can reach.
     #[schema(schema_with = super::submission::hosts)]
     pub network: HostsRequest,
@@ -177,6 +182,10 @@ pub struct Session {
     #[schema(required = true)]
     pub cpus: f64,
     pub created_at: String,
+    /// End user of the session, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub end_user: Option<String>,
     /// Environment that it began with.
     #[serde(default)]
     #[schema(required = true)]

@@ -162,6 +162,11 @@ pub struct JobRequest {
     #[serde(default)]
     #[schema(schema_with = labels)]
     pub labels: BoundedVec<String, MAX_LABELS>,
+    /// Your own name for the user of your application that this is for, such as an account ID. Limits,
+    /// turns in the queue, results and usage go by it. A temporary token sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 128)]
+    pub end_user: Option<String>,
     /// Isolation key. The job shares sandboxes only with jobs of the same key and owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 128, pattern = "^[ -~]+$")]

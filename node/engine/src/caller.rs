@@ -10,6 +10,8 @@ pub struct Principal {
     max_priority: Priority,
     may_be_root: bool,
     requires: Vec<String>,
+    end_user: Option<String>,
+    end_user_max_jobs: Option<u32>,
 }
 
 /// The jobs, files, problems and sessions to which a caller has access.
@@ -31,6 +33,8 @@ impl Principal {
         max_priority: Priority::High,
         may_be_root: true,
         requires: Vec::new(),
+        end_user: None,
+        end_user_max_jobs: None,
     };
 
     /// Creates a caller that acts for an owner.
@@ -42,6 +46,8 @@ impl Principal {
             max_priority,
             may_be_root: false,
             requires: Vec::new(),
+            end_user: None,
+            end_user_max_jobs: None,
         }
     }
 
@@ -57,6 +63,27 @@ impl Principal {
     pub fn with_requirements(mut self, requires: Vec<String>) -> Self {
         self.requires = requires;
         self
+    }
+
+    /// Sets the end user of a temporary token, and the token's limit on the unfinished jobs of each
+    /// end user.
+    #[must_use]
+    pub fn with_end_user(mut self, end_user: Option<String>, max_jobs: Option<u32>) -> Self {
+        self.end_user = end_user;
+        self.end_user_max_jobs = max_jobs;
+        self
+    }
+
+    /// Returns the only end user for whom the caller can act, if it has a temporary token.
+    #[must_use]
+    pub fn end_user(&self) -> Option<&str> {
+        self.end_user.as_deref()
+    }
+
+    /// Returns the maximum number of unfinished jobs of each end user.
+    #[must_use]
+    pub const fn end_user_max_jobs(&self) -> Option<u32> {
+        self.end_user_max_jobs
     }
 
     /// Returns the requirements on the nodes that run the caller's jobs.

@@ -274,6 +274,8 @@ impl JobSpec {
             labels: _,
             isolation_key: _,
             owner,
+            end_user,
+            end_user_max_jobs,
             retention_ms: _,
             max_attempts: _,
             priority,
@@ -308,6 +310,8 @@ impl JobSpec {
             groups.rules(),
             limits.rules(),
             owner.rules(),
+            if_used(end_user.is_some(), RULES_HEALTH),
+            if_used(end_user_max_jobs.is_some(), RULES_HEALTH),
             priority.rules(),
             callback.rules(),
             terminal.rules(),
@@ -550,6 +554,7 @@ impl Gated for SessionSettings {
             env: _,
             network: _,
             labels: _,
+            end_user,
             retention_ms: _,
             idle_s: _,
             paused: _,
@@ -566,6 +571,7 @@ impl Gated for SessionSettings {
         } = self;
         newest([
             limits.rules(),
+            if_used(end_user.is_some(), RULES_HEALTH),
             if_used(*no_sudo, RULES_RECORDS),
             if_used(*is_build, RULES_HEALTH),
         ])

@@ -172,6 +172,9 @@ pub struct Job {
     /// Owner of the job, if it was submitted with a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// End user of that owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_user: Option<String>,
     /// Time for which the job is kept after it has finished, in milliseconds.
     pub retention_ms: u64,
     /// Stored size of the job, in bytes. See [`stored_size`](crate::stored_size).

@@ -196,6 +196,9 @@ pub struct SessionSettings {
     /// Labels of the runs' jobs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<String>,
+    /// End user of the session and of its runs. It never changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end_user: Option<String>,
     /// Time for which the session is kept after its last run or change, in milliseconds.
     pub retention_ms: u64,
     /// Time for which a machine without processes stays, in seconds.

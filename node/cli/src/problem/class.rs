@@ -194,6 +194,7 @@ fn with_list(
         let owner = cell(person, owners);
         let own = submitted.iter().find(|row| row.owner == owner).cloned();
         results.owners.push(own.unwrap_or(OwnerResults {
+            end_user: None,
             owner,
             problems: BTreeMap::new(),
         }));

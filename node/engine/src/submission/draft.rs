@@ -52,6 +52,8 @@ pub struct Draft {
     pub limits: LimitsRequest,
     /// Labels to filter jobs by.
     pub labels: Vec<String>,
+    /// The owner's name for the person on whose behalf the job runs.
+    pub end_user: Option<String>,
     /// The job shares sandboxes only with jobs of the same key and owner.
     pub isolation_key: Option<String>,
     /// Retention time of the finished job, in seconds.

@@ -7,6 +7,7 @@ use quorun_ledger::{Calls, Commands, Content, JobSpec, Language, Priority};
 
 use super::calls::check_judged;
 use super::draft::{Data, Draft};
+use super::end_user::check_end_user;
 use super::error::Invalid;
 use super::judging::Judging;
 use super::rules::{Rules, not_printable, word, words};
@@ -43,6 +44,7 @@ impl Rules<'_> {
         compile_args(&draft.compile_args, commands.as_deref(), language)?;
         variables(&draft.env)?;
         labels(&draft.labels)?;
+        draft.end_user.as_deref().map_or(Ok(()), check_end_user)?;
         if let Some(key) = &draft.isolation_key {
             isolation_key(key)?;
         }
@@ -142,6 +144,8 @@ impl Rules<'_> {
             labels: draft.labels,
             isolation_key: draft.isolation_key,
             owner: None, // the `SubmissionPermit` has it
+            end_user: draft.end_user,
+            end_user_max_jobs: None,
             retention_ms,
             max_attempts: if draft.interactive {
                 1 // the input of a lost attempt cannot be repeated

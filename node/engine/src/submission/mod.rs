@@ -67,6 +67,7 @@ mod calls;
 mod checker;
 mod custom_tests;
 mod draft;
+mod end_user;
 mod error;
 mod groups;
 mod interactive;
@@ -94,6 +95,7 @@ pub use draft::{
     Data, Draft, DraftCalls, DraftChecker, DraftFile, DraftJudge, DraftJudging, DraftTest,
     DraftUnitTests, ProblemDraft,
 };
+pub use end_user::{MAX_END_USER, check_end_user, end_user_of};
 pub use error::{Error, Invalid, InvalidKind};
 pub use interactive::{MAX_TERMINAL_SIZE, terminal_size};
 pub use job::{MAX_ISOLATION_KEY, MAX_LABEL, variables};

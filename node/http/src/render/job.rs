@@ -27,6 +27,7 @@ pub fn summary(job: &ledger::Job) -> Job {
         attempts: job.attempt,
         cause: outcome.and_then(cause),
         cpu_ms: outcome.map(|o| us_to_ms(o.cpu_us)),
+        end_user: job.end_user.clone(),
         exit_code: outcome.and_then(|o| o.exit_code),
         finished_at: job.finished_ms.map(time),
         id: id(job.id),

@@ -28,6 +28,7 @@ pub fn request(spec: &JobSpec) -> JobRequest {
         env: BoundedMap(spec.env.clone()),
         limits: limits(&spec.limits),
         labels: BoundedVec(spec.labels.clone()),
+        end_user: spec.end_user.clone(),
         isolation_key: spec.isolation_key.clone(),
         retention_s: Some(spec.retention_ms / 1000),
         priority: Some(spec.priority.as_str().to_owned()),

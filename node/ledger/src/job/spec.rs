@@ -92,6 +92,12 @@ pub struct JobSpec {
     /// tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,
+    /// The owner's name for the person on whose behalf the job runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_user: Option<String>,
+    /// Maximum number of unfinished jobs of that end user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_user_max_jobs: Option<u32>,
     /// Time for which the job is kept after it has finished, in milliseconds.
     pub retention_ms: u64,
     /// Maximum number of attempts. After that, the job ends with `internal_error`.

@@ -241,6 +241,7 @@ fn accept<S: Store>(
         labels: spec.labels.clone(),
         key: key.map(|k| k.key),
         owner: spec.owner_name().map(ToOwned::to_owned),
+        end_user: spec.end_user.clone(),
         retention_ms: spec.retention_ms,
         weight: size,
         priority: spec.priority,

@@ -76,6 +76,7 @@ pub fn job(request: JobRequest) -> Result<Draft, Invalid> {
         env: request.env.0,
         limits: request.limits,
         labels: request.labels.0,
+        end_user: request.end_user,
         isolation_key: request.isolation_key,
         retention_s: request.retention_s,
         priority: request.priority,

@@ -65,6 +65,7 @@ pub async fn results(
         )
     };
     let owners = table.into_iter().map(|(owner, row)| OwnerResults {
+        end_user: None,
         owner,
         problems: row.into_iter().map(cell).collect(),
     });

@@ -57,6 +57,7 @@ async fn render_session(
         cpus: f64::from(session.settings.limits.given_millicpus()) / 1000.0,
         created_at: values::time(session.created_ms()),
         expires_at: sessions.expires_ms(&session).await?.map(values::time),
+        end_user: session.settings.end_user,
         environment: session.settings.environment,
         id: session.id,
         idle_s: session.settings.idle_s,
@@ -88,6 +89,7 @@ fn example() -> Session {
         owner: Some("agent".to_owned()),
         run: 0,
         ttl_s: 86_400,
+        end_user: None,
         environment: None,
         idle_s: 600,
         image: None,
@@ -134,6 +136,7 @@ pub async fn create(
         env: request.env.0,
         network: request.network.0,
         labels: request.labels.0,
+        end_user: request.end_user,
         retention_ms: request
             .ttl_s
             .map_or(default.retention_ms, |ttl_s| ttl_s.saturating_mul(1000)),
