@@ -1,20 +1,49 @@
+import { Attachment } from "./attachment.js";
 import { buildOf, buildPath, runBuild } from "./builds.js";
 import { QuorunError, RequestError } from "./errors.js";
 import { parse } from "./json.js";
+import { list, listAll } from "./lists.js";
 import type {
   Abortable,
   EnvironmentOptions,
+  FileFilter,
+  JobFilter,
   JobOptions,
   ProblemOptions,
+  ProblemQuery,
+  ResultFilter,
+  RotationOptions,
+  SessionFilter,
   SessionOptions,
   Signature,
   StarterOptions,
   Submission,
+  TemporaryTokenOptions,
+  TokenFilter,
+  TokenOptions,
+  UsageFilter,
 } from "./options.js";
 import { ProgressBar } from "./progress.js";
-import type { Build, Environment, Job, JobEvent, Problem, Starters } from "./results.js";
+import type {
+  Build,
+  CreatedToken,
+  Environment,
+  Job,
+  JobEvent,
+  Language,
+  ListedJob,
+  Problem,
+  RemovedEndUser,
+  Results,
+  SessionInfo,
+  Starters,
+  StoredFile,
+  TemporaryToken,
+  Token,
+  Usage,
+} from "./results.js";
 import { Session } from "./session.js";
-import { type ClientOptions, type Content, segment, Transport } from "./transport.js";
+import { type ClientOptions, type Content, queryOf, segment, Transport } from "./transport.js";
 import { finish, follow } from "./waiting.js";
 
 export interface BatchOptions extends Abortable {
@@ -80,6 +109,20 @@ export class Client {
   /** Yields the events of a job while it runs. The last one is the finished job. */
   stream(id: string, { signal }: Abortable = {}): AsyncGenerator<JobEvent> {
     return follow(this.transport, id, signal);
+  }
+
+  /** Connects to the input and output of a job that was submitted with `interactive`. */
+  attach(id: string, { signal }: Abortable = {}): Promise<Attachment> {
+    return Attachment.open(this.transport, id, signal);
+  }
+
+  /** Yields jobs, newest first, and fetches further pages as they are needed. */
+  jobs({ limit, ...filter }: JobFilter = {}): AsyncGenerator<ListedJob> {
+    return list(this.transport, "jobs", filter, limit);
+  }
+
+  languages(): Promise<Language[]> {
+    return listAll(this.transport, "languages");
   }
 
   /** Runs `concurrency` jobs at a time, and yields each with its position when it finishes. */
@@ -153,6 +196,10 @@ export class Client {
     return this.transport.bytes("GET", `/v1/files/${segment(sha256)}`);
   }
 
+  files(filter: FileFilter = {}): Promise<StoredFile[]> {
+    return listAll(this.transport, "files", filter);
+  }
+
   async deleteFile(sha256: string): Promise<void> {
     await this.request("DELETE", `/v1/files/${segment(sha256)}`);
   }
@@ -162,8 +209,17 @@ export class Client {
     return this.request("PUT", `/v1/problems/${segment(name)}`, options);
   }
 
-  async problem(name: string): Promise<Problem> {
-    return this.request("GET", `/v1/problems/${segment(name)}`);
+  async problem(name: string, query: ProblemQuery = {}): Promise<Problem> {
+    return this.request("GET", `/v1/problems/${segment(name)}?${queryOf(query)}`);
+  }
+
+  problems(): Promise<Problem[]> {
+    return listAll(this.transport, "problems");
+  }
+
+  /** Returns the best submission of each owner and end user to each problem. */
+  async results(filter: ResultFilter = {}): Promise<Results> {
+    return this.request("GET", `/v1/results?${queryOf(filter)}`);
   }
 
   async deleteProblem(name: string): Promise<void> {
@@ -180,17 +236,8 @@ export class Client {
     return runBuild(this.transport, name, options);
   }
 
-  async environments(): Promise<Environment[]> {
-    type Page = { environments: Environment[]; next_cursor: string | null };
-    const found: Environment[] = [];
-    for (let query = ""; ;) {
-      const page = await this.request<Page>("GET", `/v1/environments${query}`);
-      found.push(...page.environments);
-      if (!page.next_cursor) {
-        return found;
-      }
-      query = `?cursor=${encodeURIComponent(page.next_cursor)}`;
-    }
+  environments(): Promise<Environment[]> {
+    return listAll(this.transport, "environments");
   }
 
   async environment(name: string): Promise<Environment> {
@@ -211,5 +258,47 @@ export class Client {
   async session(options: SessionOptions = {}): Promise<Session> {
     const { id } = await this.request<{ id: string }>("POST", "/v1/sessions", options);
     return new Session(this, id);
+  }
+
+  sessions(filter: SessionFilter = {}): Promise<SessionInfo[]> {
+    return listAll(this.transport, "sessions", filter);
+  }
+
+  /** Creates an API token. It takes an admin. */
+  createToken(options: TokenOptions): Promise<CreatedToken> {
+    return this.request("POST", "/v1/tokens", options);
+  }
+
+  tokens(filter: TokenFilter = {}): Promise<Token[]> {
+    return listAll(this.transport, "tokens", filter);
+  }
+
+  async token(id: string): Promise<Token> {
+    return this.request("GET", `/v1/tokens/${segment(id)}`);
+  }
+
+  /** Replaces a token by a new one with the same rights. */
+  async rotateToken(id: string, options: RotationOptions = {}): Promise<CreatedToken> {
+    return this.request("POST", `/v1/tokens/${segment(id)}/rotate`, options);
+  }
+
+  /** Ends a token, and the temporary tokens that it has created. */
+  async revokeToken(id: string): Promise<void> {
+    await this.request("DELETE", `/v1/tokens/${segment(id)}`);
+  }
+
+  /** Creates a short-lived token for the browser of one end user. */
+  createTemporaryToken(options: TemporaryTokenOptions): Promise<TemporaryToken> {
+    return this.request("POST", "/v1/tokens/temporary", options);
+  }
+
+  /** Removes the jobs, grades and sessions of an end user. An admin can name its `owner`. */
+  async deleteEndUser(name: string, query: { owner?: string } = {}): Promise<RemovedEndUser> {
+    return this.request("DELETE", `/v1/end-users/${segment(name)}?${queryOf(query)}`);
+  }
+
+  /** Returns jobs, CPU time and session time by owner, end user and day. */
+  usage(filter: UsageFilter = {}): Promise<Usage[]> {
+    return listAll(this.transport, "usage", filter);
   }
 }

@@ -51,3 +51,8 @@ export class JobError extends ClusterError {
     super(message);
   }
 }
+
+/** A webhook's signature is missing, wrong or too old. */
+export class WebhookError extends QuorunError {
+  override name = "WebhookError";
+}

@@ -1,10 +1,12 @@
 /** Fields of requests. They have the names of the HTTP API, which `/docs` on each node explains. */
-import type { LogEntry } from "./results.js";
+import type { Job, LogEntry, Verdict } from "./results.js";
 
 export interface Abortable {
   /** Ends the wait. Jobs that the cluster has accepted go on. */
   signal?: AbortSignal;
 }
+
+export type Priority = "high" | "normal" | "low";
 
 export interface Limits {
   cpu_ms?: number;
@@ -118,6 +120,7 @@ interface Judging extends StarterOptions {
   parallel?: number;
   limits?: Limits;
   requires?: string[];
+  environment?: string;
 }
 
 export interface JobOptions extends Input, Judging, Interaction {
@@ -133,9 +136,10 @@ export interface JobOptions extends Input, Judging, Interaction {
   env?: Record<string, string>;
   network?: string[];
   labels?: string[];
+  end_user?: string;
   isolation_key?: string;
   retention_s?: number;
-  priority?: "high" | "normal" | "low";
+  priority?: Priority;
   callback?: { url: string; headers?: Record<string, string>; secret?: string };
   fresh_interpreter?: boolean;
 }
@@ -178,14 +182,17 @@ export interface SessionChange {
   ttl_s?: number;
   idle_s?: number;
   sudo?: boolean;
+  start?: string[];
+  ready?: string;
   network?: string[];
 }
 
 export interface SessionOptions extends SessionOrRun, SessionChange {
   image?: string;
   environment?: string;
-  start?: string[];
   entrypoint?: boolean;
+  permissions?: "image";
+  end_user?: string;
   labels?: string[];
 }
 
@@ -230,9 +237,101 @@ export interface RunOptions extends SessionOrRun, Interaction, Abortable {
   stdin?: string;
   repeat?: boolean;
   background?: boolean;
+  on_output_limit?: "truncate";
 }
 
 export interface PathOptions {
   /** User within the session, if it is not the session's own. */
   user?: string;
+}
+
+export interface ProblemQuery {
+  /** With `content`, the response has the statement and the cases that the token may see. */
+  include?: "content";
+  owner?: string;
+}
+
+export interface ResultFilter {
+  problem?: string | string[];
+  end_user?: string;
+  submitted_after?: string;
+  submitted_before?: string;
+}
+
+export interface JobFilter extends ResultFilter {
+  state?: Job["state"] | Job["state"][];
+  verdict?: Verdict | Verdict[];
+  language?: string | string[];
+  owner?: string | string[];
+  label?: string | string[];
+  node?: number | number[];
+  priority?: Priority | Priority[];
+  order?: "newest" | "oldest";
+  include?: ("source" | "tests" | "output" | "submission")[];
+  /** Number of jobs after which the list ends. */
+  limit?: number;
+}
+
+export interface SessionFilter {
+  end_user?: string;
+}
+
+export interface FileFilter {
+  created_after?: string;
+  created_before?: string;
+  min_size?: number;
+}
+
+export interface UsageFilter {
+  /** First and last day in UTC, as YYYY-MM-DD. */
+  from?: string;
+  to?: string;
+  owner?: string;
+  end_user?: string;
+  group_by?: ("owner" | "end_user" | "day")[];
+}
+
+export type Role = "read" | "submit" | "admin";
+export type Scope = "jobs" | "sessions" | "problems" | "files" | "environments";
+
+export interface RateLimits {
+  max_jobs?: number;
+  requests_per_s?: number;
+  burst?: number;
+}
+
+export interface TokenOptions extends RateLimits {
+  /** The token's owner. */
+  name: string;
+  role: Role;
+  scopes?: Scope[];
+  expires_in_s?: number;
+  description?: string;
+  queue_percent?: number;
+  max_priority?: Priority;
+  inherits?: boolean;
+  root?: boolean;
+  requires?: string[];
+  end_user_limits?: RateLimits;
+}
+
+export interface TokenFilter {
+  name?: string;
+}
+
+export interface RotationOptions {
+  /** Time for which the old token stays valid. */
+  grace_s?: number;
+  expires_in_s?: number;
+}
+
+export interface TemporaryTokenOptions extends RateLimits {
+  end_user: string;
+  expires_in_s?: number;
+  scopes?: Scope[];
+  problems?: string[];
+  languages?: string[];
+  environments?: string[];
+  /** Highest limits that its jobs and sessions can request. */
+  limits?: Limits;
 }

@@ -1,5 +1,15 @@
 /** Responses of the cluster. `/docs` on each node explains their fields. */
-import type { ProblemOptions, Signature, SourceFile, Submission } from "./options.js";
+import type {
+  Limits,
+  Priority,
+  ProblemOptions,
+  RateLimits,
+  Role,
+  Scope,
+  Signature,
+  SourceFile,
+  Submission,
+} from "./options.js";
 
 export type Verdict =
   | "accepted"
@@ -114,7 +124,9 @@ export interface Job extends Judged {
   language: string;
   labels: string[];
   owner?: string;
-  priority: "high" | "normal" | "low";
+  end_user?: string;
+  environment?: string;
+  priority: Priority;
   problem?: string;
   samples_only?: boolean;
   queue_position?: number;
@@ -127,10 +139,7 @@ export interface Job extends Judged {
   connections?: Connections[];
   left_out?: boolean;
   rejudge_of?: string;
-  replaced_by?: Pick<
-    Job,
-    "id" | "verdict" | "score" | "points" | "max_points" | "tests_passed" | "tests_total"
-  >;
+  replaced_by?: Judgement;
   source?: string;
   source_base64?: string;
   source_files?: SourceFile[];
@@ -138,6 +147,16 @@ export interface Job extends Judged {
   compile_args?: string[];
   submission?: Submission;
 }
+
+export type Judgement = Pick<
+  Job,
+  "id" | "verdict" | "score" | "points" | "max_points" | "tests_passed" | "tests_total"
+>;
+
+type Detail = "stdout" | "stderr" | "truncated" | "compile" | "files" | "tests" | "timings";
+
+/** A job in a list, which has its large parts only with `include`. */
+export type ListedJob = Omit<Job, Detail> & Partial<Pick<Job, Detail>>;
 
 /** A run of a session. */
 export interface Run extends Job {
@@ -194,6 +213,7 @@ export interface SessionInfo {
   language: string;
   owner: string | null;
   created_at: string;
+  end_user?: string;
   state: "live" | "parked";
   node: number | null;
   run: number;
@@ -260,16 +280,132 @@ export interface Environment {
   builds: Omit<Build, "log" | "warnings">[];
 }
 
+export interface StateChanged {
+  state: Job["state"];
+  node: number | null;
+  attempt: number;
+  waiting_for?: string;
+}
+
 /** After `replaced`, the job begins again on another node. Discard its output so far. */
 export type JobEvent =
-  | {
-      type: "state";
-      state: Job["state"];
-      node: number | null;
-      attempt: number;
-      waiting_for?: string;
-    }
+  | ({ type: "state" } & StateChanged)
   | { type: "output"; stream: "stdout" | "stderr"; text: string; base64?: string }
   | ({ type: "test"; index: number } & CaseResult)
   | { type: "replaced" }
   | ({ type: "finished" } & Job);
+
+/** After `reconnected`, no output is missing, but the last input may not have arrived. */
+export type AttachmentEvent =
+  | Exclude<JobEvent, { type: "output" | "test" }>
+  | { type: "output"; stream: "stdout" | "stderr"; text: string; bytes: Uint8Array }
+  | { type: "reconnected"; reason: string };
+
+export interface Language {
+  name: string;
+  title: string;
+  aliases: string[];
+  extensions: string[];
+  example: string;
+  installed_version: string | null;
+  offered: boolean;
+  disabled: boolean;
+  ready?: boolean;
+  compiled: boolean;
+  limits: Required<Omit<Limits, "disk_mb" | "cpus">>;
+  compile_limits: { cpu_ms: number; wall_ms: number } | null;
+  source: string;
+  compile: string[] | null;
+  run: string[];
+  version_command: string[] | null;
+  env: Record<string, string>;
+  zygote: Record<string, string>;
+  preload: string[];
+  network: string[];
+  requires: string[];
+  image: string;
+  image_digest: string | null;
+  nodes: {
+    node: number;
+    state: "present" | "pulling" | "failed" | "unknown";
+    image_id?: string | null;
+    reason?: string | null;
+    version?: string | null;
+  }[];
+  origin: "file" | "cluster";
+  version: number;
+  changed_at: string | null;
+}
+
+export interface StoredFile {
+  sha256: string;
+  size: number;
+  owner: string | null;
+  created_at: string;
+  expires_at: string;
+  needed_by: { kind: string; id: string; job?: string }[];
+  needed_by_more: boolean;
+}
+
+export interface BestSubmission {
+  best: Judgement;
+  submissions: number;
+  submitted_at?: string;
+  outdated?: boolean;
+}
+
+/** The best submission of each owner and end user to each problem. */
+export interface Results {
+  problems: string[];
+  owners: { owner: string; end_user?: string; problems: Record<string, BestSubmission> }[];
+}
+
+export interface Token {
+  id: string;
+  name: string;
+  role: Role;
+  scopes: Scope[];
+  description: string | null;
+  source: "file" | "cluster";
+  created_at: string | null;
+  expires_at: string | null;
+  expired: boolean;
+  replaced_by: string | null;
+  requests_per_s: number | null;
+  burst: number | null;
+  max_jobs: number | null;
+  queue_percent: number | null;
+  max_priority: Priority;
+  inherits: boolean;
+  root: boolean;
+  requires: string[];
+  end_user_limits: { [Name in keyof RateLimits]: number | null };
+}
+
+export interface CreatedToken extends Token {
+  /** The secret, which cannot be read again. */
+  token: string;
+}
+
+export interface TemporaryToken {
+  token: string;
+  end_user: string;
+  scopes: Scope[];
+  expires_at: string;
+}
+
+export interface RemovedEndUser {
+  jobs: number;
+  grades: number;
+  sessions: number;
+}
+
+/** Usage of one group. A field that is not in `group_by` is null. */
+export interface Usage {
+  owner: string | null;
+  end_user: string | null;
+  day: string | null;
+  jobs: number;
+  cpu_ms: number;
+  session_s: number;
+}

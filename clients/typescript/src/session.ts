@@ -8,12 +8,8 @@ import type {
   SessionInfo,
   SessionProcess,
 } from "./results.js";
-import { type Content, segment } from "./transport.js";
+import { type Content, queryOf, segment } from "./transport.js";
 import { finish, requireVerdict } from "./waiting.js";
-
-function queryOf(parameters: object): URLSearchParams {
-  return new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== undefined));
-}
 
 /** Files and variables that last from run to run. */
 export class Session {

@@ -1,11 +1,12 @@
 /** Requests that move on to another node when one fails. */
-import { ClusterError, RequestError } from "./errors.js";
+import { ClusterError, QuorunError, RequestError } from "./errors.js";
 import { parse, stringify } from "./json.js";
 import type { Abortable } from "./options.js";
 import { process } from "./runtime.js";
+import { TokenCache, type TokenSource } from "./token.js";
 
 /** Silence after which a node counts as failed. Streams have a comment every 15 s. */
-const SILENCE_MS = 25_000;
+export const SILENCE_MS = 25_000;
 /** Slowest upload that is waited for, because `fetch` does not report its progress. */
 const BYTES_PER_MS = 100;
 /** Time for which other nodes are preferred to one that has failed. */
@@ -13,7 +14,7 @@ const AVOID_MS = 10_000;
 
 export interface ClientOptions {
   /** QUORUN_TOKEN by default. */
-  token?: string;
+  token?: TokenSource;
   /** Longest wait for a job or for a busy cluster; 3600 by default. */
   timeout_s?: number;
   /** Longest time in which all nodes fail; 60 by default. */
@@ -37,7 +38,7 @@ interface Call extends Abortable {
 type JsonCall = Pick<Call, "signal" | "first"> & { key?: string };
 
 /** An answer after which the request may be repeated. */
-class Refusal extends Error {
+export class Refusal extends Error {
   constructor(
     message: string,
     readonly pauseMs: number,
@@ -53,6 +54,16 @@ export function segment(name: string): string {
     throw new RangeError(`"${name}" is not a valid name`);
   }
   return encodeURIComponent(name);
+}
+
+/** Writes a query. Lists get commas between their items. */
+export function queryOf(parameters: object): URLSearchParams {
+  return new URLSearchParams(Object.entries(parameters).filter(([, value]) => value !== undefined));
+}
+
+/** Returns an idempotency key. Pages without HTTPS have no `crypto.randomUUID`. */
+function randomKey(): string {
+  return crypto.getRandomValues(new Uint32Array(4)).join("-");
 }
 
 async function errorOf(response: Response): Promise<Error> {
@@ -71,7 +82,7 @@ export class Transport {
   readonly timeoutMs: number;
   readonly retryMs: number;
   readonly nodes: Node[];
-  readonly #headers = new Headers();
+  readonly token: TokenCache;
   private turn = 0;
 
   constructor(urls: string | readonly string[] | undefined, options: ClientOptions) {
@@ -87,10 +98,7 @@ export class Transport {
         throw new RangeError(`"${url}" is not an address such as http://HOST:PORT`);
       }
     }
-    const token = options.token ?? process?.env.QUORUN_TOKEN;
-    if (token) {
-      this.#headers.set("Authorization", `Bearer ${token}`);
-    }
+    this.token = new TokenCache(options.token ?? process?.env.QUORUN_TOKEN ?? "");
     this.timeoutMs = 1000 * (options.timeout_s ?? 3600);
     this.retryMs = 1000 * (options.retry_s ?? 60);
   }
@@ -112,15 +120,22 @@ export class Transport {
       return step.finally(() => clearTimeout(timer));
     };
     const size = call.body instanceof Blob ? call.body.size : (call.body?.length ?? 0);
-    try {
+    const sendWith = (token: string): Promise<Response> => {
       const request = fetch(url, {
         method,
         body: call.body as RequestInit["body"],
-        headers: { ...Object.fromEntries(this.#headers), ...call.headers },
+        headers: { ...(token && { Authorization: `Bearer ${token}` }), ...call.headers },
         signal: call.signal ? AbortSignal.any([call.signal, connection.signal]) : connection.signal,
         redirect: "manual",
       });
-      const response = await inTime(request, SILENCE_MS + size / BYTES_PER_MS);
+      return inTime(request, SILENCE_MS + size / BYTES_PER_MS);
+    };
+    try {
+      const token = await this.token.get();
+      let response = await sendWith(token);
+      if (response.status === 401 && (await this.token.renew(token))) {
+        response = await sendWith(await this.token.get());
+      }
       if (!response.ok) {
         throw await inTime(errorOf(response));
       }
@@ -178,7 +193,7 @@ export class Transport {
   ): Promise<[Node, T]> {
     const headers = new Headers({ "Content-Type": "application/json" });
     if (method === "POST") {
-      headers.set("Idempotency-Key", key ?? crypto.randomUUID());
+      headers.set("Idempotency-Key", key ?? randomKey());
     }
     const call = { body: stringify(body), headers: Object.fromEntries(headers), signal, first };
     const [node, answer] = await this.exchange(method, path, call);
@@ -209,7 +224,7 @@ export class Retries {
   /** Waits until the next try is due, or throws if there is to be none. */
   async after(node: Node, error: Error): Promise<void> {
     this.signal?.throwIfAborted();
-    if (error instanceof RequestError || error instanceof ClusterError) {
+    if (error instanceof QuorunError) {
       throw error;
     }
     const now = performance.now();
