@@ -37,5 +37,6 @@ check_scripts() {
     find sandbox tests -path tests/console -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module nodenext \
         --types node --typeRoots "$tools/node_modules/@types" {} +
     tests/scripts/links.py
+    deploy/manual.py --check
     tests/scripts/import_cycles.py
 }
