@@ -95,8 +95,8 @@ const NEW_NAMESPACES: &[libc::c_int] = &[
     libc::CLONE_NEWNET,
 ];
 
-/// Protocols of internet sockets. The warden counts these sockets, and the container limits their
-/// buffers, because with version 1 of control groups no memory limit does.
+/// Protocols of internet sockets. The warden limits what these sockets can hold,
+/// because with version 1 of control groups no memory limit does.
 const INTERNET: &[libc::c_int] = &[0, libc::IPPROTO_TCP, libc::IPPROTO_UDP];
 
 /// Families and protocols of the sockets that jobs may have.
@@ -135,7 +135,11 @@ impl Filter {
     /// Builds the filters for jobs.
     pub(crate) fn new() -> Result<Self, seccompiler::Error> {
         let missing = [MISSING, SHARED_OBJECTS].concat();
-        Self::build(always(FORBIDDEN), &missing, other_sockets(&JOB_SOCKETS)?)
+        let mut filter = Self::build(always(FORBIDDEN), &missing, other_sockets(&JOB_SOCKETS)?)?;
+        // These calls do nothing, and succeed.
+        let ignored = program(larger_buffers()?, SeccompAction::Errno(0))?;
+        filter.programs.push(ignored);
+        Ok(filter)
     }
 
     /// Builds the filters for a session's machine, whose programs may be root.
@@ -243,8 +247,6 @@ impl Filter {
             program(always(missing), errno(Errno::NOSYS))?,
             program(sockets, errno(Errno::AFNOSUPPORT))?,
             program(huge, errno(Errno::NOMEM))?,
-            // These calls do nothing, and succeed.
-            program(larger_buffers()?, SeccompAction::Errno(0))?,
         ];
         Ok(Self { programs })
     }

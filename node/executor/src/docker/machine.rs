@@ -25,6 +25,10 @@ const CAPABILITIES: [&str; 11] = [
     "SYS_PTRACE",
 ];
 
+/// Capabilities with which the warden gives the container's own network namespace a route to the node's
+/// proxy. It keeps them from all programs.
+const NETWORK_CAPABILITIES: [&str; 2] = ["NET_ADMIN", "NET_RAW"];
+
 /// Number of processors from which the weight of a machine no longer grows. It stays below the node's.
 const MOST_WEIGHT: u32 = 4;
 
@@ -54,6 +58,12 @@ pub(super) fn configure(container: &mut ContainerCreateBody, size: MachineSize, 
     host.cpu_shares = host.cpu_shares.map(|shares| shares * weight);
     host.readonly_rootfs = Some(false);
     host.cap_add = Some(CAPABILITIES.map(str::to_owned).into());
+    if !is_gvisor {
+        let capabilities = host.cap_add.get_or_insert_default();
+        capabilities.extend(NETWORK_CAPABILITIES.map(str::to_owned));
+    }
+    // Sockets have the kernel's usual buffers, because the warden measures what they hold.
+    host.sysctls = None;
     host.mounts = Some(vec![Volume::Machines.mount(true)]);
     host.tmpfs = Some(HashMap::from([(
         "/dev/shm".to_owned(),

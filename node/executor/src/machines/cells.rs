@@ -1,9 +1,11 @@
 //! The kernel between two runs of code. Its threads and processes go on, and may print.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use quorun_warden::protocol::Stream;
 use quorun_warden::protocol::machine::{Output, ProcessLimits};
+use quorun_warden::protocol::network::PROXY_VARIABLES;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -13,17 +15,20 @@ use super::process::{Process, SIGKILL};
 const KEPT: usize = 64 << 10;
 
 type Backlog = Vec<(Stream, Vec<u8>)>;
+pub(super) type Variables = BTreeMap<String, String>;
 
 /// A kernel that waits for code. Dropping it ends the kernel.
 pub(super) struct WaitingKernel {
     /// Limits that it has had since its start.
     pub(super) limits: ProcessLimits,
+    /// Environment variables with which it has started.
+    env: Variables,
     wake: oneshot::Sender<()>,
     task: JoinHandle<Option<(Process, Backlog)>>,
 }
 
 impl WaitingKernel {
-    pub(super) fn new(mut kernel: Process, limits: ProcessLimits) -> Self {
+    pub(super) fn new(mut kernel: Process, limits: ProcessLimits, env: Variables) -> Self {
         let (wake, mut woken) = oneshot::channel();
         let task = tokio::spawn(async move {
             let (mut printed, mut size, mut dropped) = (Vec::new(), 0, 0);
@@ -51,21 +56,39 @@ impl WaitingKernel {
             }));
             Some((kernel, printed))
         });
-        Self { limits, wake, task }
+        Self {
+            limits,
+            env,
+            wake,
+            task,
+        }
     }
 
-    /// Returns the kernel with what it has printed meanwhile, unless it has ended.
-    pub(super) async fn wake(self) -> Option<(Process, Backlog)> {
+    /// Returns the kernel with what it has printed meanwhile and its first variables, unless it has ended.
+    pub(super) async fn wake(self) -> Option<(Process, Backlog, Variables)> {
         drop(self.wake);
-        self.task.await.ok()?
+        let (kernel, printed) = self.task.await.ok()??;
+        Some((kernel, printed, self.env))
     }
 
     /// Ends the kernel, and waits until its memory is free.
     pub(super) async fn end(self) -> io::Result<()> {
-        if let Some((mut kernel, _)) = self.wake().await {
+        if let Some((mut kernel, ..)) = self.wake().await {
             kernel.signal(SIGKILL).await?;
             while kernel.output.bytes().await.is_some() {}
         }
         Ok(())
     }
+}
+
+/// Returns the variables that code needs because the session's network has changed since its kernel
+/// started. An empty value turns a proxy off.
+pub(super) fn changed_variables(first: &Variables, mut now: Variables) -> Variables {
+    for name in PROXY_VARIABLES {
+        if first.contains_key(name) {
+            now.entry(name.to_owned()).or_default();
+        }
+    }
+    now.retain(|name, value| first.get(name) != Some(&*value));
+    now
 }

@@ -98,7 +98,9 @@ pub(super) struct State {
     pub(super) ended: Option<String>,
     network: Option<Network>,
     hosts: Vec<String>,
-    /// Number of connections to the proxy while it had no network.
+    /// Variables that name the proxy, as the warden has reported them.
+    pub(super) proxy_variables: Vec<(String, String)>,
+    /// Number of attempts to reach another host while it had no network.
     pub(super) refused_connections: u64,
     /// Ends the connections to these hosts.
     connections: CancellationToken,
@@ -259,8 +261,9 @@ impl Machine {
         // If the caller gives up, it is unknown what the warden has.
         if configured.1.take().as_ref() != Some(&new) {
             let call = Call::Configure(new.clone());
-            let applied = async { self.call(&call).await?.receiver.reply::<()>().await };
-            within(CALL_TIMEOUT, applied).await?;
+            let applied = async { self.call(&call).await?.receiver.reply().await };
+            let variables = within(CALL_TIMEOUT, applied).await?;
+            self.state().proxy_variables = variables;
         }
         configured.1 = Some(new);
         Ok(())

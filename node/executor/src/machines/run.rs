@@ -19,7 +19,7 @@ use serde_json::{Map, Value, json};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::cells::WaitingKernel;
+use super::cells::{Variables, WaitingKernel, changed_variables};
 use super::machine::{DISK_TIMEOUT, Machine, cause};
 use super::printed::Printed;
 use super::process::{Process, Supervision, exited};
@@ -31,13 +31,11 @@ use crate::output_log::{OutputLog, Stream};
 use crate::task::Task;
 
 /// Variables of all processes, unless the session sets them.
-const VARIABLES: [(&str, &str); 6] = [
+const VARIABLES: [(&str, &str); 4] = [
     ("DEBIAN_FRONTEND", "noninteractive"),
     ("PIP_BREAK_SYSTEM_PACKAGES", "1"),
     ("PYTHONUNBUFFERED", "1"),
     ("MPLBACKEND", "Agg"),
-    ("no_proxy", "localhost,127.0.0.1,::1,0.0.0.0,sandbox"),
-    ("NO_PROXY", "localhost,127.0.0.1,::1,0.0.0.0,sandbox"),
 ];
 
 const WITHOUT_VARIABLES: &str =
@@ -259,7 +257,7 @@ impl Run<'_> {
         };
         if outcome.verdict != Verdict::Accepted && machine.state().refused_connections > refused {
             let hint =
-                "a program has tried to reach another host, but the session has no `network`";
+                "a program may have tried to reach another host, but the session has no `network`";
             outcome.message.get_or_insert_with(|| hint.to_owned());
         }
         Ok(outcome)
@@ -283,6 +281,7 @@ impl Run<'_> {
             cwd: settings.cwd.clone().unwrap_or_default(),
             env: usual
                 .chain([("PYTHON_CPU_COUNT".to_owned(), processors)])
+                .chain(self.machine.state().proxy_variables.clone())
                 .chain(task.language.env.clone())
                 .chain(settings.env.clone())
                 .collect(),
@@ -409,12 +408,6 @@ impl Run<'_> {
             None => None,
         };
         let stdin = code.map(|code| code.stdin.clone()).unwrap_or_default();
-        let request = json!({
-            "language": context.language, "context": context.key(), "reset": code.is_none(),
-            "code": source, "run": number, "cwd": spec.cwd.as_deref().unwrap_or("."),
-            "initial_cwd": code.is_some_and(|code| code.is_initial_cwd), "env": spec.env,
-            "stdin": stdin.size(),
-        });
         let launch = self.launch(Program::Kernel);
         let limits = launch.limits;
         let mut place = machine.kernel.lock().await;
@@ -422,16 +415,26 @@ impl Run<'_> {
             Some(kernel) => kernel.wake().await,
             None => None,
         };
-        let (mut kernel, printed) = match waiting {
+        let session_env = Variables::from_iter(launch.env.clone());
+        let (mut kernel, printed, first_env) = match waiting {
             Some(waiting) => waiting,
             None => match self.start(launch).await? {
-                Ok(kernel) => (kernel, Vec::new()),
+                Ok(kernel) => (kernel, Vec::new(), session_env.clone()),
                 Err(reason) => return Ok(self.refused(&reason)),
             },
         };
         for (stream, bytes) in printed {
             self.supervision.printed.push(stream.into(), &bytes);
         }
+
+        let mut env = changed_variables(&first_env, session_env);
+        env.extend(spec.env.clone());
+        let request = json!({
+            "language": context.language, "context": context.key(), "reset": code.is_none(),
+            "code": source, "run": number, "cwd": spec.cwd.as_deref().unwrap_or("."),
+            "initial_cwd": code.is_some_and(|code| code.is_initial_cwd), "env": env,
+            "stdin": stdin.size(),
+        });
         let input = vec![format!("{request}\n").into(), stdin];
         let (outcome, report) = self
             .follow(&mut kernel, input, Input::Control, None)
@@ -456,7 +459,7 @@ impl Run<'_> {
                 ..RunReport::default()
             },
         };
-        *place = Some(WaitingKernel::new(kernel, limits));
+        *place = Some(WaitingKernel::new(kernel, limits, first_env));
         Ok(outcome)
     }
 
@@ -484,10 +487,15 @@ impl Run<'_> {
             };
             std::future::pending().await
         };
-        tokio::select! {
+        let unreached = process.used.unreached;
+        let ended = tokio::select! {
             ended = process.follow(&mut self.supervision) => ended,
             failed = feeding => failed,
+        };
+        if process.used.unreached > unreached && self.work.settings.network.is_empty() {
+            self.machine.state().refused_connections += 1;
         }
+        ended
     }
 }
 

@@ -73,7 +73,7 @@ impl Warden {
         let sender = &channel.sender;
         match channel.receiver.receive().await? {
             Call::ListImage => reply(sender, Vec::<ImageFolder>::new()).await,
-            Call::Configure(_) => reply(sender, ()).await,
+            Call::Configure(_) => reply(sender, Vec::<(String, String)>::new()).await,
             Call::Restore(setup) => {
                 self.restore(&setup.segments).await?;
                 reply(sender, ()).await

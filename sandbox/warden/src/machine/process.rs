@@ -36,6 +36,8 @@ struct Running<'a> {
     used: Usage,
     /// Number of kills for lack of memory before its start.
     oom_kills: u64,
+    /// [`Machine::unreached`] before its start.
+    unreached: u64,
     /// CPU time of the machine at the last measurement, in microseconds.
     machine_cpu_us: u64,
 }
@@ -49,18 +51,9 @@ struct Ends {
     end: oneshot::Receiver<(Exit, Usage)>,
 }
 
-pub(super) async fn serve(
-    machine: &Machine,
-    mut launch: Launch,
-    channel: Channel,
-) -> io::Result<()> {
+pub(super) async fn serve(machine: &Machine, launch: Launch, channel: Channel) -> io::Result<()> {
     let Channel { sender, receiver } = channel;
-    let proxy = format!("http://127.0.0.1:{}", machine.proxy_port);
-    launch.env.splice(
-        ..0,
-        ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY"]
-            .map(|name| (name.to_owned(), proxy.clone())),
-    );
+    let unreached = machine.unreached();
     let oom_kills = machine.oom_kills();
     let Ends {
         pid,
@@ -79,6 +72,7 @@ pub(super) async fn serve(
         streams,
         used: Usage::default(),
         oom_kills,
+        unreached,
         machine_cpu_us: machine.cgroup.cpu_us().unwrap_or(0),
     };
     let has_work = tokio::sync::Notify::new();
@@ -314,6 +308,7 @@ impl Running<'_> {
 
     async fn report(&mut self, mut used: Usage) -> io::Result<bool> {
         used.oom_kills = self.machine.oom_kills().saturating_sub(self.oom_kills);
+        used.unreached = self.machine.unreached().saturating_sub(self.unreached);
         let now_us = self.machine.cgroup.cpu_us().unwrap_or(0);
         let more_us = now_us.saturating_sub(std::mem::replace(&mut self.machine_cpu_us, now_us));
         used.machine_cpu_us = self.used.machine_cpu_us + u64::from(!self.used.is_asleep) * more_us;

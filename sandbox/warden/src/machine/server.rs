@@ -22,7 +22,7 @@ use super::disk::{DiskThread, Work};
 use super::intercept::Listener;
 use super::launch::Mode;
 use super::links::Links;
-use super::network::{Network, connect_within};
+use super::network::{Network, connect_within, proxy_variables};
 use super::pause::{self, Programs};
 use super::reserve::Reservations;
 use super::state::Machine;
@@ -76,7 +76,12 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
 /// Puts the warden out of reach of programs that are root.
 fn protect() -> io::Result<()> {
     // The warden keeps these. It needs the first one to pause other users, and to see their open files.
-    for capability in [CapabilitySet::SYS_PTRACE, CapabilitySet::SETPCAP] {
+    for capability in [
+        CapabilitySet::SYS_PTRACE,
+        CapabilitySet::NET_ADMIN,
+        CapabilitySet::NET_RAW,
+        CapabilitySet::SETPCAP,
+    ] {
         rustix::thread::remove_capability_from_bounding_set(capability)?;
     }
     let mut own = rustix::thread::capabilities(None)?;
@@ -216,8 +221,9 @@ async fn answer(
                 .await
         }
         Call::Configure(new) => {
+            let variables = proxy_variables(&machine, &new.hosts);
             let set = configure(&machine, &network, new).map_err(|error| error.to_string());
-            channel.sender.send(&set).await
+            channel.sender.send(&set.map(|()| variables)).await
         }
         Call::Status => {
             let status = Status {

@@ -111,6 +111,15 @@ impl Machine {
         self.cgroup.oom_kills().unwrap_or(0) + self.memory_kills.get()
     }
 
+    /// Returns the number of lookups and connections that have found no way out of the container.
+    pub(super) fn unreached(&self) -> u64 {
+        if self.is_contained {
+            super::sockets::unreached()
+        } else {
+            0
+        }
+    }
+
     /// Kills all processes.
     pub(super) fn stop(&self, limit: MachineLimit) {
         self.children

@@ -54,7 +54,8 @@ pub enum Call {
         /// Number of processes and threads.
         tasks: u32,
     },
-    /// Applies the settings of the session. It precedes the first run. The reply is empty.
+    /// Applies the settings of the session. It precedes the first run. The reply has the names and values
+    /// of the proxy variables, if programs need them.
     Configure(Configuration),
 }
 
@@ -295,6 +296,8 @@ pub struct Usage {
     pub is_asleep: bool,
     /// CPU time that the whole machine has got while it was not asleep, in microseconds.
     pub machine_cpu_us: u64,
+    /// Number of the machine's lookups and connections that have found no way out since its start.
+    pub unreached: u64,
 }
 
 /// End of a process.
@@ -313,7 +316,7 @@ pub struct Exit {
 pub enum MachineLimit {
     /// [`Setup::disk_bytes`], or the number or the length of paths.
     Disk,
-    /// The buffers of [`MAX_SOCKETS`](super::network::MAX_SOCKETS) sockets. In gVisor, their number.
+    /// Memory in the buffers of internet sockets. In gVisor, their number.
     Sockets,
     /// [`MAX_TERMINALS`].
     Terminals,
@@ -326,11 +329,9 @@ impl std::fmt::Display for MachineLimit {
         f.write_str("all processes of the session were ended, because ")?;
         match self {
             Self::Disk => f.write_str("its disk was full"),
-            Self::Sockets => write!(
-                f,
-                "the buffers of more than {} internet sockets took too much memory",
-                super::network::MAX_SOCKETS
-            ),
+            Self::Sockets => {
+                f.write_str("the buffers of its internet sockets took too much memory")
+            }
             Self::Terminals => write!(f, "it had more than {MAX_TERMINALS} terminals"),
             Self::Memory => f.write_str("the list of its files did not fit into its memory"),
         }

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 /// Option of a warden whose programs may have a network.
 pub const NETWORK_OPTION: &str = "--network";
 
+/// Variables by which programs find their HTTP proxy.
+pub const PROXY_VARIABLES: [&str; 4] = ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY"];
+
 /// Maximum number of connections that the warden has accepted at one time. Further ones wait.
 pub const MAX_CONNECTIONS: usize = 64;
 
@@ -21,7 +24,7 @@ pub const WINDOW: usize = 64 << 10;
 /// of a sandbox on all machines.
 pub const MAX_SOCKETS: u64 = 1024;
 
-/// Maximum size of the two buffers of an internet socket, in KiB.
+/// Maximum size of the two buffers of a job's internet socket, in KiB.
 pub const SOCKET_KB: u64 = 256;
 
 /// Returns the number of internet sockets whose buffers fit into a memory limit.

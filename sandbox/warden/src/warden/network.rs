@@ -5,7 +5,9 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 
-use quorun_warden::protocol::network::{MAX_CONNECTIONS, Message, Traffic, WINDOW};
+use quorun_warden::protocol::network::{
+    MAX_CONNECTIONS, Message, PROXY_VARIABLES, Traffic, WINDOW,
+};
 use quorun_warden::protocol::{Event, MAX_OUTPUT};
 use rustix::event::PollFlags;
 
@@ -15,9 +17,6 @@ use crate::environment::Variable;
 
 /// Number of connections that wait in the kernel until the warden accepts them.
 const BACKLOG: i32 = 128;
-
-/// Variables by which programs find their HTTP proxy.
-const PROXY_VARIABLES: [&str; 4] = ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY"];
 
 /// The port that programs connect to, and their open connections.
 #[derive(Debug)]

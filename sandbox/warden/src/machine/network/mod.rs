@@ -27,6 +27,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, spawn_local};
 
 use self::names::Names;
+pub(super) use self::proxy::variables as proxy_variables;
 use crate::filter::UNINTERCEPTED;
 
 /// Maximum number of lookups and connections that the warden makes for programs at one time.

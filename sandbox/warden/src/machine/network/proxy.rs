@@ -9,14 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorun_warden::protocol::machine::Upcall;
-use quorun_warden::protocol::network::MAX_CONNECTIONS;
+use quorun_warden::protocol::network::{MAX_CONNECTIONS, PROXY_VARIABLES};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_local;
 
 use super::{END_OF_HEAD, MAX_HEAD, Network, connect_within};
+use crate::machine::state::Machine;
 
+const OWN_HOSTS: &str = "localhost,127.0.0.1,::1,0.0.0.0,sandbox";
 /// Pause after a connection could not be accepted.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// Part of `/etc/hosts` that is read, in bytes.
@@ -33,6 +35,18 @@ struct OwnRequest {
     addresses: Vec<SocketAddr>,
     /// Its head for the server. `CONNECT` has none.
     head: Option<String>,
+}
+
+/// Returns the proxy variables of a session with these hosts. A machine without a container always has
+/// them, because nothing else keeps its programs from the host's network.
+pub(in crate::machine) fn variables(machine: &Machine, hosts: &[String]) -> Vec<(String, String)> {
+    if machine.is_contained && hosts.is_empty() {
+        return Vec::new();
+    }
+    let address = format!("http://127.0.0.1:{}", machine.proxy_port);
+    let proxy = PROXY_VARIABLES.map(|name| (name.to_owned(), address.clone()));
+    let own = ["no_proxy", "NO_PROXY"].map(|name| (name.to_owned(), OWN_HOSTS.to_owned()));
+    proxy.into_iter().chain(own).collect()
 }
 
 impl Network {
