@@ -1,5 +1,5 @@
 /** The WebSocket of an interactive job, continued at another node when it breaks. */
-import { ClusterError, RequestError } from "./errors.js";
+import { ClusterError } from "./errors.js";
 import { parse } from "./json.js";
 import type { AttachmentEvent, Job, StateChanged } from "./results.js";
 import { Socket } from "./socket.js";
@@ -19,6 +19,8 @@ const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, state: 3, size: 4, signal: 5, 
 const MESSAGE_BYTES = 65_536;
 const MAX_SIZE = 1000;
 const MAX_TIMER_MS = 2 ** 31 - 1;
+/** Number of failed handshakes with nodes that answer other requests. */
+const MAX_REFUSALS = 5;
 const SIGNALS = ["INT", "TERM", "KILL"] as const;
 
 type StateMessage = StateChanged | { state: "replaced"; by: number };
@@ -125,6 +127,7 @@ export class Attachment implements AsyncIterable<AttachmentEvent> {
 
   private async connect(): Promise<void> {
     const query = queryOf({ last_event_id: this.position.eventId });
+    let refusals = 0;
     for (;;) {
       const token = await this.transport.token.get();
       this.ended.throwIfAborted();
@@ -137,20 +140,19 @@ export class Attachment implements AsyncIterable<AttachmentEvent> {
         this.unsent.splice(0).forEach((message) => this.socket.send(message));
         return;
       }
-      await this.throwIfRefused();
+      if ((await this.isNodeAnswering()) && ++refusals === MAX_REFUSALS) {
+        const causes = 'the job lacks "interactive", a proxy blocks it, or a limit is reached';
+        throw new ClusterError(`the WebSocket of job ${this.id} is refused: ${causes}`);
+      }
       await this.retries.after(this.node, new Error(this.socket.reason));
     }
   }
 
-  /** Browsers hide why a handshake has failed. A plain request shows it, and renews the token. */
-  private async throwIfRefused(): Promise<void> {
+  /** Browsers hide why a handshake has failed. A plain request shows a wrong token or job. */
+  private async isNodeAnswering(): Promise<boolean> {
     const call = { first: this.node, signal: this.ended };
-    const path = `${this.path}?include=submission`;
-    const [node, job] = await this.transport.exchangeJson<Job>("GET", path, undefined, call);
-    if (node === this.node && job.submission && !job.submission.interactive) {
-      const detail = `job ${this.id} was submitted without "interactive": true`;
-      throw new RequestError(409, { type: "not-interactive", detail });
-    }
+    const [node] = await this.transport.exchangeJson("GET", this.path, undefined, call);
+    return node === this.node;
   }
 
   /** Returns the next message. Browsers hide pings too, so a silent node is asked if it lives. */

@@ -184,6 +184,7 @@ export interface SessionChange {
   sudo?: boolean;
   start?: string[];
   ready?: string;
+  ready_timeout_s?: number;
   network?: string[];
 }
 
@@ -228,6 +229,7 @@ export interface EnvironmentOptions extends Abortable {
   limits?: Limits;
   start?: string[];
   ready?: string;
+  ready_timeout_s?: number;
   /** Gets each new entry of the log, and may be asynchronous. */
   onLog?: (entry: LogEntry) => unknown;
 }
@@ -237,7 +239,7 @@ export interface RunOptions extends SessionOrRun, Interaction, Abortable {
   stdin?: string;
   repeat?: boolean;
   background?: boolean;
-  on_output_limit?: "truncate";
+  on_output_limit?: "kill" | "truncate";
 }
 
 export interface PathOptions {

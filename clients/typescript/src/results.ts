@@ -126,6 +126,7 @@ export interface Job extends Judged {
   owner?: string;
   end_user?: string;
   environment?: string;
+  environment_build?: string;
   priority: Priority;
   problem?: string;
   samples_only?: boolean;
@@ -222,7 +223,11 @@ export interface SessionInfo {
   user: string;
   root: boolean;
   sudo: boolean;
+  permissions?: "image" | null;
   cpus: number;
+  start: string[];
+  ready: string | null;
+  ready_timeout_s: number;
   network: string[];
   ttl_s: number;
   idle_s: number;
