@@ -13,6 +13,8 @@ x-node: &node
   restart: unless-stopped
   # a node that is asked to stop finishes or hands back what it runs
   stop_grace_period: 30s
+  # each processor of a busy session has the default weight, 1024, and the node must answer beside many
+  cpu_shares: 32768
   # with SELinux, a container could not open the engine's socket; elsewhere this has no effect
   security_opt: ["label=disable"]
   healthcheck:

@@ -39,8 +39,13 @@ def requests() -> Iterator[dict[str, Any]]:
     with open(channel, "rb") as incoming:
         for line in incoming:
             request = from_json(line.decode())
-            given = os.memfd_create("stdin", 0)
-            os.pwrite(given, incoming.read(request["stdin"]), 0)
+            if request["stdin"]:
+                given = os.memfd_create("stdin", 0)
+                os.pwrite(given, incoming.read(request["stdin"]), 0)
+            else:
+                # Programs such as ripgrep take even an empty file for their input.
+                given = os.open(os.devnull, os.O_RDWR)
+                os.set_inheritable(given, True)
             # The code of an earlier run may have closed the descriptor.
             if given != 0:
                 os.dup2(given, 0)

@@ -196,7 +196,9 @@ impl Engine {
     }
 }
 
-fn standard_image() -> String {
+/// Returns the name of the image of the standard languages.
+#[must_use]
+pub fn standard_image() -> String {
     let file = include_str!("../../sandbox/image/languages.toml");
     let file: toml::Value = toml::from_str(file).expect("the file of languages");
     file["image"].as_str().expect("an image").to_owned()

@@ -3,6 +3,7 @@
 mod bounds;
 mod diff;
 mod disk;
+mod docker_run;
 mod images;
 mod instant;
 mod layers;

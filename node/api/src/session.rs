@@ -34,6 +34,9 @@ pub struct SessionRequest {
     /// With `false`, its programs cannot become root with `sudo`. Calls with `user` still can.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sudo: Option<bool>,
+    /// With `image`, users have only the rights that the image gives them. It excludes `sudo`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub permissions: Option<Permissions>,
     /// Folder in which its runs begin; `/home/user` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cwd: Option<String>,
@@ -164,6 +167,14 @@ pub struct ChangeRequest {
     pub idle_s: Option<u32>,
 }
 
+/// Source of the rights of a session's users. With `image`, the session lacks Quorun's `sudo`, and the
+/// image's own `sudo` and setuid programs work as in `docker run`.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Permissions {
+    Image,
+}
+
 /// A `live` session has a machine on a node. A `parked` one is only data until its next run.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -217,6 +228,9 @@ pub struct Session {
     #[serde(default)]
     #[schema(required = true)]
     pub owner: Option<String>,
+    /// Present if its users have only the rights that the image gives them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub permissions: Option<Permissions>,
     /// True if its runs may be root, or any other user.
     #[serde(default)]
     #[schema(required = true)]
@@ -226,7 +240,7 @@ pub struct Session {
     #[serde(default)]
     #[schema(required = true)]
     pub state: SessionState,
-    /// True if its programs can become root with `sudo`.
+    /// True if its programs can become root with Quorun's `sudo`.
     #[serde(default)]
     #[schema(required = true)]
     pub sudo: bool,

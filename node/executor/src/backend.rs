@@ -1,6 +1,6 @@
 //! Backends that create sandboxes: the container engine or the operating system.
 
-use crate::backend_types::{CreateError, MachineSize, SandboxHandle, SandboxKey};
+use crate::backend_types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
 use crate::docker::Docker;
 use crate::process::Processes;
 
@@ -71,14 +71,14 @@ impl Backend {
     pub(crate) async fn create_machine(
         &self,
         image: &str,
-        size: MachineSize,
+        machine: MachineKey,
     ) -> Result<SandboxHandle, CreateError> {
         let key = SandboxKey {
             network: true,
-            ..self.key(image, size.memory_kb)
+            ..self.key(image, machine.size.memory_kb)
         };
         match self {
-            Self::Docker(docker) => docker.create(&key, Some(size)).await,
+            Self::Docker(docker) => docker.create(&key, Some(machine)).await,
             Self::Process(processes) => processes.create(true, true).await,
             #[cfg(feature = "simulation")]
             Self::Simulated(engine) => engine.create(true).await,

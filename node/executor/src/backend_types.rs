@@ -39,6 +39,14 @@ impl MachineSize {
     }
 }
 
+/// Properties with which the container of a machine is created.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MachineKey {
+    pub(crate) size: MachineSize,
+    /// True if set-ID programs and file capabilities take effect.
+    pub(crate) allows_set_id: bool,
+}
+
 /// A sandbox whose warden is ready, with its id at the engine and the connection to the warden.
 #[derive(Debug)]
 pub(crate) struct SandboxHandle {

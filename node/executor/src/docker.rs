@@ -47,7 +47,7 @@ pub(crate) use self::images::NotShown;
 pub(crate) use self::sizes::Parts;
 use self::socket::{SharedFolder, WardenSocket};
 use self::volume::Volume;
-use crate::backend_types::{CreateError, MachineSize, SandboxHandle, SandboxKey};
+use crate::backend_types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
 use crate::options::{Kind, Labels, Options};
 use crate::warden_client::Link;
 
@@ -227,7 +227,7 @@ impl Docker {
     pub(crate) async fn create(
         &self,
         key: &SandboxKey,
-        machine: Option<MachineSize>,
+        machine: Option<MachineKey>,
     ) -> Result<SandboxHandle, CreateError> {
         let volume = machine.map_or(Volume::Jobs, |_| Volume::Machines);
         let classify = |error| classify(error, &key.image);
@@ -285,7 +285,7 @@ impl Docker {
         &self,
         client: &bollard::Docker,
         key: &SandboxKey,
-        machine: Option<MachineSize>,
+        machine: Option<MachineKey>,
         with_socket: bool,
     ) -> Result<SandboxHandle, CreateFailure> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
@@ -293,9 +293,9 @@ impl Docker {
         let name = format!("quorun-sandbox-{sandbox}");
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
         let mut body = self.container(key);
-        let socket = if let Some(size) = machine {
+        let socket = if let Some(machine) = machine {
             // Root could enter the folder with the sockets of other sandboxes, so it uses the engine's streams.
-            machine::configure(&mut body, size, self.is_gvisor());
+            machine::configure(&mut body, machine, self.is_gvisor());
             None
         } else if self.is_gvisor() {
             gvisor::reveal_cpus(&mut body);

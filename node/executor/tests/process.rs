@@ -52,6 +52,8 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
             millicpus: 1000,
             disk_bytes: 1 << 20,
             may_be_root: false,
+            allows_set_id: false,
+            has_image_permissions: false,
             is_starting_point: false,
             owner: None,
             checkpoint: Checkpoint::default(),

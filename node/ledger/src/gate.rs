@@ -565,6 +565,7 @@ impl Gated for SessionSettings {
             requires: _,
             root: _,
             no_sudo,
+            image_permissions,
             is_build,
             until_ms: _,
             data: _,
@@ -573,6 +574,7 @@ impl Gated for SessionSettings {
             limits.rules(),
             if_used(end_user.is_some(), RULES_HEALTH),
             if_used(*no_sudo, RULES_RECORDS),
+            if_used(*image_permissions, RULES_HEALTH),
             if_used(*is_build, RULES_HEALTH),
         ])
     }

@@ -179,6 +179,9 @@ pub struct SessionSettings {
     /// True if its programs may not call `sudo`, although it has `root`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub no_sudo: bool,
+    /// True if its users have only the rights that the image gives them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub image_permissions: bool,
     /// True if its runs are the steps of an environment's build.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_build: bool,
@@ -209,6 +212,21 @@ pub struct SessionSettings {
     /// Data that the API of another system keeps with the session, as JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data: Option<String>,
+}
+
+impl SessionSettings {
+    /// Returns whether the user of its runs is root.
+    #[must_use]
+    pub fn runs_as_root(&self) -> bool {
+        let user = self.user.as_deref().and_then(|user| user.split(':').next());
+        matches!(user, Some("root" | "0"))
+    }
+
+    /// Returns whether its processes get the variables of their provider's language.
+    #[must_use]
+    pub const fn has_variables_of(&self, provider: &crate::action::Provider) -> bool {
+        !self.image_permissions && (self.image.is_none() || provider.is_named)
+    }
 }
 
 /// Limits that a session asks for. The others are those of the language at the time of each run. See

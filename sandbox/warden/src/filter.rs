@@ -11,7 +11,10 @@
 //! inherit it. Otherwise the kernel would have to check and compile the filter again for each job.
 
 use std::collections::BTreeMap;
-use std::os::fd::{FromRawFd, OwnedFd};
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
+use std::sync::LazyLock;
 
 use rustix::io::Errno;
 use seccompiler::{
@@ -54,6 +57,19 @@ const MISSING: &[libc::c_long] = &[
     libc::SYS_clone3,
     libc::SYS_io_uring_setup, libc::SYS_io_uring_enter, libc::SYS_io_uring_register,
 ];
+
+/// Further calls that the profiles of engines can tie to `CAP_SYS_ADMIN`, with which some machines start.
+/// They are missing there. Their numbers are the same on all architectures.
+#[rustfmt::skip]
+const OF_ADMIN: &[libc::c_long] = &[
+    443, // quotactl_fd
+    459, 460, 461, // lsm_get_self_attr, lsm_set_self_attr, lsm_list_modules
+    467, // open_tree_attr
+];
+
+/// Fourth argument of `pidfd_getfd`, without which a machine rejects it. Programs share the warden's
+/// filters, but can read neither these nor its memory.
+static WARDEN_KEY: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()));
 
 /// Calls for objects that exist without a process or a file, and so would outlive a job. They are
 /// missing too, except in a machine, which serves no one else afterwards.
@@ -146,19 +162,13 @@ impl Filter {
     pub(crate) fn of_machine() -> Result<Self, seccompiler::Error> {
         let sockets = other_sockets(&[JOB_SOCKETS, MACHINE_SOCKETS].concat())?;
         let mut forbidden = always(FORBIDDEN);
-        for call in TRACING
-            .iter()
-            .chain(&[libc::SYS_chroot, libc::SYS_pidfd_getfd])
-        {
+        for call in TRACING.iter().chain(&[libc::SYS_chroot]) {
             forbidden.remove(call);
         }
-        // Root could otherwise take descriptors and memory away from the warden.
-        let sets_limit = SeccompCondition::new(2, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0)?;
-        forbidden.insert(
-            libc::SYS_prlimit64,
-            vec![rule(vec![argument(0, SeccompCmpOp::Ne, 0)?, sets_limit])?],
-        );
-        let mut filter = Self::build(forbidden, MISSING, sockets)?;
+        let lacks_key =
+            SeccompCondition::new(3, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, *WARDEN_KEY)?;
+        forbidden.insert(libc::SYS_pidfd_getfd, vec![rule(vec![lacks_key])?]);
+        let mut filter = Self::build(forbidden, &[MISSING, OF_ADMIN].concat(), sockets)?;
         // These would reserve space past the warden.
         let by_ioctl = RESERVING_IOCTLS
             .iter()
@@ -179,14 +189,25 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Builds the filter that the programs of a machine have in addition to those of its warden.
-    pub(crate) fn of_machine_programs() -> Result<Self, seccompiler::Error> {
-        let mut forbidden = always(&[libc::SYS_pidfd_getfd]);
-        // There, a tracer could change a call after the filters have seen it.
-        if crate::gvisor::is_kernel() {
-            forbidden.extend(always(&TRACING));
-        }
-        let programs = vec![program(forbidden, errno(Errno::PERM))?];
+    /// Builds the filter that keeps root from taking descriptors and memory away from the warden, which
+    /// has these threads.
+    pub(crate) fn without_limiting(threads: &[u32]) -> Result<Self, seccompiler::Error> {
+        let sets_limit = SeccompCondition::new(2, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, 0)?;
+        let rules = threads.iter().map(|tid| {
+            rule(vec![
+                argument(0, SeccompCmpOp::Eq, (*tid).into())?,
+                sets_limit.clone(),
+            ])
+        });
+        let rules = [(libc::SYS_prlimit64, rules.collect::<Result<_, _>>()?)];
+        let programs = vec![program(rules.into(), errno(Errno::PERM))?];
+        Ok(Self { programs })
+    }
+
+    /// Builds the filter for the programs of a machine in gVisor. There, a tracer could change a call after
+    /// the filters have seen it.
+    pub(crate) fn without_tracing() -> Result<Self, seccompiler::Error> {
+        let programs = vec![program(always(&TRACING), errno(Errno::PERM))?];
         Ok(Self { programs })
     }
 
@@ -263,6 +284,44 @@ impl Filter {
         }
         Ok(())
     }
+
+    /// Like [`install`](Self::install), but leaves `no_new_privs` as it is.
+    pub(crate) fn load(&self) -> io::Result<()> {
+        self.programs
+            .iter()
+            .try_for_each(|program| load(program, 0).map(drop))
+    }
+}
+
+/// Adds a filter to this thread, and returns the result of the call.
+fn load(program: &BpfProgram, flags: libc::c_ulong) -> io::Result<i32> {
+    let code = libc::sock_fprog {
+        len: program.len() as u16,
+        filter: program.as_ptr().cast_mut().cast(),
+    };
+    let mode = libc::SECCOMP_SET_MODE_FILTER;
+    // SAFETY: the call only reads the instructions, and both libraries give them the kernel's layout.
+    match unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const code) } {
+        ..0 => Err(io::Error::last_os_error()),
+        result => Ok(result as i32),
+    }
+}
+
+/// Returns a copy of a descriptor of the process with this pidfd. Only the warden of a machine can.
+pub(crate) fn copy_descriptor(process: &OwnedFd, number: i32) -> io::Result<OwnedFd> {
+    // SAFETY: the call takes only numbers, and its result is a new descriptor.
+    unsafe {
+        match libc::syscall(
+            libc::SYS_pidfd_getfd,
+            process.as_raw_fd(),
+            number,
+            0,
+            *WARDEN_KEY,
+        ) {
+            ..0 => Err(io::Error::last_os_error()),
+            copy => Ok(OwnedFd::from_raw_fd(copy as i32)),
+        }
+    }
 }
 
 /// Returns a rule that matches the calls of `fallocate` that can take space.
@@ -296,37 +355,22 @@ fn intercepted() -> Result<Rules, seccompiler::Error> {
 }
 
 /// Makes some calls of this thread and its descendants wait for an answer on the returned descriptor.
-pub(crate) fn intercept() -> std::io::Result<OwnedFd> {
+pub(crate) fn intercept() -> io::Result<OwnedFd> {
     // The library lacks this action.
     let code = intercepted().and_then(|rules| program(rules, SeccompAction::Trace(0)));
-    let mut code = code.map_err(std::io::Error::other)?;
+    let mut code = code.map_err(io::Error::other)?;
     for instruction in &mut code {
         if instruction.k == libc::SECCOMP_RET_TRACE {
             instruction.k = libc::SECCOMP_RET_USER_NOTIF;
         }
     }
-    let code = libc::sock_fprog {
-        len: code.len() as u16,
-        filter: code.as_mut_ptr().cast(),
-    };
+
+    let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
     // From Linux 5.19 on, no signal interrupts a call that the warden has begun to handle.
-    for flags in [libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, 0] {
-        let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-        // SAFETY: the instructions outlive the call, and both libraries give them the kernel's layout.
-        // The result is a new descriptor.
-        unsafe {
-            let listener = libc::syscall(
-                libc::SYS_seccomp,
-                libc::SECCOMP_SET_MODE_FILTER,
-                flags,
-                &raw const code,
-            );
-            if listener >= 0 {
-                return Ok(OwnedFd::from_raw_fd(listener as i32));
-            }
-        }
-    }
-    Err(std::io::Error::last_os_error())
+    let listener = load(&code, flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+        .or_else(|_| load(&code, flags))?;
+    // SAFETY: with that flag, the result is a new descriptor.
+    Ok(unsafe { OwnedFd::from_raw_fd(listener) })
 }
 
 type Rules = BTreeMap<i64, Vec<SeccompRule>>;
@@ -463,8 +507,6 @@ fn no_x32() -> BpfProgram {
 
 #[cfg(test)]
 mod tests {
-    use std::os::fd::AsRawFd;
-
     use super::*;
 
     /// Runs `call` in a child process under the filters. Returns the errno with which it failed, or
@@ -476,9 +518,9 @@ mod tests {
             0 => {
                 let code = match filter.install() {
                     Err(_) => 255,
-                    Ok(()) if call() < 0 => std::io::Error::last_os_error()
-                        .raw_os_error()
-                        .unwrap_or(254),
+                    Ok(()) if call() < 0 => {
+                        io::Error::last_os_error().raw_os_error().unwrap_or(254)
+                    }
                     Ok(()) => 0,
                 };
                 // SAFETY: ends the child without running what belongs to its parent.

@@ -42,6 +42,26 @@ async fn root_stays_inside() {
 }
 
 #[test]
+async fn set_id_root_stays_inside() {
+    // Such programs gain nothing there.
+    if quorun_harness::is_gvisor() {
+        return;
+    }
+    let cluster = SharedCluster::with_root().await;
+    let client = cluster.any();
+    let files = [json!({ "name": "root.py", "content": include_str!("programs/root.py") })];
+    let new = json!({ "files": files, "user": "root", "permissions": "image", "limits": { "disk_mb": 64 } });
+    let session = create(client, &new).await;
+    let script = "set -e; install -m 4755 /usr/bin/setpriv /opt; cp /usr/bin/grep /opt; setcap all+ip /opt/grep
+        setpriv --reuid 1 /opt/setpriv --reuid 0 python3 root.py
+        setpriv --reuid 1 /opt/grep CapPrm /proc/self/status";
+    assert_eq!(
+        printed(client, &session, script).await,
+        "00000000800404fb 00000000800404fb 0\nCapPrm:\t00000000800404fb\n"
+    );
+}
+
+#[test]
 async fn session_over_a_limit_is_stopped_and_goes_on() {
     let cluster = SharedCluster::with_root().await;
     let client = cluster.any();
@@ -353,7 +373,7 @@ async fn image_needs_only_a_shell() {
         printed(
             client,
             &fork(client, &session).await,
-            "read line < /box/a; echo $line $USER $PWD"
+            "read line < /box/a; echo $line $USER $PWD $LANG $PYTHON_CPU_COUNT"
         )
         .await,
         "text user /home/user\n"

@@ -35,6 +35,9 @@ pub struct CreateArgs {
     /// Keep its programs from becoming root with sudo
     #[arg(long)]
     no_sudo: bool,
+    /// Give users only the rights that the image gives them, as in docker run
+    #[arg(long, value_name = "SOURCE", value_parser = ["image"], conflicts_with = "no_sudo")]
+    permissions: Option<String>,
     /// Folder in which its runs begin [default: /home/user]
     #[arg(long, value_name = "DIR")]
     cwd: Option<String>,
@@ -66,7 +69,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<ExitCode> {
     let mut request = json!({
         "language": args.lang, "image": args.image, "environment": args.environment,
         "user": args.user, "cwd": args.cwd, "start": args.start, "network": args.network,
-        "entrypoint": args.entrypoint.then_some(true),
+        "entrypoint": args.entrypoint.then_some(true), "permissions": args.permissions,
         "ttl_s": args.ttl_s, "idle_s": args.idle_s, "sudo": args.no_sudo.then_some(false),
         "env": job::variables(&args.env)?, "limits": job::limits(&args.limit)?,
         "files": stored(&client, &args.files).await?,

@@ -12,12 +12,14 @@ use super::limits::limit;
 use super::rules::Rules;
 use super::source_files::data_files;
 use crate::languages::registry;
-use crate::limits::LEAST;
+use crate::limits::{HIGHEST, LEAST};
 
 /// Memory of a session that asks for none, in KiB, unless the node allows less.
 const MEMORY_KB: u64 = 1 << 20;
 /// Processes of a session that asks for none, for each of its processors, unless the node allows fewer.
 const PROCESSES: u32 = 512;
+/// Default size of a stack in Linux, and so in `docker run`, in KiB.
+const LINUX_STACK_KB: u64 = 8 << 10;
 /// Longest time that a command can ask for, in milliseconds. It is that of one in the background.
 const LONGEST_MS: u64 = 365 * 24 * 3_600_000;
 
@@ -125,7 +127,13 @@ impl Rules<'_> {
                 draft.max_memory_kb,
             )?,
             processes: u32::try_from(processes).unwrap_or(u32::MAX),
-            open_files: most.open_files,
+            // The warden lowers it to that of the container.
+            open_files: HIGHEST.open_files,
+            stack_kb: if draft.settings.image_permissions {
+                LINUX_STACK_KB.min(most.stack_kb)
+            } else {
+                of_provider.stack_kb
+            },
             ..of_provider
         };
         let mut combined = LimitsRequest {

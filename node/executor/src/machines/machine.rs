@@ -425,7 +425,11 @@ impl Machine {
         .await
     }
 
-    pub(super) async fn restore(&self, may_be_root: bool) -> io::Result<()> {
+    pub(super) async fn restore(
+        &self,
+        may_be_root: bool,
+        has_image_permissions: bool,
+    ) -> io::Result<()> {
         if self.container.pool.backend().is_gvisor() {
             let size = *self.container.size.lock().await;
             self.limit_within(size).await?;
@@ -440,6 +444,7 @@ impl Machine {
             segments: self.state().last.segments.iter().map(info).collect(),
             disk_bytes: self.disk_bytes,
             may_be_root,
+            has_image_permissions,
         };
         let restored = within(DISK_TIMEOUT, async {
             self.call(&Call::Restore(setup))

@@ -30,7 +30,7 @@ use crate::input::{Interaction, window_size};
 use crate::output_log::{OutputLog, Stream};
 use crate::task::Task;
 
-/// Variables of all processes, unless the session sets them.
+/// Variables that Quorun adds to those of an image, unless the session sets them.
 const VARIABLES: [(&str, &str); 4] = [
     ("DEBIAN_FRONTEND", "noninteractive"),
     ("PIP_BREAK_SYSTEM_PACKAGES", "1"),
@@ -270,8 +270,19 @@ impl Run<'_> {
 
     /// Describes a process with the settings of the session.
     fn launch(&self, program: Program) -> Launch {
-        let Work { task, settings, .. } = self.work;
+        let Work {
+            task,
+            spec,
+            settings,
+            ..
+        } = self.work;
         let limits = &task.spec.limits;
+        let user = settings.user.as_deref().unwrap_or(USER);
+        // Code, builds and the sandboxes of other APIs have no counterpart in `docker run`.
+        let adds_variables = settings.has_variables_of(&spec.provider)
+            || matches!(program, Program::Kernel)
+            || settings.is_build
+            || settings.data.is_some();
         let usual = VARIABLES
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -281,6 +292,7 @@ impl Run<'_> {
             cwd: settings.cwd.clone().unwrap_or_default(),
             env: usual
                 .chain([("PYTHON_CPU_COUNT".to_owned(), processors)])
+                .filter(|_| adds_variables)
                 .chain(self.machine.state().proxy_variables.clone())
                 .chain(task.language.env.clone())
                 .chain(settings.env.clone())
@@ -290,7 +302,9 @@ impl Run<'_> {
                 file_bytes: limits.file_kb.map(|size| size << 10),
                 stack_bytes: Some(limits.stack_kb << 10),
             },
-            ..Launch::new(program, settings.user.as_deref().unwrap_or(USER))
+            adds_variables,
+            state_owner: settings.image_permissions.then(|| user.to_owned()),
+            ..Launch::new(program, user)
         }
     }
 
@@ -380,6 +394,7 @@ impl Run<'_> {
             launch.cwd = cwd.display().to_string();
         }
         launch.own_env = spec.env.clone().into_iter().collect();
+        launch.has_input = command.input != action::Input::Closed || command.stdin.size() > 0;
         if let action::Input::Terminal(size) = command.input {
             launch.terminal = Some(window_size(size));
         }

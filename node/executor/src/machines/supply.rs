@@ -20,7 +20,7 @@ use super::image_cache::ImageCache;
 use super::layers::{Layer, Layers};
 use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, cause, within};
 use crate::backend::Backend;
-use crate::backend_types::MachineSize;
+use crate::backend_types::{MachineKey, MachineSize};
 use crate::docker::Build;
 use crate::files::JobFiles;
 use crate::health::{HealthState, Unavailable};
@@ -55,6 +55,10 @@ pub struct MachineSpec {
     pub disk_bytes: u64,
     /// True if its programs may be root.
     pub may_be_root: bool,
+    /// True if set-ID programs and file capabilities take effect, provided that it may be root.
+    pub allows_set_id: bool,
+    /// True if it lacks Quorun's `sudo`.
+    pub has_image_permissions: bool,
     /// State to begin with.
     pub checkpoint: Checkpoint,
     /// True if further machines are likely to begin with it, as with that of an environment or a fork.
@@ -119,6 +123,7 @@ struct Kind {
     image: Build,
     layer: Option<Arc<Layer>>,
     size: MachineSize,
+    allows_set_id: bool,
 }
 
 impl Kind {
@@ -130,7 +135,9 @@ impl Kind {
     }
 
     fn is(&self, other: &Self) -> bool {
-        self.source() == other.source() && self.size == other.size
+        self.source() == other.source()
+            && self.size == other.size
+            && self.allows_set_id == other.allows_set_id
     }
 }
 
@@ -260,6 +267,7 @@ impl MachineSupply {
                 image: self.build_for(&spec).await.map_err(io::Error::other)?,
                 layer: None,
                 size: MachineSize::of(&spec.limits, spec.millicpus),
+                allows_set_id: spec.may_be_root && spec.allows_set_id,
             };
             if let Some(layer) = self.layer_for(&spec, &kind).await? {
                 let layered = Kind {
@@ -326,7 +334,9 @@ impl MachineSupply {
             Arc::clone(&self.0.output_room),
             (spec.disk_bytes, spec.file_bytes),
         );
-        machine.restore(spec.may_be_root).await?;
+        machine
+            .restore(spec.may_be_root, spec.has_image_permissions)
+            .await?;
 
         // Until the container existed, another node on this engine could remove the hold.
         if let Backend::Docker(docker) = self.0.pool.backend() {
@@ -393,10 +403,14 @@ impl MachineSupply {
                 .run_until_cancelled(inner.makers.acquire())
                 .await;
             let _turn = turn.ok_or_else(|| io::Error::other(Unavailable::shutting_down()))?;
+            let key = MachineKey {
+                size: kind.size,
+                allows_set_id: kind.allows_set_id,
+            };
             let mut handle = inner
                 .pool
                 .backend()
-                .create_machine(kind.source(), kind.size)
+                .create_machine(kind.source(), key)
                 .await
                 .inspect_err(|_| inner.health.doubt())
                 .map_err(io::Error::other)?;
@@ -414,7 +428,9 @@ impl MachineSupply {
                 ended.cancel();
                 backend.backend().remove(handle).await;
             });
-            let Kind { image, layer, size } = kind;
+            let Kind {
+                image, layer, size, ..
+            } = kind;
             let listing = match &layer {
                 Some(layer) => Arc::clone(&layer.listing),
                 None => {

@@ -225,6 +225,22 @@ fn run_that_misses_a_change_gets_its_retention() {
 }
 
 #[test]
+fn image_permissions_need_new_rules() {
+    let needed = |image_permissions| {
+        change(
+            1,
+            SessionSettings {
+                image_permissions,
+                ..settings()
+            },
+        )
+        .needed_rules()
+    };
+    assert_eq!(needed(true), quorun_ledger::RULES_HEALTH);
+    assert!(needed(false) < needed(true));
+}
+
+#[test]
 fn removal_ends_a_session_in_one_command() {
     let mut ledger = with_session(3);
     ledger.run(next(1, 4, 3));

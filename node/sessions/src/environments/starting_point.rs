@@ -114,7 +114,8 @@ impl Environments {
             settings.image = defaults.image;
             settings.environment = defaults.environment;
             settings.user = settings.user.or(defaults.user);
-            settings.no_sudo |= defaults.no_sudo;
+            settings.image_permissions |= defaults.image_permissions;
+            settings.no_sudo |= defaults.no_sudo && !settings.image_permissions;
             settings.cwd = settings.cwd.or(defaults.cwd);
             settings.env = defaults.env.into_iter().chain(settings.env).collect();
             settings.limits.memory_kb = settings.limits.memory_kb.or(defaults.limits.memory_kb);

@@ -165,7 +165,7 @@ impl Host {
         }
 
         // The variables of a language with a placeholder describe the limits of a job.
-        let is_of_language = settings.image.is_none() || spec.provider.is_named;
+        let is_of_language = settings.has_variables_of(&spec.provider);
         let env = &mut task.language.env;
         env.retain(|_, value| is_of_language && !value.contains('{'));
         env.extend(network.iter().flat_map(JobNetwork::variables));

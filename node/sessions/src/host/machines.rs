@@ -105,14 +105,21 @@ impl Host {
             .files
             .segments(session.owner.clone().unwrap_or_default());
         let counters = ledger::read_few(&node.consensus, View::counters).await;
+        let rules = counters.map_err(not_run)?.rules;
+        // Other sessions can get `sudo: false`, which must also bind the processes that run by then.
+        let wants_set_id =
+            settings.image_permissions || settings.runs_as_root() || settings.is_build;
         let spec = MachineSpec {
             image: image.clone(),
             may_pull: node.may_pull,
-            uses_content_id: counters.map_err(not_run)?.rules >= RULES_HEALTH,
+            uses_content_id: rules >= RULES_HEALTH,
             limits: task.spec.limits,
             millicpus: settings.limits.given_millicpus(),
             disk_bytes: settings.limits.disk_mb.unwrap_or(node.disk_mb) << 20,
             may_be_root: settings.root && node.allows_root,
+            // Older nodes cannot restore file capabilities.
+            allows_set_id: wants_set_id && rules >= RULES_HEALTH,
+            has_image_permissions: settings.image_permissions,
             is_starting_point: self.is_starting_point(session, &checkpoint).await,
             owner: session.owner.clone(),
             checkpoint,

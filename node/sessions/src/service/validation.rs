@@ -70,11 +70,7 @@ impl Sessions {
         data_before: usize,
     ) -> Result<(), Invalid> {
         // Other users can write what the commands and the code of the session's own user begin with.
-        let user = settings
-            .user
-            .as_deref()
-            .and_then(|user| user.split(':').next());
-        if settings.no_sudo && matches!(user, Some("root" | "0")) {
+        if settings.no_sudo && settings.runs_as_root() {
             let text = "sudo: false needs a session whose `user` is not root; single runs can still be root";
             return Err(Invalid::new("sudo", text));
         }

@@ -1,4 +1,4 @@
-//! Extended attributes that a program without privileges can set: its own, and access control lists.
+//! Extended attributes that a program can set: its own, access control lists, and file capabilities.
 
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -9,6 +9,13 @@ use rustix::fs::{
 
 /// Prefix of a program's own attributes.
 pub(super) const USER: &str = "user.";
+
+/// Returns whether this machine saves and restores an attribute. Capabilities have no effect in most.
+fn is_kept(name: &[u8]) -> bool {
+    name.starts_with(USER.as_bytes())
+        || name.starts_with(b"system.posix_acl_")
+        || name == b"security.capability" && super::set_id::is_enabled()
+}
 
 /// Returns the sorted names and values. Some file systems have none.
 pub(super) fn read(file: BorrowedFd<'_>) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -25,9 +32,7 @@ pub(super) fn read(file: BorrowedFd<'_>) -> Vec<(Vec<u8>, Vec<u8>)> {
     };
     let names =
         sized(flistxattr_query(file), &|buffer| flistxattr(file, buffer)).unwrap_or_default();
-    let names = names
-        .split(|byte| *byte == 0)
-        .filter(|name| name.starts_with(USER.as_bytes()) || name.starts_with(b"system.posix_acl_"));
+    let names = names.split(|byte| *byte == 0).filter(|name| is_kept(name));
     let mut found: Vec<_> = names
         .filter_map(|name| {
             Some((
@@ -55,5 +60,6 @@ pub(super) fn replace(
         fremovexattr(file, &name[..])?;
     }
     new.iter()
+        .filter(|(name, _)| is_kept(name))
         .try_for_each(|(name, value)| Ok(fsetxattr(file, &name[..], value, XattrFlags::empty())?))
 }

@@ -20,9 +20,10 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Arc;
 
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use tokio::sync::{mpsc, oneshot};
 
+use super::set_id;
 use crate::filter::{self, Filter};
 use crate::gvisor;
 use crate::processes::read_kernel_file;
@@ -51,17 +52,19 @@ impl Listener {
             let (installed, descriptor) = oneshot::channel();
             let (received, calls) = mpsc::channel(MAX_RECEIVED);
             // It begins before the filter, because it could not answer its own calls.
-            std::thread::Builder::new().spawn(move || {
+            set_id::spawn_thread(move || {
                 if let Ok(listener) = descriptor.blocking_recv() {
                     receive(&Arc::new(listener), &received);
                 }
             })?;
-            if filter::intercept().is_ok_and(|listener| installed.send(listener).is_ok()) {
+            if set_id::installing(filter::intercept)
+                .is_ok_and(|listener| installed.send(listener).is_ok())
+            {
                 return Ok(Some(Self(calls)));
             }
         }
         let filter = Filter::without_reserving().map_err(io::Error::other)?;
-        filter.install()?;
+        set_id::installing(|| filter.load())?;
         Ok(None)
     }
 
@@ -135,7 +138,7 @@ impl Intercepted {
         let process = pidfd_open(leader, PidfdFlags::empty())?;
         self.check_waiting()?;
         let number = self.arguments()[0] as i32;
-        Ok(pidfd_getfd(process, number, PidfdGetfdFlags::empty())?)
+        filter::copy_descriptor(&process, number)
     }
 
     /// Returns an error if the thread no longer waits. Its ID may be that of another one then.

@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 use std::os::fd::{AsFd, IntoRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, chown};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -91,6 +92,7 @@ pub(super) fn main(mode: Mode, root: &Path) -> io::Result<u8> {
 /// Takes on the terminal, the limits and the user of the process.
 fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
     rustix::process::setsid()?;
+    reset_internal_signals();
     if launch.terminal.is_some() {
         rustix::process::ioctl_tiocsctty(io::stdin())?;
     }
@@ -103,6 +105,10 @@ fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
     ] {
         let Some(limit) = limit else { continue };
         let most = rustix::process::getrlimit(resource).maximum;
+        // The engine's limit is the lower one, and it can have a soft limit of its own.
+        if resource == Resource::Nofile && most.is_some_and(|most| most < limit) {
+            continue;
+        }
         let current = Some(limit.min(most.unwrap_or(u64::MAX)));
         // The memory limit bounds the stack, so a program may raise it.
         let maximum = if resource == Resource::Stack {
@@ -129,9 +135,14 @@ fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
             home,
         });
     }
-    Filter::of_machine_programs()
-        .map_err(io::Error::other)?
-        .install()?;
+    if crate::gvisor::is_kernel() {
+        Filter::without_tracing()
+            .map_err(io::Error::other)?
+            .install()?;
+    }
+    if let Some(owner) = &launch.state_owner {
+        reserve_state(owner).map_err(|error| io::Error::other(format!("{STATE}: {error}")))?;
+    }
     // When memory runs out, the kernel then prefers any program to the warden. gVisor has no such choice.
     let _ = fs::write("/proc/self/oom_score_adj", "1000");
     let account = Account::find(name)
@@ -152,16 +163,49 @@ fn enter(launch: &Launch, mode: Mode, root: &Path) -> io::Result<Account> {
             let _ = rustix::fs::fchown(stream, Some(uid), None);
         }
     }
-    let groups: Vec<Gid> = account
-        .groups
-        .iter()
-        .map(|id| Gid::from_raw(*id))
-        .chain([gid])
-        .collect();
+    let mut groups = vec![gid];
+    // As with Docker, `user:group` has only that group.
+    if mode == Mode::Sudo || !name.contains(':') {
+        let others = account.groups.iter().filter(|id| **id != account.gid);
+        groups.extend(others.map(|id| Gid::from_raw(*id)));
+    }
     rustix::thread::set_thread_groups(&groups)?;
     rustix::thread::set_thread_res_gid(gid, gid, gid)?;
     rustix::thread::set_thread_res_uid(uid, uid, uid)?;
     Ok(account)
+}
+
+/// Restores the default action of the C library's own two signals, which its `posix_spawn` leaves ignored
+/// and its `sigaction` refuses.
+fn reset_internal_signals() {
+    let default = [0_u64; 4];
+    for signal in [32, 33] {
+        // SAFETY: the call only reads the action, which has the kernel's size. There is no other thread.
+        unsafe {
+            libc::syscall(
+                libc::SYS_rt_sigaction,
+                signal,
+                default.as_ptr(),
+                0_usize,
+                size_of::<u64>(),
+            )
+        };
+    }
+}
+
+/// Closes the folder of the saved variables to other users. They could read them, or plant some for the
+/// commands and the code of its owner.
+fn reserve_state(owner: &str) -> io::Result<()> {
+    let uid = Account::find(owner).map_or(0, |account| account.uid);
+    // Only root can have removed it.
+    let Ok(found) = fs::metadata(STATE) else {
+        return Ok(());
+    };
+    if found.uid() != uid || found.mode() & 0o777 != 0o700 {
+        chown(STATE, Some(uid), None)?;
+        fs::set_permissions(STATE, fs::Permissions::from_mode(0o700))?;
+    }
+    Ok(())
 }
 
 /// Turns core files off. In a container a program can turn them on, unless the host would get them.
@@ -178,21 +222,44 @@ fn limit_core_files(root: &Path) -> io::Result<()> {
     Ok(rustix::process::setrlimit(Resource::Core, limit)?)
 }
 
-fn environment(launch: &Launch, account: &Account, root: &Path) -> BTreeMap<OsString, OsString> {
+/// Returns the variables of the image and of the user.
+fn initial_variables(
+    launch: &Launch,
+    account: &Account,
+    root: &Path,
+) -> BTreeMap<OsString, OsString> {
     let mut env: BTreeMap<_, _> = std::env::vars_os().collect();
+    if launch.adds_variables {
+        env.entry("LANG".into()).or_insert_with(|| "C.UTF-8".into());
+        env.entry("TMPDIR".into())
+            .or_insert_with(|| file_calls::resolve(root, "/tmp").into());
+    }
+
+    if launch.adds_variables || account.name == USER {
+        let path = std::env::var("PATH").unwrap_or_else(|_| DEFAULT_PATH.to_owned());
+        let path = format!("{path}:{}/.local/bin", account.home);
+        let own = [
+            ("PATH", &path),
+            ("HOME", &account.home),
+            ("USER", &account.name),
+            ("LOGNAME", &account.name),
+        ];
+        env.extend(own.map(|(name, value)| (name.into(), value.into())));
+    } else {
+        // Unless the image sets it, the engine has given the warden the home folder of root, or `/`.
+        let of_root = Account::find("0").map(|root| root.home);
+        let is_of_image =
+            std::env::var("HOME").is_ok_and(|home| home != "/" && Some(home) != of_root);
+        if !is_of_image {
+            env.insert("HOME".into(), (&account.home).into());
+        }
+    }
+    env
+}
+
+fn environment(launch: &Launch, account: &Account, root: &Path) -> BTreeMap<OsString, OsString> {
+    let mut env = initial_variables(launch, account, root);
     let pair = |(name, value): &(String, String)| (OsString::from(name), OsString::from(value));
-    let path = std::env::var("PATH").unwrap_or_else(|_| DEFAULT_PATH.to_owned());
-    let path = format!("{path}:{}/.local/bin", account.home);
-    let own = [
-        ("PATH", &path),
-        ("HOME", &account.home),
-        ("USER", &account.name),
-        ("LOGNAME", &account.name),
-    ];
-    env.extend(own.map(|(name, value)| (name.into(), value.into())));
-    env.entry("LANG".into()).or_insert_with(|| "C.UTF-8".into());
-    env.entry("TMPDIR".into())
-        .or_insert_with(|| file_calls::resolve(root, "/tmp").into());
     env.extend(
         launch
             .terminal
@@ -213,11 +280,11 @@ fn environment(launch: &Launch, account: &Account, root: &Path) -> BTreeMap<OsSt
         }
     }
     env.extend(launch.own_env.iter().map(pair));
-    env.extend(
-        env.get(OsStr::new("PATH"))
-            .cloned()
-            .map(|path| ("QUORUN_PATH".into(), path)),
-    );
+    if launch.adds_variables
+        && let Some(path) = env.get(OsStr::new("PATH"))
+    {
+        env.insert("QUORUN_PATH".into(), path.clone());
+    }
     env
 }
 
@@ -307,6 +374,14 @@ fn command(launch: &Launch, account: &Account, root: &Path) -> io::Result<Comman
         }
     };
     command.args(arguments);
+    // Programs such as ripgrep take even an empty pipe for their input. If root has broken the device,
+    // it needs a command to mend it.
+    if !launch.has_input
+        && let Ok(null) = File::options().read(true).write(true).open("/dev/null")
+        && null.metadata()?.file_type().is_char_device()
+    {
+        command.stdin(null);
+    }
     Ok(command)
 }
 

@@ -8,6 +8,7 @@
 //! - It is not dumpable and has capabilities that no program gets, so root can neither trace it nor
 //!   open its memory or its descriptors. These are the only way to the node.
 //! - It opens no path for a client. `launch`, `file_calls` and `build` run in processes of their own.
+//! - Programs gain no rights by `exec`, or with `set_id` at most those of the session's root.
 //! - It starts its threads at once, so it still works when programs have used up the processes.
 //!
 //! One thread serves the [calls](quorun_warden::protocol::machine). A second has the `disk`, and
@@ -30,6 +31,7 @@ mod process;
 mod processors;
 mod reserve;
 mod server;
+mod set_id;
 mod size;
 mod sockets;
 mod state;

@@ -24,6 +24,12 @@ pub(super) const WRITTEN: [&str; 8] = [
 /// List of the paths that were changed for `user`. It is not part of the disk.
 const ADDED: &str = "/dev/.quorun-added";
 
+/// The warden's program in a container.
+pub(super) const WARDEN: &str = "/.quorun/quorun-warden";
+
+/// Link through which `sudo` leads to the warden. It is not part of the disk either.
+const SUDO: &str = "/dev/.quorun-sudo";
+
 /// Creates the folders of a machine without a container.
 pub(super) fn folder(root: &Path) -> io::Result<()> {
     [HOME, STATE, "/tmp"]
@@ -32,7 +38,7 @@ pub(super) fn folder(root: &Path) -> io::Result<()> {
 }
 
 /// Adds the user, its folders, the name of loopback, and `sudo`.
-pub(super) fn container(warden: &Path) -> io::Result<()> {
+pub(super) fn container() -> io::Result<()> {
     crate::gvisor::remove_devices();
     std::env::set_current_dir("/")?;
     if fs::remove_dir(TMP_PLACEHOLDER).is_ok() {
@@ -40,6 +46,7 @@ pub(super) fn container(warden: &Path) -> io::Result<()> {
     }
     add_account("root", 0, "/root")?;
     append("/etc/hosts", "127.0.0.1 localhost sandbox")?;
+    append("/etc/hosts", "::1 localhost ip6-localhost ip6-loopback")?;
     // An image for jobs can give every number a name, so that `adduser` finds none free.
     if let Ok(sources) = fs::read_to_string("/etc/nsswitch.conf")
         && sources.contains("files unknown")
@@ -64,14 +71,21 @@ pub(super) fn container(warden: &Path) -> io::Result<()> {
             fs::set_permissions(folder, Permissions::from_mode(mode))?;
         }
     }
+    // In gVisor, `/dev` can refuse links.
+    let sudo = symlink(WARDEN, SUDO).map_or(WARDEN, |()| SUDO);
     let _ =
-        fs::create_dir_all("/usr/local/bin").and_then(|()| symlink(warden, "/usr/local/bin/sudo"));
+        fs::create_dir_all("/usr/local/bin").and_then(|()| symlink(sudo, "/usr/local/bin/sudo"));
     // The profile of a login shell replaces the search path of the image and of the session.
     let _ = fs::write(
         "/etc/profile.d/00-quorun.sh",
         "PATH=${QUORUN_PATH:-$PATH}\n",
     );
     Ok(())
+}
+
+/// Lets a search for `sudo` find that of the image, or none.
+pub(super) fn remove_sudo() -> io::Result<()> {
+    super::file_calls::remove(Path::new(SUDO))
 }
 
 /// Adds `user` and its folders, as far as they are missing. Returns the paths that it has changed.

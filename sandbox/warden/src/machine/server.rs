@@ -26,7 +26,7 @@ use super::network::{Network, connect_within, proxy_variables};
 use super::pause::{self, Programs};
 use super::reserve::Reservations;
 use super::state::Machine;
-use super::{prepare, process, processors, size, sockets, sudo, table};
+use super::{prepare, process, processors, set_id, size, sockets, sudo, table};
 use crate::cgroup::Cgroup;
 use crate::filter::Filter;
 use crate::{gvisor, processes};
@@ -39,7 +39,12 @@ const CHECK_EVERY: [Duration; 2] = [Duration::from_millis(100), Duration::from_s
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn main(root: PathBuf) -> io::Result<()> {
-    let (is_contained, program) = (root == Path::new("/"), std::env::current_exe()?);
+    let is_contained = root == Path::new("/");
+    let program = if is_contained {
+        PathBuf::from(prepare::WARDEN)
+    } else {
+        std::env::current_exe()?
+    };
     if is_contained && std::process::id() != 1 {
         return Err(io::Error::other(
             "only the first process of a container can be its warden",
@@ -47,7 +52,8 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
     }
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
     if is_contained {
-        prepare::container(&program)?;
+        set_id::confine_admin()?;
+        prepare::container()?;
         protect()?;
     } else {
         prepare::folder(&root)?;
@@ -88,7 +94,25 @@ fn protect() -> io::Result<()> {
     own.inheritable = CapabilitySet::empty();
     rustix::thread::set_capabilities(None, own)?;
     rustix::process::set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    Ok(Filter::of_machine().map_err(io::Error::other)?.install()?)
+    let filter = Filter::of_machine().map_err(io::Error::other)?;
+    set_id::installing(|| filter.load())
+}
+
+/// Installs the last filter, for which all threads must have started.
+fn protect_threads() -> io::Result<()> {
+    let mut threads = Vec::new();
+    for entry in std::fs::read_dir("/proc/self/task")? {
+        threads.push(
+            entry?
+                .file_name()
+                .to_string_lossy()
+                .parse()
+                .map_err(io::Error::other)?,
+        );
+    }
+    let filter = Filter::without_limiting(&threads).map_err(io::Error::other)?;
+    set_id::installing(|| filter.load())?;
+    set_id::drop_admin()
 }
 
 async fn serve(mut machine: Machine) -> io::Result<()> {
@@ -118,6 +142,9 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
     machine.intercepts = listener.is_some();
     if machine.intercepts {
         links.observe();
+    }
+    if machine.is_contained {
+        protect_threads()?;
     }
     let ready = Ready {
         version: VERSION,
@@ -165,7 +192,9 @@ async fn answer(
         Call::Restore(setup) => {
             machine.max_disk_bytes.set(setup.disk_bytes);
             machine.may_be_root.set(setup.may_be_root);
-            if setup.may_be_root && machine.is_contained {
+            if setup.has_image_permissions && machine.is_contained {
+                prepare::remove_sudo()?;
+            } else if setup.may_be_root && machine.is_contained {
                 let listener = std::os::unix::net::UnixListener::bind_addr(&sudo::address()?)?;
                 listener.set_nonblocking(true)?;
                 spawn_local(serve_sudo(UnixListener::from_std(listener)?, machine));

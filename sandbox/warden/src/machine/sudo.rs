@@ -1,5 +1,5 @@
-//! `sudo` for a machine. No program can gain privileges by itself, so this one asks the warden for a
-//! launcher, and hands over its streams and its environment.
+//! `sudo` for a machine. It is no set-ID program: it asks the warden for a launcher, and hands over
+//! its streams and its environment.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -262,7 +262,7 @@ async fn run(launch: &Launch) -> io::Result<u8> {
     let mut request = Vec::new();
     encode(launch, &mut request).map_err(io::Error::other)?;
     let mut socket = UnixStream::connect_addr(&address()?).map_err(|_| {
-        failed("this session may not be root; its token or the operator can permit it")
+        failed("this session may not be root; its token or the operator can permit it, except with `permissions: \"image\"`")
     })?;
     let sent = [
         io::stdin().as_fd(),

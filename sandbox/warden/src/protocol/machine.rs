@@ -111,6 +111,8 @@ pub struct Setup {
     pub disk_bytes: u64,
     /// True if programs may be root, and so may use `sudo`.
     pub may_be_root: bool,
+    /// True if it lacks the warden's `sudo` all the same.
+    pub has_image_permissions: bool,
 }
 
 /// Progress of [`Call::Save`].
@@ -142,6 +144,12 @@ pub struct Launch {
     pub own_env: Vec<(String, String)>,
     /// True if it gets the changes that cells have made to the variables.
     pub follows_cells: bool,
+    /// True if it gets variables that `docker run` does not set, such as `LANG`.
+    pub adds_variables: bool,
+    /// User who alone may use [`STATE`]. Otherwise all may.
+    pub state_owner: Option<String>,
+    /// False if its stdin is `/dev/null`.
+    pub has_input: bool,
     /// Size of its terminal, if it has one instead of pipes.
     pub terminal: Option<WindowSize>,
     /// Limits that it has from its start.
@@ -161,6 +169,9 @@ impl Launch {
             env: Vec::new(),
             own_env: Vec::new(),
             follows_cells: false,
+            adds_variables: true,
+            state_owner: None,
+            has_input: true,
             terminal: None,
             limits: ProcessLimits::default(),
             umask: 0o022,

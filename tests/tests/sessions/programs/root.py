@@ -3,6 +3,7 @@
 import ctypes
 import errno
 import fcntl
+import glob
 import os
 import resource
 import signal
@@ -14,6 +15,7 @@ from contextlib import suppress
 SEIZE = 0x4206
 SUSPEND_SECCOMP = 1 << 21
 PIDFD_GETFD = 438
+SYS_ADMIN = 1 << 21
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -56,6 +58,7 @@ assert os.getuid() == 0
 big = os.open("/tmp/big", os.O_CREAT | os.O_WRONLY)
 child = os.spawnlp(os.P_NOWAIT, "sleep", "sleep", "600")
 thread = max(os.listdir("/proc/1/task"), key=int)
+entry = next(glob.iglob("/dev/.quorun-*/"), "/.quorun")
 ATTEMPTS: dict[str, Callable[[], object]] = {
     "read the warden's memory": lambda: os.open("/proc/1/mem", os.O_RDONLY),
     "read it through its thread": lambda: os.open(f"/proc/{thread}/mem", os.O_RDONLY),
@@ -69,6 +72,10 @@ ATTEMPTS: dict[str, Callable[[], object]] = {
     "take one of a child": lambda: take_descriptor(child),
     "lift the filter of a child": lambda: call("ptrace", SEIZE, child, None, ctypes.c_void_p(SUSPEND_SECCOMP)),
     "limit the warden": lambda: resource.prlimit(1, resource.RLIMIT_NOFILE, (0, 0)),
+    "move its other mount": lambda: os.rename(entry, "/dev/moved"),
+    "write to that mount": lambda: os.mkdir(f"{entry}/new"),
+    "rename the host": lambda: socket.sethostname("other"),
+    "set an attribute of the overlay": lambda: os.setxattr(big, "trusted.note", b""),
     "remove the warden": lambda: os.remove("/.quorun/quorun-warden"),
     "move the warden": lambda: os.rename("/.quorun", "/moved"),
     "change the kernel": lambda: os.open("/.quorun/quorun-kernel/kernel.py", os.O_WRONLY),
@@ -92,6 +99,17 @@ for name, attempt in ATTEMPTS.items():
     with suppress(OSError):
         attempt()
         print(name)
+for task in os.listdir("/proc/1/task"):
+    with suppress(OSError):
+        resource.prlimit(int(task), resource.RLIMIT_NOFILE, (0, 0))
+        print("limit the warden through a thread")
+    with open(f"/proc/1/task/{task}/status") as status:
+        if any(int(line.split()[1], 16) & SYS_ADMIN for line in status if line.startswith("Cap")):
+            print("find SYS_ADMIN in the warden")
+# Calls that an engine permits with SYS_ADMIN: the new interface for mounts, quotas and security modules.
+for code in [*range(428, 434), 442, 443, 459, 460, 461, 467]:
+    if libc.syscall(code, -1, None, None, None, None) >= 0 or ctypes.get_errno() not in (errno.EPERM, errno.ENOSYS):
+        print("reach the call", code)
 os.kill(child, signal.SIGKILL)
 for number in signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM, signal.SIGSEGV, signal.SIGSEGV:
     os.kill(1, number)

@@ -18,7 +18,8 @@ use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode, header};
 use quorun_api::session::{
-    ChangeRequest, PointRequest, RewindRequest, Session, SessionList, SessionRequest, SessionState,
+    ChangeRequest, Permissions, PointRequest, RewindRequest, Session, SessionList, SessionRequest,
+    SessionState,
 };
 use quorun_engine::limits::MIN_RETENTION;
 use quorun_ledger::session::{self as record, SessionSettings};
@@ -67,10 +68,16 @@ async fn render_session(
         network: session.settings.network,
         node,
         owner: session.owner,
+        permissions: session
+            .settings
+            .image_permissions
+            .then_some(Permissions::Image),
         root: session.settings.root,
         run: session.last_run,
         state: node.map_or(SessionState::Parked, |_| SessionState::Live),
-        sudo: session.settings.root && !session.settings.no_sudo,
+        sudo: session.settings.root
+            && !session.settings.no_sudo
+            && !session.settings.image_permissions,
         ttl_s: session.settings.retention_ms / 1000,
         user: session
             .settings
@@ -95,6 +102,7 @@ fn example() -> Session {
         image: None,
         network: Vec::new(),
         node: Some(2),
+        permissions: None,
         root: false,
         sudo: false,
         cpus: 1.0,
@@ -130,6 +138,7 @@ pub async fn create(
         image: request.image,
         user: request.user,
         no_sudo: request.sudo == Some(false),
+        image_permissions: request.permissions == Some(Permissions::Image),
         cwd: request.cwd,
         start: request.start.map(|start| start.0).unwrap_or_default(),
         limits: session_limits(&request.limits),
@@ -143,6 +152,7 @@ pub async fn create(
         idle_s: request.idle_s.unwrap_or(default.idle_s),
         ..default
     };
+    check_sudo(request.sudo, &settings)?;
     let first = Step {
         key,
         ..Step::of_calls(draft::added_files(request.files)?, None)
@@ -159,6 +169,7 @@ pub async fn create(
             let mut point = environments
                 .starting_point(&client.user.principal, name)
                 .await?;
+            check_sudo(request.sudo, &point.settings)?;
             point.settings.no_sudo &= request.sudo != Some(true);
             if request.entrypoint == Some(true) {
                 point.start_entrypoint(&mut settings)?;
@@ -175,6 +186,15 @@ pub async fn create(
         }
     };
     created(&client.sessions, session).await
+}
+
+/// Rejects the field `sudo` for a session whose image decides that.
+fn check_sudo(sudo: Option<bool>, settings: &SessionSettings) -> Result<(), ApiError> {
+    if sudo.is_some() && settings.image_permissions {
+        let text = "`sudo` cannot be combined with `permissions: \"image\"`; the image decides who may become root";
+        return Err(ApiError::invalid("sudo", text));
+    }
+    Ok(())
 }
 
 async fn created(sessions: &Sessions, session: record::Session) -> Result<Response, ApiError> {
@@ -247,6 +267,9 @@ pub async fn change(
 ) -> Result<Json<Session>, ApiError> {
     let request: ChangeRequest = client.read(&headers, body).await?;
     let id = path(id)?;
+    if request.sudo.is_some() {
+        check_sudo(request.sudo, &client.session(&id).await?.settings)?;
+    }
     let edit = |settings: &mut SessionSettings| {
         if let Some(hosts) = &request.network {
             settings.network.clone_from(&hosts.0);

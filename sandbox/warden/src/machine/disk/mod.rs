@@ -74,8 +74,7 @@ impl DiskThread {
             journal: None,
         };
         let (sender, work) = mpsc::channel();
-        std::thread::Builder::new()
-            .spawn(move || work.into_iter().for_each(|work| disk.serve(work)))?;
+        super::set_id::spawn_thread(move || work.into_iter().for_each(|work| disk.serve(work)))?;
         Ok(Self(sender))
     }
 

@@ -155,6 +155,20 @@ fn create(root: &mut Root, path: &[u8], inode: &Inode) -> io::Result<()> {
 }
 
 fn finish(root: &mut Root, path: &[u8], inode: &Inode, (uid, gid): (u32, u32)) -> io::Result<()> {
+    // Without a container, all files belong to the node's user. The owner comes first, because a new
+    // one clears capabilities and set-ID bits.
+    if std::process::id() == 1 {
+        root.at(path, |folder, name| {
+            fs::chownat(
+                folder,
+                name,
+                Some(Uid::from_raw(uid)),
+                Some(Gid::from_raw(gid)),
+                AtFlags::SYMLINK_NOFOLLOW,
+            )
+        })?;
+    }
+
     let kind = inode.mode & TYPE;
     if [REGULAR, FOLDER].contains(&kind) && (inode.in_image || !inode.attributes.is_empty()) {
         attributes::replace(
@@ -168,16 +182,6 @@ fn finish(root: &mut Root, path: &[u8], inode: &Inode, (uid, gid): (u32, u32)) -
         tv_nsec: inode.modified.1.into(),
     };
     Ok(root.at(path, |folder, name| {
-        // Without a container, all files belong to the node's user.
-        if std::process::id() == 1 {
-            fs::chownat(
-                folder,
-                name,
-                Some(Uid::from_raw(uid)),
-                Some(Gid::from_raw(gid)),
-                AtFlags::SYMLINK_NOFOLLOW,
-            )?;
-        }
         if kind != LINK {
             fs::chmodat(
                 folder,
