@@ -1,9 +1,9 @@
 import { useEffect } from "preact/hooks";
 
 import { offline } from "./api/connection";
-import { maySubmit, rights } from "./api/session";
+import { rights } from "./api/session";
 import { Header } from "./Header";
-import { pages } from "./pages";
+import { firstPage, pages } from "./pages";
 import { route } from "./route";
 import { SignIn } from "./SignIn";
 import { texts } from "./texts";
@@ -12,7 +12,7 @@ import { Transfers } from "./ui/Transfers";
 
 export function App() {
   const user = rights.value;
-  const [name = maySubmit.value ? "run" : "jobs", ...path] = route.value.path;
+  const [name = firstPage(), ...path] = route.value.path;
   const page = pages.get(name);
   useEffect(() => {
     document.title = [page?.title, texts.name].filter(Boolean).join(" · ");

@@ -69,6 +69,7 @@ function Account() {
           <span class="soft">{texts.account.roles[role]}</span>
           {[...pages].map(
             ([path, page]) =>
+              page.isAllowed() &&
               page.place?.() === "account" && (
                 <a key={path} href={`#/${path}`} onClick={close}>
                   {page.title}

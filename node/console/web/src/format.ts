@@ -21,7 +21,7 @@ export function percent(score: number): string {
   return `${Math.floor(Math.round(score * 1e6) / 1000) / 10} %`;
 }
 
-/** "14 ms", "1.2 s", "3 min". */
+/** "14 ms", "1.2 s", "3 min", "2.5 h". */
 export function duration(ms: number): string {
   if (ms < 1000) {
     return `${Math.round(ms)} ms`;
@@ -29,7 +29,10 @@ export function duration(ms: number): string {
   if (ms < 120_000) {
     return `${number.format(ms / 1000)} s`;
   }
-  return `${number.format(ms / 60_000)} min`;
+  if (ms < 7_200_000) {
+    return `${number.format(ms / 60_000)} min`;
+  }
+  return `${number.format(ms / 3_600_000)} h`;
 }
 
 /** "80 bytes", "900 KB", "12 MB", from KiB. */

@@ -7,6 +7,7 @@ import "./styles/pages.css";
 import "./styles/run.css";
 import "./styles/solve.css";
 import "./styles/environments.css";
+import "./styles/tokens.css";
 
 import { App } from "./App";
 import { resume } from "./run/current";

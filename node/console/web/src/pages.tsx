@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 
 import { ApiPage } from "./ApiPage";
-import { maySubmit, rights } from "./api/session";
+import { hasScope, hasTokens, isAdmin, maySubmit, rights } from "./api/session";
 import { ClusterPage } from "./cluster/ClusterPage";
 import { EnvironmentsPage } from "./environments/EnvironmentsPage";
 import { FilesPage } from "./files/FilesPage";
@@ -17,6 +17,8 @@ import { SessionPage } from "./sessions/SessionPage";
 import { SessionsPage } from "./sessions/SessionsPage";
 import { SolvePage } from "./solve/SolvePage";
 import { texts } from "./texts";
+import { TokensPage } from "./tokens/TokensPage";
+import { UsagePage } from "./usage/UsagePage";
 
 /** A page, and whether the user may see it. */
 interface Page {
@@ -28,20 +30,18 @@ interface Page {
 }
 
 const always = (): boolean => true;
+const mayRun = (): boolean => maySubmit.value && hasScope("jobs");
 /** Students and others who only run programs rarely need these pages. */
 const technical = () => (rights.value?.role === "submit" ? "account" : "tabs");
 
 /** The pages in the order of the navigation. */
 export const pages = new Map<string, Page>([
-  [
-    "run",
-    { title: texts.navigation.run, isAllowed: () => maySubmit.value, show: () => <RunPage /> },
-  ],
+  ["run", { title: texts.navigation.run, isAllowed: mayRun, show: () => <RunPage /> }],
   [
     "jobs",
     {
       title: texts.navigation.jobs,
-      isAllowed: always,
+      isAllowed: () => hasScope("jobs"),
       show: ([id]) => (id ? <JobPage id={id} key={id} /> : <JobsPage />),
     },
   ],
@@ -49,19 +49,23 @@ export const pages = new Map<string, Page>([
     "sessions",
     {
       title: texts.navigation.sessions,
-      isAllowed: always,
+      isAllowed: () => hasScope("sessions"),
       show: ([id]) => (id ? <SessionPage id={id} key={id} /> : <SessionsPage />),
     },
   ],
   [
     "environments",
-    { title: texts.environments.title, isAllowed: always, show: () => <EnvironmentsPage /> },
+    {
+      title: texts.environments.title,
+      isAllowed: () => hasScope("environments"),
+      show: () => <EnvironmentsPage />,
+    },
   ],
   [
     "problems",
     {
       title: texts.navigation.problems,
-      isAllowed: always,
+      isAllowed: () => hasScope("problems"),
       show: ([name]) => (name ? <ProblemPage name={name} key={name} /> : <ProblemsPage />),
     },
   ],
@@ -69,7 +73,7 @@ export const pages = new Map<string, Page>([
     "solve",
     {
       title: texts.solve.title,
-      isAllowed: () => maySubmit.value,
+      isAllowed: mayRun,
       place: () => "none",
       show: ([name]) => (name ? <SolvePage name={name} key={name} /> : <ProblemsPage />),
     },
@@ -83,7 +87,26 @@ export const pages = new Map<string, Page>([
       show: () => <ResultsPage />,
     },
   ],
-  ["files", { title: texts.navigation.files, isAllowed: always, show: () => <FilesPage /> }],
+  [
+    "files",
+    {
+      title: texts.navigation.files,
+      isAllowed: () => hasScope("files"),
+      show: () => <FilesPage />,
+    },
+  ],
+  [
+    "usage",
+    { title: texts.usage.title, isAllowed: always, place: technical, show: () => <UsagePage /> },
+  ],
+  [
+    "tokens",
+    {
+      title: texts.tokens.title,
+      isAllowed: () => isAdmin.value && hasTokens.value,
+      show: () => <TokensPage />,
+    },
+  ],
   [
     "cluster",
     {
@@ -107,3 +130,9 @@ export const pages = new Map<string, Page>([
     { title: texts.navigation.api, isAllowed: always, place: technical, show: () => <ApiPage /> },
   ],
 ]);
+
+/** Returns the name of the first page in the header that the user may see. */
+export function firstPage(): string {
+  const first = [...pages].find(([, page]) => page.isAllowed() && page.place?.() !== "none");
+  return first?.[0] ?? "api";
+}

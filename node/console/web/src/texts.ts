@@ -1,5 +1,5 @@
 /** All texts of the console. */
-import type { JobState, Priority, Verdict } from "./api/client";
+import type { JobState, Priority, Scope, Verdict } from "./api/client";
 
 const number = new Intl.NumberFormat("en");
 
@@ -161,6 +161,8 @@ export const texts = {
       outputsHint: "Names or patterns such as *.png",
       env: "Variables",
       envHint: "Such as DEBUG=1 TZ=UTC",
+      environment: "Environment",
+      environmentHint: "Installed packages, as NAME or NAME:TAG",
       badEnv: "write a variable as NAME=VALUE.",
       weights: "Weights",
       weightsHint: "Such as test_small=1 test_large=3",
@@ -272,6 +274,7 @@ export const texts = {
   jobs: {
     title: "Jobs",
     owner: "Owner",
+    end_user: "End user",
     labels: "Labels",
     filters: "Filters",
     state: "State",
@@ -347,6 +350,7 @@ export const texts = {
     title: "Sessions",
     empty: "No sessions yet. A session keeps files and variables between runs.",
     language: "Language",
+    emptyFiltered: "This end user has no sessions.",
     create: "New session",
     columns: {
       session: "Session",
@@ -720,6 +724,108 @@ export const texts = {
       cache: "Use cached steps",
       notStored: "The folder was not stored. The list of transfers has the reason.",
       action: "Build",
+    },
+  },
+  tokens: {
+    title: "Tokens",
+    about: "API keys of the cluster. Changes apply to all nodes.",
+    empty: "No tokens match this filter.",
+    description: "Description",
+    role: "Role",
+    roles: { read: "Read", submit: "Submit", admin: "Admin" },
+    scopes: "Scopes",
+    scopeNames: {
+      jobs: "Jobs",
+      sessions: "Sessions",
+      problems: "Problems",
+      files: "Files",
+      environments: "Environments",
+    } satisfies Record<Scope, string>,
+    allScopes: "All",
+    id: "ID",
+    status: "Status",
+    active: "Active",
+    expired: "Expired",
+    rotated: "Rotated",
+    current: "Your token",
+    created: "Created",
+    ofFile: "In the tokens file",
+    ofFileHint: "To revoke this token, remove it from the tokens file on every node.",
+    expires: "Expires",
+    never: "Never",
+    inDays: (days: number) => `In ${count(days, "day")}`,
+    actionsTitle: "Actions",
+    actions: (id: string) => `Actions for token ${id}`,
+    details: "Details",
+    named: (id: string) => `Token ${id}`,
+    replacedBy: "Replaced by",
+    requires: "Required node labels",
+    root: "Root in sessions",
+    inherits: "Access to data without an owner",
+    flag: (isSet: boolean) => (isSet ? "Yes" : "No"),
+    limits: {
+      title: "Limits",
+      max_jobs: "Unfinished jobs",
+      requests_per_s: "Requests per second",
+      burst: "Request burst",
+      queue_percent: "Share of the queue, %",
+      max_priority: "Highest priority",
+      perEndUser: (limit: string) => `${limit} per end user`,
+    },
+    create: {
+      title: "New token",
+      about: "Tokens of the same owner share their jobs, sessions, problems and files.",
+      action: "Create",
+    },
+    secret: {
+      title: (owner: string) => `New token for ${owner}`,
+      about: "Copy the token now. It cannot be shown again, because only its hash is stored.",
+      label: "Token",
+      done: "Done",
+    },
+    rotate: {
+      action: "Rotate",
+      title: (id: string, owner: string) => `Rotate token ${id} of ${owner}?`,
+      about:
+        "This creates a new token with the same permissions. Keep the old one valid until your applications use the new one.",
+      grace: "Old token expires",
+      now: "Immediately",
+      inAnHour: "In 1 hour",
+    },
+    revoke: {
+      action: "Revoke",
+      title: (id: string, owner: string) => `Revoke token ${id} of ${owner}?`,
+      about:
+        "The token and its temporary tokens stop working, and their open terminals and streams are closed. The owner's data is kept.",
+      current: "You are signed in with this token, so you will be signed out.",
+    },
+  },
+  usage: {
+    title: "Usage",
+    about: "CPU time includes compilation and all test cases. Days are in UTC.",
+    from: "From",
+    to: "To",
+    groupBy: "Group by",
+    groups: { owner: "Owner", end_user: "End user", day: "Day" },
+    jobs: "Jobs",
+    cpu: "CPU time",
+    session: "Session time",
+    total: "Total",
+    pageTotal: "Total of this page",
+    download: "Download CSV",
+    empty: "No usage matches these filters.",
+  },
+  endUsers: {
+    named: (name: string) => `End user: ${name}`,
+    remove: {
+      open: "Delete end user",
+      title: (name: string) => `Delete end user ${name}?`,
+      about:
+        "All jobs, scores and sessions of this end user are deleted, including those that the filters hide. This cannot be undone.",
+      ownerHint: "End users of other owners are not affected, even if they have the same name",
+      action: "Delete",
+      done: (jobs: number, grades: number, sessions: number) =>
+        `Deleted ${count(jobs, "job")}, ${count(grades, "archived score")} and ${count(sessions, "session")}.`,
     },
   },
   languages: {

@@ -21,6 +21,7 @@ export type Problem = Schemas["Problem"];
 export type ProblemContent = Schemas["ProblemContent"];
 export type Processes = Schemas["SessionProcesses"];
 export type Results = Schemas["Results"];
+export type Scope = Schemas["Scope"];
 export type Session = Schemas["Session"];
 export type SessionRun = Schemas["SessionRun"];
 export type StoredFile = Schemas["StoredFile"];
@@ -28,6 +29,9 @@ export type StoredProblem = Schemas["StoredProblem"];
 export type Submission = Schemas["Submission"];
 export type TestCase = Schemas["TestCase"];
 export type TestResult = Schemas["TestResult"];
+export type Token = Schemas["Token"];
+export type Usage = Schemas["Usage"];
+export type UsageList = Schemas["UsageList"];
 export type Verdict = Schemas["Verdict"];
 
 /** Sends a request with the token of the session. `path` is relative to the address of a node. */

@@ -16,6 +16,9 @@ export const maySubmit = computed(() => rights.value?.role === "submit" || isAdm
 export const isAdmin = computed(() => rights.value?.role === "admin");
 /** Returns whether something belongs to the user. */
 export const isOwner = (owner: string | null): boolean => owner === (rights.value?.name ?? null);
+/** Returns whether the token can use a part of the API. */
+export const hasScope = (scope: components["schemas"]["Scope"]): boolean =>
+  rights.value?.scopes?.includes(scope) ?? true;
 /** True if the cluster has tokens. */
 export const hasTokens = computed(() => rights.value?.name !== null);
 
@@ -39,10 +42,25 @@ export function setToken(text: string): void {
   }
 }
 
+let isRotating = false;
+
+/**
+ * Continues with the successor of the user's token. Until it arrives, a rejected request does not
+ * sign the user out, who would then never see the new token.
+ */
+export async function replaceToken(
+  rotation: Promise<{ id: string; token?: string }>,
+): Promise<void> {
+  isRotating = true;
+  const successor = await rotation.finally(() => (isRotating = false));
+  setToken(successor.token ?? "");
+  rights.value = rights.value && { ...rights.value, id: successor.id };
+}
+
 /** Asks for a new token because the cluster has rejected this `Authorization` header. */
 export function signedOut(rejected: string): void {
   // The answer may belong to a former token.
-  if (rejected === authorization()) {
+  if (rejected === authorization() && !isRotating) {
     rights.value = null;
   }
 }

@@ -4,9 +4,10 @@ import { useState } from "preact/hooks";
 import { api, data } from "../api/client";
 import { maySubmit } from "../api/session";
 import { ago, fullTime } from "../format";
-import { go, href, route } from "../route";
+import { route } from "../route";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
+import { Pagination } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
@@ -36,7 +37,6 @@ function List({ cursor }: { cursor: string }) {
     cursor,
   );
   const [isBuilding, setBuilding] = useState(false);
-  const next = value?.next_cursor;
   return (
     <main class="page" id="content">
       <header class="page-head">
@@ -53,20 +53,7 @@ function List({ cursor }: { cursor: string }) {
       {!value && !error && <Loading />}
       {value && value.environments.length > 0 && <EnvironmentTable rows={value.environments} />}
       {value?.environments.length === 0 && <Empty>{names.empty}</Empty>}
-      {(cursor || next) && (
-        <nav class="row pages" aria-label={names.title}>
-          {cursor && (
-            <Button icon="left" label={texts.jobs.first} onClick={() => go("#/environments")} />
-          )}
-          <span class="grow" />
-          {next && (
-            <Button
-              label={texts.jobs.next}
-              onClick={() => go(href("environments", { cursor: next }))}
-            />
-          )}
-        </nav>
-      )}
+      <Pagination label={names.title} next={value?.next_cursor} />
       {isBuilding && <BuildDialog name="" onClose={() => setBuilding(false)} />}
     </main>
   );

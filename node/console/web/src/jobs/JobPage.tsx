@@ -5,6 +5,7 @@ import { api, ApiError, data, messageOf, type Job } from "../api/client";
 import { titleOf } from "../api/languages";
 import { maySubmit } from "../api/session";
 import { fullTime, sentence, visible } from "../format";
+import { patched } from "../json";
 import { callsOf } from "../problems/signature";
 import { go, href } from "../route";
 import { execution } from "../run/current";
@@ -50,7 +51,8 @@ export function JobPage({ id }: { id: string }) {
 function Details({ job, onChange }: { job: Job; onChange: () => void }) {
   const [isCancelling, setCancelling] = useState(false);
   const [problem, setProblem] = useState("");
-  const { submission } = job;
+  // A run from the console must not change the scores or the usage of an end user.
+  const submission = job.submission && patched(job.submission, { end_user: null });
   // The verdict and the test cases say the same.
   const isNews = job.verdict !== "cancelled" && job.tests.length === 0;
   const message = isNews && job.message && sentence(job.message);
@@ -211,6 +213,8 @@ function Facts({ job }: { job: Job }) {
   const facts: [string, string | undefined | null][] = [
     [texts.job.id, job.id],
     [texts.jobs.owner, job.owner],
+    [texts.jobs.end_user, job.end_user],
+    [texts.run.options.environment, job.environment],
     [texts.jobs.priority, texts.priorities[job.priority]],
     [texts.jobs.labels, job.labels.join(", ")],
     [

@@ -1,40 +1,29 @@
 /** List of jobs with filters, updated while it is shown. */
-import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
 import { api, data, type JobSummary } from "../api/client";
 import { languages, titleOf } from "../api/languages";
 import { hasTokens, isOwner, maySubmit } from "../api/session";
-import { ago, duration, fullTime, percent, size, time } from "../format";
+import { ago, duration, fullTime, percent, size } from "../format";
 import { href, replace, route } from "../route";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
-import { Icon } from "../ui/icons";
-import { Popup } from "../ui/menu";
+import { Choice, Pagination, parameters, setFilters, TextFilter, TimeFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Empty, JobBadge, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
+import { DeleteEndUser, endUserColumn } from "../usage/endUsers";
 
 const REFRESH = 2_000;
 const PAGE = 50;
 /** Filters in the address. Their names are those of the API. */
 const filters = ["state", "verdict", "language", "node", "priority"] as const;
 type Filter = (typeof filters)[number];
-const times = ["submitted_after", "submitted_before"] as const;
-
-function parameters(): Record<string, string> {
-  return Object.fromEntries(route.value.query);
-}
-
-/** Shows the current page with other filters, from its beginning. */
-function set(part: Record<string, string>): void {
-  replace(href(route.value.path[0] ?? "jobs", { ...parameters(), cursor: "", ...part }));
-}
 
 export function JobsPage() {
   const { order, cursor, label, ...given } = parameters();
   const key = route.value.query.toString();
-  const { value, error } = usePoll(
+  const { value, error, refresh } = usePoll(
     (signal) => {
       const query = {
         ...given,
@@ -53,7 +42,8 @@ export function JobsPage() {
   return (
     <main class="page" id="content">
       <header class="page-head">
-        <h1>{texts.jobs.title}</h1>
+        <h1 class="grow">{texts.jobs.title}</h1>
+        {value && <DeleteEndUser rows={value.jobs} onDeleted={refresh} />}
       </header>
       <Filters isFiltered={isFiltered} />
       {error && (
@@ -66,16 +56,7 @@ export function JobsPage() {
       {value?.jobs.length === 0 && (
         <NoJobs isFiltered={isFiltered} hasMore={value.next_cursor !== null} />
       )}
-      <nav class="row pages" aria-label={texts.jobs.title}>
-        {cursor && <Button icon="left" label={texts.jobs.first} onClick={() => set({})} />}
-        <span class="grow" />
-        {value?.next_cursor && (
-          <Button
-            label={texts.jobs.next}
-            onClick={() => set({ cursor: value.next_cursor ?? "" })}
-          />
-        )}
-      </nav>
+      <Pagination label={texts.jobs.title} next={value?.next_cursor} />
     </main>
   );
 }
@@ -118,13 +99,14 @@ function Filters({ isFiltered }: { isFiltered: boolean }) {
           label={texts.jobs[filter]}
           options={options[filter]}
           value={current[filter] ?? ""}
-          onChange={(value) => set({ [filter]: value })}
+          onChange={(value) => setFilters({ [filter]: value })}
         />
       ))}
       <TimeFilter />
-      {hasTokens.value && <TextFilter name="owner" />}
-      <TextFilter name="problem" />
-      <TextFilter name="label" />
+      {hasTokens.value && <TextFilter name="owner" hint={texts.jobs.namesHint} />}
+      <TextFilter name="end_user" />
+      <TextFilter name="problem" hint={texts.jobs.namesHint} />
+      <TextFilter name="label" hint={texts.jobs.labelHint} />
       {isFiltered && (
         <Button kind="quiet" label={texts.jobs.clear} onClick={() => replace("#/jobs")} />
       )}
@@ -136,129 +118,9 @@ function Filters({ isFiltered }: { isFiltered: boolean }) {
           ["newest", texts.jobs.newest],
           ["oldest", texts.jobs.oldest],
         ]}
-        onChange={(value) => set({ order: value === "newest" ? "" : value })}
+        onChange={(value) => setFilters({ order: value === "newest" ? "" : value })}
       />
     </search>
-  );
-}
-
-interface ChoiceProps {
-  label: string;
-  options: [string, string][];
-  /** Chosen options with commas between them. */
-  value: string;
-  onChange: (value: string) => void;
-}
-
-/** A filter that accepts several values. */
-function Choice({ label, options, value, onChange }: ChoiceProps) {
-  const chosen = value.split(",").filter(Boolean);
-  const [first, ...others] = chosen;
-  const name = options.find(([key]) => key === first)?.[1] ?? first;
-  return (
-    <Popup button={<FilterText label={label} value={name} more={others.length} />}>
-      {() => (
-        <fieldset class="choices">
-          <legend class="unseen">{label}</legend>
-          {options.map(([key, text]) => (
-            <label key={key}>
-              <input
-                type="checkbox"
-                checked={chosen.includes(key)}
-                onChange={(event) => {
-                  const rest = chosen.filter((one) => one !== key);
-                  onChange((event.currentTarget.checked ? [...rest, key] : rest).join(","));
-                }}
-              />
-              {text}
-            </label>
-          ))}
-        </fieldset>
-      )}
-    </Popup>
-  );
-}
-
-interface FilterTextProps {
-  label: string;
-  value: ComponentChildren;
-  more?: number;
-}
-
-function FilterText({ label, value, more = 0 }: FilterTextProps) {
-  return (
-    <>
-      <span>
-        {label}
-        {value && (
-          <>
-            : <strong>{value}</strong>
-          </>
-        )}
-        {more > 0 && ` +${more}`}
-      </span>
-      <Icon name="down" />
-    </>
-  );
-}
-
-/** Converts a time of the API to the form of a field for local time, and back. */
-const local = (iso: string): string => {
-  const at = new Date(iso);
-  return iso && new Date(at.getTime() - at.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
-};
-const universal = (text: string): string => text && new Date(text).toISOString();
-
-export function TimeFilter() {
-  const current = parameters();
-  // The address can contain anything.
-  const timeOf = (name: string): string =>
-    Number.isNaN(Date.parse(current[name] ?? "")) ? "" : (current[name] ?? "");
-  const [first, ...others] = times.filter(timeOf);
-  return (
-    <Popup
-      button={
-        <FilterText
-          label={texts.jobs.when}
-          value={first && texts.jobs[first](time(timeOf(first)))}
-          more={others.length}
-        />
-      }
-    >
-      {() => (
-        <div class="fields popup-fields">
-          {times.map((name) => (
-            <label key={name} class="field">
-              {`${texts.jobs.when} ${texts.jobs[name]("")}`}
-              <input
-                type="datetime-local"
-                value={local(timeOf(name))}
-                onChange={(event) => set({ [name]: universal(event.currentTarget.value) })}
-              />
-            </label>
-          ))}
-        </div>
-      )}
-    </Popup>
-  );
-}
-
-export function TextFilter({ name }: { name: "owner" | "problem" | "label" }) {
-  const value = parameters()[name] ?? "";
-  // A refresh of the list must not undo what is being typed.
-  const [typed, setTyped] = useState(value);
-  useEffect(() => setTyped(value), [value]);
-  return (
-    <input
-      type="search"
-      class="text-filter"
-      aria-label={texts.jobs[name]}
-      placeholder={texts.jobs[name]}
-      title={name === "label" ? texts.jobs.labelHint : texts.jobs.namesHint}
-      value={typed}
-      onInput={(event) => setTyped(event.currentTarget.value)}
-      onChange={(event) => set({ [name]: event.currentTarget.value.trim() })}
-    />
   );
 }
 
@@ -301,6 +163,7 @@ function JobTable({ jobs }: { jobs: JobSummary[] }) {
           class: "owner",
           show: ({ owner }) => <span title={owner}>{owner}</span>,
         },
+        endUserColumn(jobs),
         hasProblems && {
           title: texts.jobs.problem,
           class: "clip",

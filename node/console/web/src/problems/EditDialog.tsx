@@ -1,8 +1,9 @@
-/** Changes the texts of a problem. Everything else is stored again as it is. */
+/** Changes the texts and the environment of a problem. Everything else is stored again as it is. */
 import { useState } from "preact/hooks";
 
 import { api, data, messageOf, type ProblemContent } from "../api/client";
 import { hasTokens } from "../api/session";
+import { EnvironmentField } from "../environments/EnvironmentField";
 import { texts } from "../texts";
 import { Button, Field, Select } from "../ui/controls";
 import { Dialog } from "../ui/dialog";
@@ -82,6 +83,10 @@ export function EditDialog({ name, content, onSaved, onClose }: EditProps) {
             )}
           </Field>
         )}
+        <EnvironmentField
+          value={draft.environment ?? ""}
+          onChange={(environment) => change({ environment: environment.trim() || null })}
+        />
         <FileTexts
           title={names.starter}
           files={draft.starter}

@@ -171,6 +171,7 @@ function Facts({ problem, content }: { problem: StoredProblem; content: ProblemC
     [names.output, limits?.output_kb && size(checkedKb(limits.output_kb, problem))],
     [names.source, source && size(source)],
     [names.languages, languages?.map(titleOf).join(", ")],
+    [texts.run.options.environment, content.environment],
     [names.judge, judgeOf(content)],
     [names.passes, passes && amount(passes)],
     [names.requires, requires?.join(", ")],

@@ -1,17 +1,18 @@
-/** Table of the best scores, by owner and problem. */
+/** Table of the best scores, by owner, end user and problem. */
 import { useRef, useState } from "preact/hooks";
 
 import { api, data, messageOf, type Results } from "../api/client";
 import { load } from "../api/connection";
 import { saveBlob } from "../api/transfers";
 import { percent, zonedTime } from "../format";
-import { TextFilter, TimeFilter } from "../jobs/JobsPage";
 import { href, route } from "../route";
 import { texts } from "../texts";
 import { Button } from "../ui/controls";
+import { TextFilter, TimeFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Badge, Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
+import { DeleteEndUser, endUserColumn } from "../usage/endUsers";
 import type { ClassList } from "./list";
 import { problemLink } from "./reference";
 
@@ -33,10 +34,13 @@ function totalOf({ problems }: Row): string {
 
 /** Returns a row for everybody in a list, and then those of the other owners. */
 function rowsOf({ owners }: Results, { people }: ClassList): Row[] {
-  const listed = people.map((person) => ({
-    problems: owners.find(({ owner }) => owner === person.owner)?.problems ?? {},
-    ...person,
-  }));
+  const listed = people.flatMap((person): Row[] => {
+    // An owner has a row for each of its end users.
+    const rows = owners.filter(({ owner }) => owner === person.owner);
+    return rows.length > 0
+      ? rows.map((row) => ({ ...row, ...person }))
+      : [{ problems: {}, ...person }];
+  });
   return [...listed, ...owners.filter((row) => !people.some(({ owner }) => owner === row.owner))];
 }
 
@@ -44,7 +48,7 @@ export function ResultsPage() {
   const names = texts.problems.results;
   const filters = route.value.query.toString();
   const params = { query: Object.fromEntries(route.value.query) };
-  const { value, error } = usePoll(
+  const { value, error, refresh } = usePoll(
     (signal) => data(api.GET("/v1/results", { params, signal })) as Promise<Results>,
     REFRESH,
     filters,
@@ -76,6 +80,7 @@ export function ResultsPage() {
           <span class="soft">{names.about}</span>
         </div>
         <div class="row">
+          {value && <DeleteEndUser rows={value.owners} onDeleted={refresh} />}
           <input
             ref={picker}
             type="file"
@@ -97,7 +102,8 @@ export function ResultsPage() {
       </header>
       <search class="filters" aria-label={texts.jobs.filters}>
         <TimeFilter />
-        <TextFilter name="problem" />
+        <TextFilter name="problem" hint={texts.jobs.namesHint} />
+        <TextFilter name="end_user" />
       </search>
       {(error || failure) && (
         <p class="error" role="alert">
@@ -111,13 +117,14 @@ export function ResultsPage() {
           label={names.title}
           class="scores"
           rows={rows}
-          keyOf={({ owner, cells = [] }) => [owner, ...cells].join()}
+          keyOf={({ owner, end_user: endUser, cells = [] }) => [owner, endUser, ...cells].join()}
           columns={[
             {
               title: texts.jobs.owner,
               class: "owner",
               show: ({ owner }) => <a href={href("jobs", { owner })}>{owner || names.noOwner}</a>,
             },
+            endUserColumn(rows),
             ...(list?.head ?? []).map((title, at) => ({
               title: title || names.person,
               class: at < 1 ? "clip" : "clip wide",
@@ -135,7 +142,8 @@ export function ResultsPage() {
   );
 }
 
-function Score({ row: { owner, problems }, problem }: { row: Row; problem: string }) {
+function Score({ row, problem }: { row: Row; problem: string }) {
+  const { owner, end_user: endUser = "", problems } = row;
   const names = texts.problems.results;
   const cell = Object.hasOwn(problems, problem) && problems[problem];
   if (!cell) {
@@ -155,7 +163,12 @@ function Score({ row: { owner, problems }, problem }: { row: Row; problem: strin
       <span class="soft wide">{cell.submitted_at && zonedTime(cell.submitted_at)}</span>
       <a
         class="wide"
-        href={href("jobs", { ...Object.fromEntries(route.value.query), owner, problem })}
+        href={href("jobs", {
+          ...Object.fromEntries(route.value.query),
+          owner,
+          end_user: endUser,
+          problem,
+        })}
       >
         {names.jobs(cell.submissions)}
       </a>

@@ -26,11 +26,11 @@ export function readList(text: string): ClassList | undefined {
 export function withList(csv: string, { head, people }: ClassList): string {
   const [[first = "", ...columns] = [], ...rows] = rowsOf(csv);
   const nothing = columns.map((_, at) => (at === columns.lastIndexOf("total") ? "0" : ""));
-  const listed = people.map(({ owner, cells }) => [
-    owner,
-    ...cells,
-    ...(rows.find(([own]) => own === owner)?.slice(1) ?? nothing),
-  ]);
+  const listed = people.flatMap(({ owner, cells }) => {
+    // An owner has a row for each of its end users.
+    const found = rows.filter(([own]) => own === owner).map((row) => row.slice(1));
+    return (found.length > 0 ? found : [nothing]).map((scores) => [owner, ...cells, ...scores]);
+  });
   const others = rows
     .filter(([own]) => !people.some(({ owner }) => owner === own))
     .map(([owner = "", ...scores]) => [owner, ...head.map(() => ""), ...scores]);

@@ -1,4 +1,5 @@
 import { languages } from "../api/languages";
+import { EnvironmentField } from "../environments/EnvironmentField";
 import { texts } from "../texts";
 import { Field } from "../ui/controls";
 import { change, program, type Options } from "./program";
@@ -50,6 +51,10 @@ export function OptionFields() {
         {text("args")}
         {known?.compiled && text("compileArgs")}
         {text("env", labels.envHint)}
+        <EnvironmentField
+          value={options.environment}
+          onChange={(environment) => change({ options: { ...options, environment } })}
+        />
         {mode === "unit" && text("weights", labels.weightsHint)}
         {mode === "unit" && text("framework", labels.frameworkHint)}
         {mode === "input" && text("outputs", labels.outputsHint)}

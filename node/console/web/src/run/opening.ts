@@ -89,6 +89,7 @@ function programOf(job: Submission): Program {
       compileArgs: words(job.compile_args),
       outputs: words(job.outputs),
       env: pairs(job.env),
+      environment: job.environment,
       framework: unit?.framework,
       weights: pairs(unit?.weights),
     },

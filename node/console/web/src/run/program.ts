@@ -22,6 +22,7 @@ export interface Options {
   output: string;
   outputs: string;
   env: string;
+  environment: string;
   framework: string;
   weights: string;
 }
@@ -66,6 +67,7 @@ const usual: Program = {
     output: "",
     outputs: "*",
     env: "",
+    environment: "",
     framework: "",
     weights: "",
   },

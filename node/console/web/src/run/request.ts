@@ -33,6 +33,12 @@ function limitsOf(options: Options): Record<string, number | null> {
   );
 }
 
+/** Returns the options that jobs and problems have in common. */
+function sandboxOf(options: Options) {
+  const environment = options.environment.trim();
+  return { limits: limitsOf(options), ...(environment && { environment }) };
+}
+
 function unitTests({ files, options, subtests }: Program): NonNullable<Submission["unit_tests"]> {
   if (!files.some(({ role }) => role)) {
     throw new OptionError(texts.run.unit.missing);
@@ -79,6 +85,7 @@ const problemFields: Record<keyof ProblemContent & keyof Submission, boolean> = 
   unit_tests: true,
   limits: true,
   requires: true,
+  environment: true,
   // They belong to one language.
   compile_args: false,
 };
@@ -86,11 +93,11 @@ const problemFields: Record<keyof ProblemContent & keyof Submission, boolean> = 
 /** Returns the tests and limits of a program as a problem. */
 export function problemContent(source: Program): ProblemContent {
   const { language, mode, tests, checker, options } = source;
-  const limits = limitsOf(options);
+  const sandbox = sandboxOf(options);
   const content =
     mode === "unit"
-      ? { limits, unit_tests: unitTests(source), languages: [language] }
-      : { limits, tests, checker };
+      ? { ...sandbox, unit_tests: unitTests(source), languages: [language] }
+      : { ...sandbox, tests, checker };
 
   const further = Object.entries(furtherFields(source));
   const common = further.filter(([name]) => problemFields[name as keyof typeof problemFields]);
@@ -119,7 +126,7 @@ function requestOfControls(source: Program, size: Size): Submission {
     files,
     args: splitWords(options.args),
     env: Object.fromEntries(splitPairs(options.env, /^(.+?)=(.*)$/s, texts.run.options.badEnv)),
-    limits: limitsOf(options),
+    ...sandboxOf(options),
     ...(compileArgs.length > 0 && { compile_args: compileArgs }),
   };
   switch (mode) {

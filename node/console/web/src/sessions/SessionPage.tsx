@@ -95,6 +95,7 @@ function Details({ session, onChange }: { session: Session; onChange: () => void
           <p class="soft">
             {names.machine(session.node, session.user, session.environment ?? session.image)}
           </p>
+          {session.end_user && <p class="soft">{texts.endUsers.named(session.end_user)}</p>}
         </div>
         {maySubmit.value && (
           <div class="row">

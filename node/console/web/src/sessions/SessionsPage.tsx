@@ -8,9 +8,11 @@ import { ago, ahead, fullTime } from "../format";
 import { go, href } from "../route";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
+import { parameters, TextFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
+import { DeleteEndUser, endUserColumn } from "../usage/endUsers";
 import { create } from "./actions";
 
 const REFRESH = 10_000;
@@ -18,7 +20,13 @@ const REFRESH = 10_000;
 const LANGUAGES = ["python", "javascript", "typescript", "bash"];
 
 export function SessionsPage() {
-  const { value, error } = usePoll((signal) => data(api.GET("/v1/sessions", { signal })), REFRESH);
+  const endUser = parameters()["end_user"];
+  const params = { query: endUser ? { end_user: endUser } : {} };
+  const { value, error, refresh } = usePoll(
+    (signal) => data(api.GET("/v1/sessions", { params, signal })),
+    REFRESH,
+    endUser,
+  );
   const [language, setLanguage] = useState("python");
   const [problem, setProblem] = useState("");
   const open = async (): Promise<void> => {
@@ -35,6 +43,7 @@ export function SessionsPage() {
       <header class="page-head">
         <h1>{texts.sessions.title}</h1>
         <span class="grow" />
+        {value && <DeleteEndUser rows={value.sessions} onDeleted={refresh} />}
         {maySubmit.value && (
           <div class="row">
             <Select
@@ -52,6 +61,9 @@ export function SessionsPage() {
           </div>
         )}
       </header>
+      <search class="filters" aria-label={texts.jobs.filters}>
+        <TextFilter name="end_user" />
+      </search>
       {message && (
         <p class="error" role="alert">
           {message}
@@ -59,7 +71,9 @@ export function SessionsPage() {
       )}
       {!value && !error && <Loading />}
       {value && value.sessions.length > 0 && <SessionTable sessions={value.sessions} />}
-      {value?.sessions.length === 0 && <Empty>{texts.sessions.empty}</Empty>}
+      {value?.sessions.length === 0 && (
+        <Empty>{endUser ? texts.sessions.emptyFiltered : texts.sessions.empty}</Empty>
+      )}
     </main>
   );
 }
@@ -84,6 +98,7 @@ function SessionTable({ sessions }: { sessions: Session[] }) {
           ),
         },
         { title: names.id, class: "wide", show: ({ id }) => <span class="code soft">{id}</span> },
+        endUserColumn(sessions),
         { title: names.runs, class: "number", show: ({ run }) => run },
         {
           title: names.created,

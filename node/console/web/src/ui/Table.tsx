@@ -5,6 +5,8 @@ export interface Column<T> {
   /** `number` aligns the cells to the right, and `wide` hides them on a phone. */
   class?: string;
   show: (row: T) => ComponentChildren;
+  /** Cell below all rows, such as a sum. */
+  footer?: string;
 }
 
 interface TableProps<T> {
@@ -45,6 +47,17 @@ export function Table<T>({ label, class: name, columns, rows, keyOf }: TableProp
             </tr>
           ))}
         </tbody>
+        {shown.some(({ footer }) => footer) && (
+          <tfoot>
+            <tr>
+              {shown.map(({ footer, class: kind }, place) => (
+                <td class={kind} key={place}>
+                  {footer}
+                </td>
+              ))}
+            </tr>
+          </tfoot>
+        )}
       </table>
     </div>
   );

@@ -59,6 +59,7 @@ export function Field({ label, hint, error, children }: FieldProps) {
 }
 
 interface SelectProps<T extends string> {
+  id?: string;
   label: string;
   value: T;
   options: readonly (readonly [T, string])[];
@@ -66,10 +67,11 @@ interface SelectProps<T extends string> {
 }
 
 /** A list of options whose label only screen readers see. */
-export function Select<T extends string>({ label, value, options, onChange }: SelectProps<T>) {
+export function Select<T extends string>({ id, label, value, options, onChange }: SelectProps<T>) {
   return (
     <span class="select">
       <select
+        id={id}
         aria-label={label}
         value={value}
         onChange={(event) => onChange(event.currentTarget.value as T)}
@@ -83,6 +85,11 @@ export function Select<T extends string>({ label, value, options, onChange }: Se
       <Icon name="down" />
     </span>
   );
+}
+
+/** A list of options below its label. */
+export function SelectField<T extends string>(props: SelectProps<T>) {
+  return <Field label={props.label}>{({ id }) => <Select {...props} id={id} />}</Field>;
 }
 
 interface TabsProps<T extends string> {

@@ -8,11 +8,13 @@ import { Button } from "./controls";
 
 interface DialogProps {
   title: string;
+  /** True if a click beside the dialog must not close it. */
+  isSticky?: boolean;
   onClose: () => void;
   children: ComponentChildren;
 }
 
-export function Dialog({ title, onClose, children }: DialogProps) {
+export function Dialog({ title, isSticky, onClose, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
   useEffect(() => dialog.current?.showModal(), []);
@@ -21,7 +23,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
       ref={dialog}
       aria-labelledby={id}
       onClose={onClose}
-      onClick={(event) => event.target === dialog.current && onClose()}
+      onClick={(event) => event.target === dialog.current && !isSticky && onClose()}
     >
       <div class="dialog">
         <header>
@@ -39,19 +41,21 @@ interface QuestionProps {
   about: string;
   action: string;
   isDangerous?: boolean;
-  onConfirm: () => Promise<unknown>;
+  /** Gets the values of the fields among the children. */
+  onConfirm: (fields: FormData) => Promise<unknown>;
   onClose: () => void;
+  children?: ComponentChildren;
 }
 
 /** Asks before an action, and shows its error if it fails. */
 export function Question(props: QuestionProps) {
-  const { title, about, action, isDangerous, onConfirm, onClose } = props;
+  const { title, about, action, isDangerous, onConfirm, onClose, children } = props;
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState("");
-  const confirm = async (): Promise<void> => {
+  const confirm = async (fields: FormData): Promise<void> => {
     setBusy(true);
     try {
-      await onConfirm();
+      await onConfirm(fields);
       onClose();
     } catch (failure) {
       setError(messageOf(failure));
@@ -61,20 +65,28 @@ export function Question(props: QuestionProps) {
   return (
     <Dialog title={title} onClose={onClose}>
       <p>{about}</p>
-      {error && (
-        <p class="error" role="alert">
-          {error}
-        </p>
-      )}
-      <footer>
-        <Button label={texts.cancel} onClick={onClose} />
-        <Button
-          kind={isDangerous ? "danger" : "primary"}
-          label={action}
-          disabled={isBusy}
-          onClick={() => void confirm()}
-        />
-      </footer>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void confirm(new FormData(event.currentTarget));
+        }}
+      >
+        {children}
+        {error && (
+          <p class="error" role="alert">
+            {error}
+          </p>
+        )}
+        <footer>
+          <Button label={texts.cancel} onClick={onClose} />
+          <Button
+            kind={isDangerous ? "danger" : "primary"}
+            type="submit"
+            label={action}
+            disabled={isBusy}
+          />
+        </footer>
+      </form>
     </Dialog>
   );
 }
