@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { AxeBuilder } from "@axe-core/playwright";
 import { test as base, expect, type Locator, type Page } from "@playwright/test";
 
+import { expectAccessible } from "./accessibility.js";
 import { Cluster } from "./cluster.js";
 
 export { expect };
@@ -75,18 +75,8 @@ export class Console {
     await this.page.getByRole("button", { name: button, exact: true }).click();
   }
 
-  /** Checks the page for barriers, in both colour schemes. */
   async expectAccessible(): Promise<void> {
-    for (const colorScheme of ["light", "dark"] as const) {
-      await this.page.emulateMedia({ colorScheme });
-      // Swagger UI, in the frame, nests its controls.
-      const { violations } = await new AxeBuilder({ page: this.page })
-        .options({ rules: { "label-content-name-mismatch": { enabled: true } } })
-        .exclude("iframe")
-        .analyze();
-      const found = violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html)}`);
-      expect(found, colorScheme).toEqual([]);
-    }
+    await expectAccessible(this.page);
   }
 }
 
