@@ -9,7 +9,7 @@ test("a wrong token is rejected", async ({ ui }) => {
   await ui.expectAccessible();
   await ui.page.getByLabel("Token").fill("quorun_wrong");
   await ui.page.getByRole("button", { name: "Sign in" }).click();
-  await expect(ui.page.getByRole("alert")).toContainText("does not know this token");
+  await expect(ui.page.getByRole("alert")).toContainText("Invalid token");
 });
 
 for (const [role, pages] of [

@@ -47,9 +47,9 @@ test("a new node replaces a removed one, whose job is repeated", async ({ ui }) 
   await ui.open(cluster.url(node === "1" ? 2 : 1), "#/cluster");
   await actions(Number(node)).click();
   await page.getByRole("button", { name: "Remove", exact: true }).click();
-  await expect(dialog).toContainText(`Remove node ${node} for good?`);
+  await expect(dialog).toContainText(`Remove node ${node} permanently?`);
   await expect(dialog).toContainText("jobs return to the queue");
-  await expect(dialog).toContainText("id is never used again");
+  await expect(dialog).toContainText("ID cannot be reused");
   await dialog.getByRole("button", { name: "Remove" }).click();
   await expect(rows).toHaveCount(3);
   await expect(actions(Number(node))).toHaveCount(0);

@@ -65,10 +65,10 @@ test("nodes are drained and lead after a question", async ({ ui, cluster }) => {
   await choose("Drain");
   await page.getByRole("dialog").getByRole("button", { name: "Drain" }).click();
   await expect(row).toContainText("Draining");
-  await choose("Give it work again");
+  await choose("Resume");
   await expect(row).toContainText("Ready");
   await choose("Remove");
-  await expect(page.getByRole("dialog")).toContainText("for good?");
+  await expect(page.getByRole("dialog")).toContainText("permanently?");
   await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
   await expect(rows).toHaveCount(3);
 });

@@ -165,7 +165,7 @@ test("a limit that is too high is named like its option", async ({ ui, cluster }
 test("on a phone, the output comes into view", async ({ ui, cluster }) => {
   await ui.page.setViewportSize({ width: 390, height: 600 });
   await ui.write(cluster.url(1), python("print('here')"));
-  await expect(ui.page.getByText("Run the program to see")).not.toBeInViewport({ ratio: 1 });
+  await expect(ui.page.getByText("to see the output here")).not.toBeInViewport({ ratio: 1 });
   await ui.run();
   await expect(ui.output).toHaveText("here\n");
   await expect(ui.output).toBeInViewport({ ratio: 1 });
@@ -231,11 +231,11 @@ test("a link keeps the user's program, and a damaged one does no harm", async ({
   await expect(editor).toHaveText("print('theirs')");
   await follow(pack({ language: 5, files: [null, { name: "x.py" }], tests: 7, options: null }));
   await expect(editor).toHaveText("");
-  await page.getByRole("button", { name: "Back to it" }).click();
+  await page.getByRole("button", { name: "Restore it" }).click();
   await expect(editor).toContainText("# mine");
   await page.reload();
   await expect(editor).toContainText("# mine");
-  await expect(page.getByRole("button", { name: "Back to it" })).toHaveCount(0);
+  await expect(page.getByRole("button", { name: "Restore it" })).toHaveCount(0);
 });
 
 test("a program is written and run with the keyboard alone", async ({ ui, cluster }) => {

@@ -77,11 +77,11 @@ test("code runs in a session, with results and files", async ({ ui, cluster }) =
   await ui.expectAccessible();
 
   await page.getByRole("button", { name: "Actions for run 1" }).click();
-  await page.getByRole("button", { name: "Return to this state" }).click();
+  await page.getByRole("button", { name: "Rewind to this run" }).click();
   await expect(main).toContainText("No files.");
   const original = page.url();
   await page.getByRole("button", { name: "Actions for run 3" }).click();
-  await page.getByRole("button", { name: "Copy the session" }).click();
+  await page.getByRole("button", { name: "Fork from this run" }).click();
   await expect(page).not.toHaveURL(original);
   await expect(files).toContainText("made.txt");
 
@@ -141,7 +141,7 @@ test("work in a terminal shows in files, processes and history", async ({ ui, cl
   await changes.getByLabel("Compared with run").fill("99");
   await expect(changes.getByRole("alert")).toContainText("no run 99");
   await page.keyboard.press("Escape");
-  await files.getByLabel("Top folder").selectOption("/");
+  await files.getByLabel("Root directory").selectOption("/");
   await files.getByRole("button", { name: "tmp", exact: true }).click();
   await expect(files).toContainText("made");
 

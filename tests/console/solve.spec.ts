@@ -102,7 +102,7 @@ test("a function is tried, corrected and submitted", async ({ ui }) => {
   await ui.edit("// later");
   await page.reload();
   await expect(editor).toHaveText("// later");
-  await ui.click("Reset to the starter");
+  await ui.click("Reset to starter code");
   await expect(editor).toContainText("long pick(");
   await ui.click("Undo");
   await expect(editor).toHaveText("// later");
@@ -167,7 +167,7 @@ test("a program has its author's starters, and reads the learner's input", async
   await page.getByLabel("Language").selectOption("bash");
   await expect(editor).toHaveText("tr a-z A-Z");
   await ui.edit("cat");
-  await ui.click("Continue beside the statement");
+  await ui.click("Open with the statement");
   await expect(ui.region("Task")).toBeVisible();
   await expect(editor).toHaveText("cat");
 });
@@ -235,7 +235,7 @@ test("a job that is opened in the editor loses no field", async ({ ui }) => {
   }
 
   await ui.page.getByText(/Also sent: .*stdin_base64/).click();
-  await ui.page.getByLabel("Further fields").fill('{"callback": {}}');
+  await ui.page.getByLabel("Additional fields").fill('{"callback": {}}');
   await ui.run();
-  await expect(ui.page.getByRole("alert")).toContainText("The console sends no callback");
+  await expect(ui.page.getByRole("alert")).toContainText("does not support webhooks");
 });
