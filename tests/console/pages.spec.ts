@@ -86,27 +86,34 @@ test("languages are shown with their nodes, disabled and enabled", async ({ ui, 
   await expect(perl.getByRole("button", { name: "Disable" })).toBeVisible();
 });
 
-for (const name of [
-  "run",
-  "jobs",
-  "sessions",
-  "environments",
-  "problems",
-  "files",
-  "cluster",
-  "languages",
-  "api",
-]) {
-  test(`${name}: the page fits a phone and has no barriers`, async ({ ui, cluster }) => {
-    await ui.open(cluster.url(1), `#/${name}`);
-    await expect(ui.page.getByRole("main").getByRole("heading").first()).toBeAttached();
-    await ui.expectAccessible();
-    await ui.page.setViewportSize({ width: 390, height: 844 });
-    const width = await ui.page.evaluate(() => document.documentElement.scrollWidth);
-    expect(width).toBe(390);
-    await ui.expectAccessible();
-  });
-}
+// One test for all pages, because a new browser context costs more than the checks of a page.
+test("every page fits a phone and has no barriers", async ({ ui, cluster }) => {
+  const { page } = ui;
+  for (const name of [
+    "Run",
+    "Jobs",
+    "Sessions",
+    "Environments",
+    "Problems",
+    "Files",
+    "Usage",
+    "Cluster",
+    "Languages",
+    "API",
+  ]) {
+    await test.step(name, async () => {
+      await page.setViewportSize({ width: 1440, height: 900 });
+      await ui.open(cluster.url(1), `#/${name.toLowerCase()}`);
+      await expect(page.getByRole("heading", { level: 1 })).toHaveText(name);
+      await expect(ui.editor).toHaveCount(name === "Run" ? 1 : 0);
+      await ui.expectAccessible();
+
+      await page.setViewportSize({ width: 390, height: 844 });
+      expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390);
+      await ui.expectAccessible();
+    });
+  }
+});
 
 test("the files of the console are cached and allow no foreign code", async ({ cluster }) => {
   const url = cluster.url(1);

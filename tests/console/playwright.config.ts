@@ -1,6 +1,8 @@
+import { fileURLToPath } from "node:url";
+
 import { defineConfig } from "@playwright/test";
 
-const chromium = process.env.CHROMIUM ?? "/usr/bin/chromium";
+const chromium = fileURLToPath(new URL("chromium.sh", import.meta.url));
 
 export default defineConfig({
   testDir: ".",
@@ -14,6 +16,8 @@ export default defineConfig({
   reporter: "list",
   use: {
     viewport: { width: 1440, height: 900 },
+    // The pulsing badge of a running job would make the browser draw frames all the time.
+    contextOptions: { reducedMotion: "reduce" },
     screenshot: "only-on-failure",
     launchOptions: {
       executablePath: chromium,
