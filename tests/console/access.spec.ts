@@ -1,4 +1,6 @@
-/** Signing in, and what each role sees. */
+/** Signing in, and what each role sees, tokens and end users. */
+import { readFile } from "node:fs/promises";
+
 import { expect, guardedCluster, python, test } from "./fixtures.js";
 
 // Plain processes start faster, and these programs are harmless.
@@ -15,12 +17,34 @@ test("a wrong token is rejected", async ({ ui }) => {
 for (const [role, pages] of [
   [
     "read",
-    ["Jobs", "Sessions", "Environments", "Problems", "Files", "Cluster", "Languages", "API"],
+    [
+      "Jobs",
+      "Sessions",
+      "Environments",
+      "Problems",
+      "Files",
+      "Usage",
+      "Cluster",
+      "Languages",
+      "API",
+    ],
   ],
   ["submit", ["Run", "Jobs", "Sessions", "Environments", "Problems", "Files"]],
   [
     "admin",
-    ["Run", "Jobs", "Sessions", "Environments", "Problems", "Files", "Cluster", "Languages", "API"],
+    [
+      "Run",
+      "Jobs",
+      "Sessions",
+      "Environments",
+      "Problems",
+      "Files",
+      "Usage",
+      "Tokens",
+      "Cluster",
+      "Languages",
+      "API",
+    ],
   ],
 ] as const) {
   test(`${role}: only what the role may do is shown`, async ({ ui }) => {
@@ -76,3 +100,136 @@ for (const [role, pages] of [
     expect(await page.evaluate(() => JSON.stringify(sessionStorage))).not.toContain(token);
   });
 }
+
+test("tokens are created, rotated and revoked", async ({ ui }) => {
+  const { page } = ui;
+  const { cluster, tokens } = guarded;
+  const dialog = page.getByRole("dialog");
+  const rows = page.locator("tbody tr");
+  const rightsOf = (token: string) => cluster.send<{ id: string }>(token, "GET", "token");
+  const choose = async (token: string, action: string): Promise<void> => {
+    await ui.click(`Actions for token ${(await rightsOf(token)).id}`);
+    await ui.click(action);
+  };
+  const takeSecret = async (): Promise<string> => {
+    const secret = await dialog.getByRole("group", { name: "Token", exact: true }).innerText();
+    await ui.click("Done");
+    await expect(page.locator("body")).not.toContainText(secret);
+    return secret;
+  };
+
+  const body = { name: "deputy", role: "admin" };
+  const deputy = await cluster.send<{ token: string }>(tokens.admin, "POST", "tokens", body);
+  await ui.open(cluster.url(1), "#/tokens");
+  await ui.signIn(deputy.token);
+  await expect(rows.filter({ hasText: "In the token file" })).toHaveCount(3);
+
+  await ui.click("New token");
+  await dialog.getByLabel("Owner").fill("my shop");
+  await dialog.getByLabel("Description").fill("<b>Shop</b>");
+  await dialog.getByLabel("Expires").selectOption("In 7 days");
+  await dialog.getByLabel("Sessions").uncheck();
+  await dialog.getByText("Limits").click();
+  await dialog.getByLabel("Unfinished jobs per end user").fill("3");
+  await ui.confirm("Create");
+  await expect(dialog.getByRole("alert")).toContainText("Name");
+  await ui.expectAccessible();
+  await dialog.getByLabel("Owner").fill("shop");
+  await ui.confirm("Create");
+  const first = await takeSecret();
+  const shop = rows.filter({ hasText: "<b>Shop</b>" });
+  await expect(shop).toHaveText([/SubmitJobs, Problems, Files, EnvironmentsActive.*in [67]d/]);
+  await choose(first, "Details");
+  await expect(dialog).toContainText("Unfinished jobs per end user3");
+  await ui.click("Close");
+
+  await choose(first, "Rotate");
+  await ui.confirm("Rotate");
+  const second = await takeSecret();
+  await expect(shop.filter({ hasText: "Rotated" })).toHaveCount(1);
+  await ui.expectAccessible();
+  await choose(first, "Revoke");
+  await ui.confirm("Revoke");
+  await expect(shop).toHaveText([/Active/]);
+  await expect(rightsOf(first)).rejects.toThrow("unknown-token");
+
+  // The rotation of the user's own token does not sign them out, but its revocation does.
+  await choose(deputy.token, "Rotate");
+  await dialog.getByLabel("Old token expires").selectOption("Immediately");
+  await ui.confirm("Rotate");
+  const successor = await takeSecret();
+  await expect(rightsOf(deputy.token)).rejects.toThrow("unknown-token");
+  await choose(successor, "Revoke");
+  await expect(dialog).toContainText("you will be signed out");
+  await ui.confirm("Revoke");
+
+  await ui.signIn(second);
+  const pages = page.getByRole("navigation", { name: "Pages" }).getByRole("link");
+  await expect(pages).toHaveText(["Run", "Jobs", "Environments", "Problems", "Files"]);
+});
+
+test("end users are listed, counted and deleted", async ({ ui }) => {
+  const { page } = ui;
+  const { cluster, tokens } = guarded;
+  const rows = page.locator("tbody tr");
+  const name = "=<b>a/b?c</b>, d";
+  const download = async (): Promise<string> => {
+    const saved = page.waitForEvent("download");
+    await ui.click("Download CSV");
+    return readFile(await (await saved).path(), "utf8");
+  };
+
+  await cluster.send(tokens.admin, "PUT", "problems/one", { tests: [{ expected: "1" }] });
+  for (const [token, job] of [
+    [tokens.admin, { end_user: name, source: "echo 1", problem: "one" }],
+    [tokens.admin, { end_user: "bo", source: "echo 2", problem: "one" }],
+    [tokens.submit, { end_user: name, source: "echo 3" }],
+  ] as const) {
+    await cluster.send(token, "POST", "jobs?wait=60", { language: "bash", ...job });
+  }
+
+  await ui.open(cluster.url(1), "#/usage");
+  await ui.signIn(tokens.admin);
+  await page.getByRole("link", { name }).first().click();
+  await expect(rows.getByRole("rowheader")).toHaveText(["adminer", "submiter"]);
+  await expect(page.locator("tfoot td").nth(2)).toHaveText("2");
+  const usage = await download();
+  expect(usage).toContain(`submiter,"'${name}",,1,`);
+  expect(usage).not.toContain("bo");
+  await page.getByLabel("To", { exact: true }).fill("2020-02-20");
+  await expect(page.getByRole("main")).toContainText("No usage matches");
+
+  // A roster keeps all rows of an owner.
+  await ui.open(cluster.url(1), "#/results");
+  const buffer = Buffer.from("Name,owner\nAl,adminer");
+  await page.getByLabel("Class roster").setInputFiles({ name: "list.csv", mimeType: "", buffer });
+  await expect(rows).toContainText([`${name}Al100 %`, "boAl0 %"]);
+  expect((await download()).match(/^adminer,Al,/gm)).toHaveLength(2);
+  await page.getByRole("link", { name: "1 job" }).last().click();
+  await expect(rows).toHaveText([/Wrong answer.*bo/]);
+  await page.getByRole("link", { name: "Open job" }).click();
+  await expect(page.locator(".facts")).toContainText("End userbo");
+  await ui.click("Run again");
+  await expect(page.locator(".facts")).toContainText("OwneradminerPriority");
+
+  for (const endUser of [name, "bo"]) {
+    await cluster.send(tokens.admin, "POST", "sessions", { language: "bash", end_user: endUser });
+  }
+  await ui.open(cluster.url(1), "#/sessions");
+  await ui.region("Sessions").getByRole("link", { name }).click();
+  await expect(rows).toHaveCount(1);
+
+  // Two owners have an end user of this name, so the admin has to choose.
+  await ui.open(cluster.url(1), "#/jobs");
+  await ui.region("Jobs").getByRole("link", { name }).first().click();
+  await ui.click("Delete end user");
+  const owner = page.getByRole("dialog").getByLabel("Owner");
+  await expect(owner).toHaveValue("");
+  await owner.fill("submiter");
+  await ui.confirm("Delete");
+  await expect(page.getByRole("status")).toHaveText(
+    "Deleted 1 job, 0 archived scores and 0 sessions.",
+  );
+  await expect(rows.filter({ hasText: "submiter" })).toHaveCount(0);
+  await expect(rows.filter({ hasText: "100 %" })).toHaveCount(1);
+});

@@ -165,7 +165,9 @@ test("a task is read, begun, corrected and rejudged", async ({ ui, request }) =>
   await ui.click("Rejudge");
   await ui.click("Start");
   await ui.click("Apply");
-  await expect(dialog).toContainText("1 of 1 submission judged, 1 with a different result. The new");
+  await expect(dialog).toContainText(
+    "1 of 1 submission judged, 1 with a different result. The new",
+  );
   await ui.click("Done");
   await page.getByRole("link", { name: "Results" }).click();
   const list = "Name,owner,token\nAl,submiter,quorun_1\nBo,absent,quorun_2";

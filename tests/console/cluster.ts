@@ -27,7 +27,7 @@ function isFree(port: number): Promise<boolean> {
 }
 
 /** Returns the first of some free ports whose ports for peers are free, too. */
-async function freePorts(): Promise<number> {
+export async function freePorts(): Promise<number> {
   for (;;) {
     const first = 12_000 + Math.floor(Math.random() * 9_000);
     // The last one is for a node that joins.
@@ -60,6 +60,20 @@ export class Cluster {
 
   url(id: number): string {
     return `http://127.0.0.1:${this.first + id - 1}`;
+  }
+
+  /** Sends a request that must succeed, and returns its JSON. */
+  async send<T>(token: string, method: string, path: string, body?: object, node = 1): Promise<T> {
+    const response = await fetch(`${this.url(node)}/v1/${path}`, {
+      method,
+      headers: { authorization: `Bearer ${token}` },
+      body: JSON.stringify(body),
+    });
+    const text = await response.text();
+    if (!response.ok) {
+      throw new Error(`${method} ${path}: ${text}`);
+    }
+    return JSON.parse(text || "null") as T;
   }
 
   /** Id of the leader. */

@@ -1,4 +1,4 @@
-/** Environments: builds, their logs, and sessions. */
+/** Environments: builds, their logs, and their use. */
 import { mkdir, writeFile } from "node:fs/promises";
 
 import { Cluster } from "./cluster.js";
@@ -17,7 +17,7 @@ test.beforeAll(async () => {
 });
 test.afterAll(() => cluster.stop());
 
-test("a folder is built, and a session starts with it", async ({ ui }, info) => {
+test("a folder is built, and sessions, jobs and problems use it", async ({ ui }, info) => {
   const { page } = ui;
   const bash = await fetch(`${cluster.url(1)}/v1/languages/bash`);
   const from = `FROM ${((await bash.json()) as { image: string }).image}`;
@@ -32,6 +32,12 @@ test("a folder is built, and a session starts with it", async ({ ui }, info) => 
   for (const [name, text] of Object.entries(files)) {
     await writeFile(`${folder}/${name}`, text);
   }
+  await ui.write(cluster.url(1), {
+    language: "bash",
+    files: [{ name: "main.sh", content: "cat /app/greeting" }],
+    mode: "tests",
+    tests: [{ stdin: "", expected: "<b>hello Ada</b>" }],
+  });
   await ui.open(cluster.url(1), "#/environments");
   await ui.click("New environment");
   await page.getByLabel("Choose a folder").setInputFiles(folder);
@@ -55,6 +61,33 @@ test("a folder is built, and a session starts with it", async ({ ui }, info) => 
   expect(await run.json()).toMatchObject({ stdout: "<b>hello Ada</b>\nb\n" });
   await fetch(session, { method: "DELETE" });
   await page.goBack();
+  const builtUrl = page.url();
+
+  await page.getByRole("link", { name: "Run", exact: true }).click();
+  await page.getByText("Options").click();
+  const field = page.getByLabel("Environment", { exact: true });
+  await field.fill("missing");
+  await expect(page.locator("datalist option")).toHaveAttribute("value", "app");
+  await ui.run();
+  await expect(page.getByRole("alert")).toContainText("missing");
+  await field.fill("app");
+  await ui.run();
+  await expect(ui.result).toContainText("Accepted");
+
+  await page.getByRole("link", { name: "Details" }).click();
+  const facts = page.locator(".facts");
+  await expect(facts).toContainText("Environmentapp");
+  await ui.click("Open in the editor");
+  await expect(field).toHaveValue(/^app/);
+  await ui.click("Save as a problem");
+  await page.getByLabel("Name", { exact: true }).fill("greet");
+  await ui.click("Save");
+  await expect(facts).toContainText("Environmentapp");
+  await ui.click("Edit");
+  await field.clear();
+  await ui.click("Save");
+  await expect(facts).not.toContainText("Environment");
+  await page.goto(builtUrl);
 
   // A step shows its output while it runs.
   await ui.click("New build");

@@ -46,6 +46,11 @@ export class Console {
     await expect(this.page.getByRole("main")).toBeVisible();
   }
 
+  async signIn(token: string): Promise<void> {
+    await this.page.getByLabel("Token", { exact: true }).fill(token);
+    await this.click("Sign in");
+  }
+
   /** Opens the editor with a program. */
   async write(url: string, program: Program): Promise<void> {
     await this.page.addInitScript((stored) => {
@@ -75,7 +80,13 @@ export class Console {
     await this.page.getByRole("button", { name: button, exact: true }).click();
   }
 
+  /** Clicks a button of the open dialog. */
+  async confirm(button: string): Promise<void> {
+    await this.page.getByRole("dialog").getByRole("button", { name: button, exact: true }).click();
+  }
+
   async expectAccessible(): Promise<void> {
+    await expect(this.page.locator(".empty.loading")).toHaveCount(0);
     await expectAccessible(this.page);
   }
 }
@@ -128,7 +139,7 @@ interface Guarded {
 }
 
 /** Gives the tests of a file a cluster with a token for each role. */
-export function guardedCluster(executor = EXECUTOR): Guarded {
+export function guardedCluster(executor = EXECUTOR, nodeOptions: string[] = []): Guarded {
   const guarded = { tokens: {} } as Guarded;
   let folder: string;
   test.beforeAll(async () => {
@@ -139,7 +150,11 @@ export function guardedCluster(executor = EXECUTOR): Guarded {
       const token = execFileSync(process.env.QUORUN_BIN ?? "quorun", options, { encoding: "utf8" });
       guarded.tokens[role] = token.trim();
     }
-    guarded.cluster = await Cluster.start([`--executor=${executor}`, `--tokens=${file}`]);
+    guarded.cluster = await Cluster.start([
+      `--executor=${executor}`,
+      `--tokens=${file}`,
+      ...nodeOptions,
+    ]);
   });
   test.afterAll(async () => {
     await guarded.cluster.stop();

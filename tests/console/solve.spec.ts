@@ -13,14 +13,7 @@ interface Job {
 
 /** Sends a request as the author. */
 async function send(method: string, path: string, body?: object): Promise<Job> {
-  const response = await fetch(`${guarded.cluster.url(1)}/v1/${path}`, {
-    method,
-    headers: { authorization: `Bearer ${guarded.tokens.admin}` },
-    ...(body && { body: JSON.stringify(body) }),
-  });
-  const text = await response.text();
-  expect(response.ok, text).toBe(true);
-  return JSON.parse(text) as Job;
+  return guarded.cluster.send(guarded.tokens.admin, method, path, body);
 }
 
 async function signIn({ page }: Console, token: string): Promise<void> {

@@ -17,6 +17,7 @@ import { SessionPage } from "./sessions/SessionPage";
 import { SessionsPage } from "./sessions/SessionsPage";
 import { SolvePage } from "./solve/SolvePage";
 import { texts } from "./texts";
+import { SCOPES } from "./tokens/token";
 import { TokensPage } from "./tokens/TokensPage";
 import { UsagePage } from "./usage/UsagePage";
 
@@ -65,7 +66,7 @@ export const pages = new Map<string, Page>([
     "problems",
     {
       title: texts.navigation.problems,
-      isAllowed: () => hasScope("problems"),
+      isAllowed: () => hasScope("problems") || hasScope("jobs"),
       show: ([name]) => (name ? <ProblemPage name={name} key={name} /> : <ProblemsPage />),
     },
   ],
@@ -103,7 +104,7 @@ export const pages = new Map<string, Page>([
     "tokens",
     {
       title: texts.tokens.title,
-      isAllowed: () => isAdmin.value && hasTokens.value,
+      isAllowed: () => isAdmin.value && hasTokens.value && SCOPES.every(hasScope),
       show: () => <TokensPage />,
     },
   ],

@@ -117,7 +117,8 @@ export const texts = {
     truncated: "The output was truncated at the output limit.",
     compiler: "Compiler",
     openJob: "Details",
-    lostTerminal: "The node running this program failed. Your input cannot be replayed, so run the program again.",
+    lostTerminal:
+      "The node running this program failed. Your input cannot be replayed, so run the program again.",
     errorLine: "An error refers to this line",
     endOfInput:
       "The program asked for more input than it got. Enter the values under Input, one per line, or type them in the terminal.",
@@ -138,7 +139,7 @@ export const texts = {
     save: {
       action: "Save as a problem",
       about:
-        "The problem gets these tests and limits, but not your program, its arguments or its environment variables.",
+        "The problem gets these tests, limits and environment, but not your program, its arguments or its variables.",
       name: "Name",
       nameHint: "Letters, digits, dots, hyphens and underscores",
       title: "Title",
@@ -179,7 +180,8 @@ export const texts = {
       hint: "API request fields as JSON. They override the settings on this page; null removes a field.",
       remove: "Remove these fields",
       invalid: "The additional fields must be a JSON object.",
-      callback: "The console does not support webhooks. Remove callback from the additional fields.",
+      callback:
+        "The console does not support webhooks. Remove callback from the additional fields.",
     },
     call: {
       input: "Arguments",
@@ -233,7 +235,8 @@ export const texts = {
     notJson: 'should be one JSON value, such as 7, true, null, "text" or [1,2].',
     parts: { submission: "Submission", examples: "Examples", own: "Your cases" },
     noExamples: "This problem has no examples. Add a case to try your program.",
-    noResult: "Run checks the examples and your test cases. Submit runs all tests and records your score.",
+    noResult:
+      "Run checks the examples and your test cases. Submit runs all tests and records your score.",
     noSubmissions: "No submissions. They are listed here until their jobs expire.",
     noLanguage: "The cluster offers none of the languages of this problem.",
   },
@@ -378,8 +381,10 @@ export const texts = {
     rewind: "Rewind to this run",
     result: "Result",
     error: "Error",
-    lost: (names: string) => `These variables could not be restored from the previous run: ${names}`,
-    changed: (names: string) => `The session was restored, so these variables may have changed: ${names}`,
+    lost: (names: string) =>
+      `These variables could not be restored from the previous run: ${names}`,
+    changed: (names: string) =>
+      `The session was restored, so these variables may have changed: ${names}`,
     ended: (lines: string) => `These background processes have ended: ${lines}`,
     notSaved: (reason: string) => `Files and variables may not be saved: ${reason}`,
     earlier: "Show earlier runs",
@@ -494,8 +499,7 @@ export const texts = {
       list: "Class roster",
       addList: "Add names…",
       listHint: "Choose the CSV output of quorun token import. It stays in your browser.",
-      badList:
-        "The file has no “owner” column. Choose the CSV output of quorun token import.",
+      badList: "The file has no “owner” column. Choose the CSV output of quorun token import.",
       person: "Person",
       total: "Total",
       outdated: "Older version",
@@ -681,7 +685,8 @@ export const texts = {
   },
   environments: {
     title: "Environments",
-    empty: "No environments yet. An environment provides installed packages and files to jobs and sessions.",
+    empty:
+      "No environments yet. An environment provides installed packages and files to jobs and sessions.",
     add: "New environment",
     back: "All environments",
     columns: {
@@ -699,7 +704,8 @@ export const texts = {
     remove: {
       action: "Delete",
       title: "Delete this environment?",
-      about: "Its tags and builds will be deleted, including running builds. Existing sessions and queued jobs are not affected.",
+      about:
+        "Its tags and builds will be deleted, including running builds. Existing sessions and queued jobs are not affected.",
     },
     log: "Log",
     cached: " (cached)",
@@ -749,8 +755,8 @@ export const texts = {
     rotated: "Rotated",
     current: "Your token",
     created: "Created",
-    ofFile: "In the tokens file",
-    ofFileHint: "To revoke this token, remove it from the tokens file on every node.",
+    ofFile: "In the token file",
+    ofFileHint: "To revoke this token, remove it from the token file on every node.",
     expires: "Expires",
     never: "Never",
     inDays: (days: number) => `In ${count(days, "day")}`,
@@ -821,7 +827,7 @@ export const texts = {
       open: "Delete end user",
       title: (name: string) => `Delete end user ${name}?`,
       about:
-        "All jobs, scores and sessions of this end user are deleted, including those that the filters hide. This cannot be undone.",
+        "All jobs, scores and sessions of this end user are deleted, including those that the filters hide. Usage figures are kept. This cannot be undone.",
       ownerHint: "End users of other owners are not affected, even if they have the same name",
       action: "Delete",
       done: (jobs: number, grades: number, sessions: number) =>

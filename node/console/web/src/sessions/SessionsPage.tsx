@@ -5,10 +5,10 @@ import { api, data, messageOf, type Session } from "../api/client";
 import { titleOf } from "../api/languages";
 import { maySubmit } from "../api/session";
 import { ago, ahead, fullTime } from "../format";
-import { go, href } from "../route";
+import { go, href, route } from "../route";
 import { texts } from "../texts";
 import { Button, Select } from "../ui/controls";
-import { parameters, TextFilter } from "../ui/filters";
+import { Pagination, parameters, TextFilter } from "../ui/filters";
 import { usePoll } from "../ui/poll";
 import { Empty, Loading } from "../ui/status";
 import { Table } from "../ui/Table";
@@ -20,12 +20,12 @@ const REFRESH = 10_000;
 const LANGUAGES = ["python", "javascript", "typescript", "bash"];
 
 export function SessionsPage() {
-  const endUser = parameters()["end_user"];
-  const params = { query: endUser ? { end_user: endUser } : {} };
+  const { end_user: endUser, cursor } = parameters();
+  const params = { query: { ...(endUser && { end_user: endUser }), ...(cursor && { cursor }) } };
   const { value, error, refresh } = usePoll(
     (signal) => data(api.GET("/v1/sessions", { params, signal })),
     REFRESH,
-    endUser,
+    route.value.query.toString(),
   );
   const [language, setLanguage] = useState("python");
   const [problem, setProblem] = useState("");
@@ -74,6 +74,7 @@ export function SessionsPage() {
       {value?.sessions.length === 0 && (
         <Empty>{endUser ? texts.sessions.emptyFiltered : texts.sessions.empty}</Empty>
       )}
+      <Pagination label={texts.sessions.title} next={value?.next_cursor} />
     </main>
   );
 }
