@@ -31,9 +31,9 @@ check_scripts() {
     "$tools/bin/ruff" check "${python[@]}" clients/python/{quorun,tests}
     "$tools/bin/mypy" --strict --ignore-missing-imports --python-version 3.10 clients/python/{quorun,tests}
     "$tools/bin/python" tests/scripts/check_types.py "${python[@]}"
-    "$tools/node_modules/.bin/eslint" -c "$tools/eslint.config.mjs" clients/typescript/{src,tests} sandbox tests node/console/web
-    "$tools/node_modules/.bin/prettier" --check --log-level warn clients/typescript tests/console node/console/web
-    # test_console and clients/test.sh check the types of the console and of the client
+    "$tools/node_modules/.bin/eslint" -c "$tools/eslint.config.mjs" clients/typescript/{src,tests} examples/*/{page,server} sandbox tests node/console/web
+    "$tools/node_modules/.bin/prettier" --check --log-level warn clients/typescript examples/*/{page,server} tests/console node/console/web
+    # test_console and clients/test.sh check the types of the console, the example and the client
     find sandbox tests -path tests/console -prune -o -name '*.ts' -exec "$tools/node_modules/.bin/tsc" --noEmit --strict --target es2022 --module nodenext \
         --types node --typeRoots "$tools/node_modules/@types" {} +
     tests/scripts/links.py

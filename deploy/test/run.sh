@@ -7,12 +7,13 @@
 . deploy/test/deployment.sh
 . deploy/test/leftovers.sh
 
-# The console: its types, that its built files are those of its sources, and all pages in a browser.
+# The console: its types, that its built files are those of its sources, and all pages in a browser. The example site is tested with it.
 test_console() {
     export PLAYWRIGHT_SKIP_BROWSER_DOWNLOAD=1 QUORUN_BIN CHROMIUM
     CHROMIUM=$(find_browser)
     QUORUN_BIN=$(cat "$WORK/program")
     (cd node/console/web && npm ci --silent --ignore-scripts && npm run --silent check)
+    (cd examples/practice-site && npm ci --silent --ignore-scripts && npm run --silent check && npm run --silent build)
     cd tests/console
     npm ci --silent --ignore-scripts
     npx tsc

@@ -385,7 +385,7 @@ async fn guides_lead_to_their_results() {
         assert!(!examples.is_empty(), "{guide} has no examples");
         if !examples
             .iter()
-            .any(|example| example.command.contains("conf/tokens.toml"))
+            .any(|example| example.command.contains("quorun token "))
         {
             check(&examples, &Cluster::of_processes().await).await;
             continue;

@@ -1,0 +1,94 @@
+/** One problem: its statement, the editor, Run and Submit. */
+import type { Client, JobOptions, Problem } from "quorun";
+
+import { byId, element, reportErrors } from "./dom.js";
+import { renderResult, summarize } from "./result.js";
+
+const language = byId<HTMLSelectElement>("language");
+const editor = byId<HTMLTextAreaElement>("solution");
+const custom = byId<HTMLInputElement>("custom");
+const buttons = byId<HTMLFieldSetElement>("buttons");
+
+export async function showProblem(client: Client, name: string): Promise<void> {
+  // For a temporary token, the content has neither hidden tests nor the solution.
+  const problem = await client.problem(name, { include: "content" });
+  showStatement(problem);
+  setUpEditor(problem);
+
+  byId("run").onclick = () => reportErrors(() => judge(client, { problem: name, ...runOptions() }));
+  byId("submit").onclick = () =>
+    reportErrors(async () => {
+      await judge(client, { problem: name });
+      await showSubmissions(client, name);
+    });
+
+  await showSubmissions(client, name);
+  byId("problem").hidden = false;
+}
+
+function showStatement({ name, title, content }: Problem): void {
+  byId("title").textContent = title ?? name;
+  byId("statement").textContent = content?.statement ?? "";
+
+  const examples = (content?.tests ?? []).map((test) => ({
+    input: test.arguments?.map((value) => JSON.stringify(value)).join(", "),
+    output: JSON.stringify(test.returns),
+  }));
+  byId("examples").textContent = examples
+    .map(({ input, output }) => `Input:  ${input}\nOutput: ${output}`)
+    .join("\n\n");
+  custom.placeholder = examples[0]?.input ?? "";
+}
+
+/** Fills the editor with the user's draft in the selected language, or with the starter code. */
+function setUpEditor({ name, starters = {} }: Problem): void {
+  for (const option of Object.keys(starters)) {
+    language.add(new Option(option, option, false, option === "python"));
+  }
+
+  const key = () => `draft/${name}/${language.value}`;
+  const load = () => (editor.value = localStorage.getItem(key()) || starters[language.value]);
+  editor.oninput = () => localStorage.setItem(key(), editor.value);
+  language.onchange = load;
+  load();
+}
+
+/** Selects the user's own test case, or else the examples. Neither records a score. */
+function runOptions(): JobOptions {
+  if (!custom.value.trim()) {
+    return { samples_only: true };
+  }
+  try {
+    return { custom_tests: [{ arguments: JSON.parse(`[${custom.value}]`) }] };
+  } catch {
+    throw new Error(`Write the arguments as JSON values, such as ${custom.placeholder}`);
+  }
+}
+
+async function judge(client: Client, options: JobOptions): Promise<void> {
+  const result = byId("result");
+  result.replaceChildren(element("p", "Running…"));
+  buttons.disabled = true;
+  try {
+    // If a node fails, the client continues at another one, and the job counts once.
+    const job = await client.run(language.value, editor.value, options);
+    result.replaceChildren(...renderResult(job));
+  } catch (error) {
+    result.replaceChildren();
+    throw error;
+  } finally {
+    buttons.disabled = false;
+  }
+}
+
+async function showSubmissions(client: Client, problem: string): Promise<void> {
+  const items = [];
+  // A temporary token lists only the jobs of its own end user.
+  for await (const job of client.jobs({ problem, limit: 100 })) {
+    if (!job.samples_only) {
+      const time = new Date(job.submitted_at).toLocaleTimeString();
+      items.push(element("li", summarize(job), element("span", `${job.language}, ${time}`)));
+    }
+  }
+  byId("submissions").replaceChildren(...items);
+}

@@ -1,0 +1,149 @@
+/** The practice site in `examples`, as two users see it. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { writeFile } from "node:fs/promises";
+import { fileURLToPath } from "node:url";
+
+import type { Page } from "@playwright/test";
+
+import { expectAccessible } from "./accessibility.js";
+import { freePorts } from "./cluster.js";
+import { expect, guardedCluster, test } from "./fixtures.js";
+
+const SERVER = fileURLToPath(
+  new URL("../../examples/practice-site/dist/server.js", import.meta.url),
+);
+const WALL_MS = 600_000;
+
+// A plain process can wait for a file of the test, so its node is certain to die while it runs.
+const guarded = guardedCluster("process", ["--cors-origin=*", `--max-wall-ms=${WALL_MS}`]);
+
+let server: ChildProcess | undefined;
+test.afterEach(() => server?.kill());
+
+/** Starts the site's server, and returns its URL. */
+async function startSite(token: string): Promise<string> {
+  const port = await freePorts();
+  const nodes = [1, 2, 3].map((id) => guarded.cluster.url(id));
+  const child = spawn(process.execPath, [SERVER], {
+    env: { PORT: String(port), QUORUN_URL: nodes.join(), QUORUN_TOKEN: token },
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  server = child;
+  await new Promise((resolve, reject) => {
+    child.stdout.once("data", resolve);
+    child.once("exit", () => reject(new Error("The site's server has ended")));
+  });
+  return `http://127.0.0.1:${port}`;
+}
+
+/** Waits until the user of a page has a running job, and returns it. */
+async function runningJob(page: Page): Promise<{ id: string; node: number }> {
+  const path = `jobs?state=running&end_user=${await page.locator("#user").innerText()}`;
+  type List = { jobs: [{ id: string; node: number }] };
+  const read = async () =>
+    (await guarded.cluster.send<List>(guarded.tokens.admin, "GET", path)).jobs;
+  await expect.poll(read).toHaveLength(1);
+  return (await read())[0];
+}
+
+const click = (page: Page, name: string) => page.getByRole("button", { name }).click();
+const follow = (page: Page, name: string) => page.getByRole("link", { name }).click();
+
+const ALMOST_RIGHT = `class Solution:
+    def longestStreak(self, steps, goal):
+        print("<b>counting</b>")
+        marks = "".join("x" if count > goal else "." for count in steps)
+        return max(map(len, marks.split(".")))`;
+
+const waitingFor = (file: string): string => `import os, time
+class Solution:
+    def answer(self, n):
+        while not os.path.exists(${JSON.stringify(file)}):
+            time.sleep(0.1)
+        return n`;
+
+test("two users practise while a node is killed", async ({ page: ada, browser }, info) => {
+  const { cluster, tokens } = guarded;
+  const owner = { name: "site", role: "submit" };
+  const { token } = await cluster.send<{ token: string }>(tokens.admin, "POST", "tokens", owner);
+  await cluster.send(token, "PUT", "problems/slow", {
+    signature: { name: "answer", parameters: [{ name: "n", type: "int" }], returns: "int" },
+    tests: [{ arguments: [1], returns: 1 }],
+    limits: { wall_ms: WALL_MS },
+  });
+  const site = await startSite(token);
+  const context = await browser.newContext();
+  const bob = await context.newPage();
+  const result = ada.getByRole("status");
+  const terminal = bob.locator(".xterm-rows");
+
+  await test.step("Ada runs and submits", async () => {
+    await ada.goto(site);
+    await expect(ada.getByRole("list")).toContainText(
+      "longestStreak(steps: int[], goal: int): int",
+    );
+    await follow(ada, "Longest streak");
+    await expect(ada.getByLabel("Solution")).toHaveValue(/def longestStreak/);
+    await ada.getByLabel("Solution").fill(ALMOST_RIGHT);
+    await click(ada, "Run");
+    await expect(result).toContainText("Accepted: 1 of 1 passed");
+    await expect(result).toContainText("<b>counting</b>");
+
+    await ada.getByLabel("Custom test case").fill("[3, 4], 3");
+    await click(ada, "Run");
+    await expect(result).toContainText("Returned: 1 Expected: 2");
+
+    await click(ada, "Submit");
+    await expect(ada.getByRole("listitem")).toHaveText([/Wrong answer: 2 of 3 passed/]);
+    await expect(result).toContainText("Hidden test 2: Wrong answer");
+    // The page would show the values of a hidden test if it got them.
+    await expect(ada.getByRole("main")).not.toContainText("7500");
+    await expectAccessible(ada);
+  });
+
+  await test.step("Bob sees nothing of that, and opens a terminal", async () => {
+    // The page replaces a token that the cluster rejects.
+    await bob.route("**/token", (route) => route.fulfill({ json: { token: "old" } }), { times: 1 });
+    await bob.goto(`${site}/?problem=longest-streak`);
+    await expect(bob.getByRole("heading", { name: "Your submissions" })).toBeVisible();
+    await expect(bob.getByRole("listitem")).toHaveCount(0);
+
+    await follow(bob, "Playground");
+    await click(bob, "Start");
+    await expect(terminal).toContainText("What is your name?");
+    // An interactive job ends with its node, so Ada's job has to run on another.
+    const { node } = await runningJob(bob);
+    await cluster.send(tokens.admin, "POST", `cluster/nodes/${node}/drain`, { draining: true });
+  });
+
+  await test.step("the node that judges Ada's submission dies", async () => {
+    const gate = info.outputPath("gate");
+    await ada.goto(`${site}/?problem=slow`);
+    await ada.getByLabel("Solution").fill(waitingFor(gate));
+    await click(ada, "Submit");
+    const { id, node } = await runningJob(ada);
+    await cluster.kill(node);
+    await writeFile(gate, "");
+
+    await expect(result).toContainText("Accepted");
+    await expect(ada.getByRole("listitem")).toHaveText([/Accepted/]);
+    const read = (path: string) => cluster.send(token, "GET", path, undefined, (node % 3) + 1);
+    expect(await read(`jobs/${id}`)).toMatchObject({ attempts: 2 });
+    const user = await ada.locator("#user").innerText();
+    expect(await read(`usage?group_by=end_user&end_user=${user}`)).toMatchObject({
+      usage: [{ jobs: 4 }],
+    });
+  });
+
+  await test.step("both continue", async () => {
+    await bob.keyboard.type("Bob\n");
+    await expect(terminal).toHaveText(/^What is your name\? Bob\s*Hello, Bob!\s*$/);
+    await expect(bob.getByRole("status")).toHaveText("Finished");
+
+    await follow(ada, "Problems");
+    await expect(ada.getByRole("listitem")).toHaveText([/Not tried/, /66%/, /100%/]);
+    await follow(bob, "Problems");
+    await expect(bob.getByRole("listitem")).toHaveText([/Not tried/, /Not tried/, /Not tried/]);
+  });
+  await context.close();
+});
