@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::words::{Priority, Role, TokenRole};
+use super::words::{Priority, Role, Scope, TokenRole};
 
 /// Maximum number of voters.
 pub const MAX_VOTERS: usize = 5;
@@ -209,6 +209,22 @@ pub struct Rights {
     pub role: TokenRole,
     /// Highest priority of the client's jobs.
     pub max_priority: Priority,
+    /// Parts of the API that the token can use. Absent if it can use all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub scopes: Option<Vec<Scope>>,
+    /// Id of the token, or of the parent of a temporary one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub id: Option<String>,
+    /// End user of a temporary token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub end_user: Option<String>,
+    /// Absent if the token does not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, format = DateTime)]
+    pub expires_at: Option<String>,
 }
 
 /// A node to admit to the cluster.

@@ -30,6 +30,7 @@ pub mod rejudging;
 pub mod session;
 pub mod signature;
 pub mod submission;
+pub mod token;
 pub mod usage;
 pub mod words;
 

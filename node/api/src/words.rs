@@ -103,7 +103,7 @@ words! {
 }
 
 words! {
-    /// Origin of a language: the files of the nodes, or the cluster's own settings.
+    /// Origin of a language or a token: the files of the nodes, or the cluster's own settings.
     #[derive(Default)]
     Origin { #[default] File, Cluster }
 }
@@ -136,6 +136,11 @@ words! {
 words! {
     /// Role of a token: what its bearer may do.
     TokenRole { Read, Submit, Admin }
+}
+
+words! {
+    /// Part of the API that a token can use.
+    Scope { Jobs, Sessions, Problems, Files, Environments }
 }
 
 words! {

@@ -33,6 +33,7 @@ pub mod session;
 mod stream;
 mod system;
 mod table;
+pub mod token;
 mod uploads;
 mod websocket;
 

@@ -34,10 +34,10 @@ use axum::routing::{any, post};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
-use quorun_http::access::tokens::Role;
+use quorun_http::access::tokens::{Role, Scope};
 use quorun_http::error::{ApiError, Explanation};
 use quorun_http::render::json::Json;
-use quorun_http::{NeededRole, OtherApis, RouteLabel};
+use quorun_http::{NeededRole, NeededScopes, OtherApis, RouteLabel};
 
 pub use callback_body::delivered as callback_body;
 pub use e2b::ports::reroute;
@@ -150,6 +150,18 @@ fn role(method: &Method, route: &str) -> Option<Role> {
     })
 }
 
+/// Returns the scopes that a route of these APIs needs.
+fn scopes(route: &str) -> &'static [Scope] {
+    match Api::of(route) {
+        Some(Api::E2b) if route.contains("/templates") => &[Scope::Environments],
+        Some(Api::E2b) if route.ends_with("/snapshots") => &[Scope::Sessions, Scope::Environments],
+        Some(Api::E2b) => &[Scope::Sessions],
+        Some(Api::Judge0 | Api::Piston | Api::SandboxFusion | Api::Jobe) => &[Scope::Jobs],
+        // MCP has tools for both.
+        None => &[Scope::Jobs, Scope::Sessions],
+    }
+}
+
 /// Returns whether a header names a kind of content.
 fn names(request: &Request, header: HeaderName, kind: &str) -> bool {
     let value = request.headers().get(header);
@@ -160,7 +172,10 @@ fn names(request: &Request, header: HeaderName, kind: &str) -> bool {
 /// Middleware that translates tokens and errors.
 async fn adapt(mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>();
-    if let Some(role) = route.and_then(|route| role(request.method(), route.as_str())) {
+    let route = route.map_or("", MatchedPath::as_str);
+    if let Some(role) = role(request.method(), route) {
+        let scopes = NeededScopes::All(scopes(route));
+        request.extensions_mut().insert(scopes);
         request.extensions_mut().insert(NeededRole(role));
     }
     let Some(api) = Api::of(request.uri().path()) else {

@@ -1,6 +1,8 @@
 //! The caller of a request, as far as the engine knows it: whose things it makes and whose it sees.
 
+use quorun_api::submission::LimitsRequest;
 use quorun_ledger::{Job, Owner, Priority};
+use serde::{Deserialize, Serialize};
 
 /// The caller of a request, without the details of its token.
 #[derive(Clone, Debug)]
@@ -12,6 +14,25 @@ pub struct Principal {
     requires: Vec<String>,
     end_user: Option<String>,
     end_user_max_jobs: Option<u32>,
+    restrictions: Option<Box<Restrictions>>,
+}
+
+/// What the jobs and sessions of a temporary token can ask for. It is part of the token.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Restrictions {
+    /// Problems as `NAME` or `OWNER/NAME`. `None` means all that the owner can use.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problems: Option<Vec<String>>,
+    /// Names of languages. `None` means all without a network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub languages: Option<Vec<String>>,
+    /// Environments as `NAME` or `NAME:TAG`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub environments: Vec<String>,
+    /// Highest limits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limits: Option<LimitsRequest>,
 }
 
 /// The jobs, files, problems and sessions to which a caller has access.
@@ -35,6 +56,7 @@ impl Principal {
         requires: Vec::new(),
         end_user: None,
         end_user_max_jobs: None,
+        restrictions: None,
     };
 
     /// Creates a caller that acts for an owner.
@@ -48,6 +70,7 @@ impl Principal {
             requires: Vec::new(),
             end_user: None,
             end_user_max_jobs: None,
+            restrictions: None,
         }
     }
 
@@ -72,6 +95,49 @@ impl Principal {
         self.end_user = end_user;
         self.end_user_max_jobs = max_jobs;
         self
+    }
+
+    /// Sets the restrictions of a temporary token.
+    #[must_use]
+    pub fn with_restrictions(mut self, restrictions: Option<Restrictions>) -> Self {
+        self.restrictions = restrictions.map(Box::new);
+        self
+    }
+
+    /// Returns the restrictions of the caller's token, if that is a temporary one.
+    #[must_use]
+    pub fn restrictions(&self) -> Option<&Restrictions> {
+        self.restrictions.as_deref()
+    }
+
+    /// Returns the name by which a job of the caller refers to a problem. To an end user, the problems
+    /// of its owner are shared ones.
+    #[must_use]
+    pub fn problem_reference(&self, name: &str) -> String {
+        if self.end_user.is_none() || name.contains('/') {
+            return name.to_owned();
+        }
+        format!("{}/{name}", self.owner_name())
+    }
+
+    /// Returns whether the caller's token allows a problem. Others do not exist for it.
+    #[must_use]
+    pub fn may_use_problem(&self, owner: &str, name: &str) -> bool {
+        let Some(listed) = self.restrictions().and_then(|own| own.problems.as_ref()) else {
+            return true;
+        };
+        listed.iter().any(|reference| {
+            reference
+                .split_once('/')
+                .unwrap_or((self.owner_name(), reference))
+                == (owner, name)
+        })
+    }
+
+    /// Returns whether the caller may see the hidden tests, checkers and solutions of an owner.
+    #[must_use]
+    pub fn sees_hidden(&self, owner: &str) -> bool {
+        self.end_user.is_none() && self.reaches(owner)
     }
 
     /// Returns the only end user for whom the caller can act, if it has a temporary token.
@@ -133,14 +199,18 @@ impl Principal {
     /// exist.
     #[must_use]
     pub fn sees(&self, job: &Job) -> bool {
-        self.reaches(job.owner.as_deref().unwrap_or_default()) || self.reaches(job.owner_of_tests())
+        let is_of_owner = self.reaches(job.owner.as_deref().unwrap_or_default());
+        if self.end_user.is_some() {
+            return is_of_owner && job.end_user == self.end_user;
+        }
+        is_of_owner || self.reaches(job.owner_of_tests())
     }
 
     /// Returns whether the caller may remove a job that it sees. A submission to a shared problem
-    /// counts as an attempt, so its submitter may not.
+    /// counts as an attempt, so its submitter may not, and no end user may.
     #[must_use]
     pub fn may_remove(&self, job: &Job) -> bool {
-        self.reaches(job.owner_of_tests())
+        self.sees_hidden(job.owner_of_tests())
     }
 
     /// Returns the highest priority that the caller's jobs can have.

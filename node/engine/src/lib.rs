@@ -9,6 +9,7 @@
 //! - `rejudgings` judges finished jobs again.
 //! - `languages` has the definitions of the languages and their images.
 //! - `cluster` has the members and settings, and the loops of the leader that manage the nodes.
+//! - `tokens` keeps the API tokens of the cluster.
 //! - `monitoring` exports the metrics, and keeps the recent history.
 //!
 //! Work that the ledger or another node asks for:
@@ -56,6 +57,7 @@ pub mod rejudgings;
 pub mod session_host;
 pub mod streams;
 pub mod submission;
+pub mod tokens;
 pub mod traces;
 pub mod wording;
 pub mod worker;

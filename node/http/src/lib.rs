@@ -51,11 +51,12 @@ use probes::{health, metrics};
 use request::query;
 use v1::cluster::{self, backup, history, members};
 use v1::jobs::{self, attach, attempts, batch, callback, cancel, events, list, plain, queue, wait};
-use v1::{environments, files, languages, problems, rejudgings, sessions, token};
+use v1::{environments, files, languages, problems, rejudgings, sessions, tokens};
 
 pub use app::request_metrics::{RequestMetrics, RouteLabel};
 pub use app::{App, AppState, Options};
 pub use middleware::authorization::NeededRole;
+pub use middleware::scopes::NeededScopes;
 pub use openapi::printed as openapi_json;
 pub use server::Server;
 pub use server::listener::Clients;
@@ -133,7 +134,11 @@ fn routes() -> OpenApiRouter<App> {
         .routes(routes!(members::move_leader))
         .routes(routes!(members::settings, members::configure))
         .routes(routes!(index::show))
-        .routes(routes!(token::show))
+        .routes(routes!(tokens::rights::show))
+        .routes(routes!(tokens::create, tokens::list))
+        .routes(routes!(tokens::get, tokens::revoke))
+        .routes(routes!(tokens::rotate))
+        .routes(routes!(tokens::temporary::create))
         .routes(routes!(pages::errors::all))
         .routes(routes!(pages::errors::one))
         .routes(routes!(health::healthz))
@@ -160,8 +165,8 @@ pub type Adapt = fn(Request, Next) -> BoxFuture<'static, Response>;
 pub struct OtherApis {
     /// Their routes.
     pub routes: Router<App>,
-    /// Middleware that runs before authorization. It translates tokens and errors, puts the role
-    /// that a route needs into the request's extensions as a [`NeededRole`], and may put a
+    /// Middleware that runs before authorization. It translates tokens and errors, puts the
+    /// [`NeededRole`] and [`NeededScopes`] of a route into the request's extensions, and may put a
     /// [`RouteLabel`] into those of the response.
     pub adapt: Adapt,
 }
@@ -210,10 +215,7 @@ pub fn router(routes: Routes, app: App) -> Router {
         .layer(option_layer(app.options.audit_log.is_some().then(|| {
             from_fn_with_state(Arc::clone(&app.options), audit::record)
         })))
-        .layer(from_fn_with_state(
-            Arc::clone(&app.options),
-            authorization::authorize,
-        ))
+        .layer(from_fn_with_state(app.clone(), authorization::authorize))
         .layer(option_layer(
             app.options
                 .trace_percent

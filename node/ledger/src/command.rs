@@ -22,6 +22,7 @@ use crate::rejudging::{NewJob, RejudgingId, Selection};
 use crate::requirement::Labels;
 use crate::session::SessionSettings;
 use crate::settings::Settings;
+use crate::token::{Rotation, StoredToken, TokenHash, TokenKey};
 
 pub use self::batch::Batch;
 pub use self::queue_bound::QueueBound;
@@ -485,6 +486,26 @@ pub enum Command {
         /// Keys of its images and environments.
         cached: BTreeSet<u32>,
     },
+    /// Adds an API token.
+    CreateToken {
+        /// Its record.
+        token: Box<StoredToken>,
+        /// The token that it replaces.
+        rotation: Option<Rotation>,
+        /// Expected [number of revoked tokens](crate::token::TokenTotals::revoked). It keeps a late
+        /// duplicate of this command from undoing a revocation.
+        revoked: u64,
+    },
+    /// Removes API tokens.
+    RevokeTokens {
+        /// Their hashes.
+        tokens: Vec<TokenHash>,
+    },
+    /// Stores the public key of a token that is in the nodes' files.
+    RegisterTokenKey {
+        /// The key.
+        key: TokenKey,
+    },
     /// Creates or replaces an environment, or removes it if it has no builds.
     SetEnvironment {
         /// The record, with a new revision. Its owner must have all of its files.
@@ -552,6 +573,9 @@ impl Command {
             Self::RejudgeJobs { .. } => "rejudge_jobs",
             Self::SettleRejudging { .. } => "settle_rejudging",
             Self::ContinueRejudging { .. } => "continue_rejudging",
+            Self::CreateToken { .. } => "create_token",
+            Self::RevokeTokens { .. } => "revoke_tokens",
+            Self::RegisterTokenKey { .. } => "register_token_key",
             Self::Identify { .. } => "identify",
             Self::ForgetFiles { .. } => "forget_files",
             Self::CreateSession { .. } => "create_session",

@@ -11,6 +11,7 @@
 //! rules. A field that contains an enum is never `_`.
 
 mod runs;
+mod tokens;
 
 use crate::callback::{Callback, CallbackFormat, DeliveryAttempt};
 use crate::checkpoint::Saved;
@@ -228,6 +229,9 @@ impl Command {
                 if_used(*millicpus > 0, RULES_RECORDS).max(RULES_KEEPING)
             }
             Self::SetEnvironment { environment, expected: _, limit: _ } => environment.rules(),
+            Self::CreateToken { token, rotation, revoked: _ } => token.rules().max(rotation.rules()),
+            Self::RevokeTokens { tokens: _ } => RULES_HEALTH,
+            Self::RegisterTokenKey { key } => key.rules(),
             Self::SaveSession { id: _, epoch: _, saved, new: _, max_bytes: _ } => saved.rules(),
             Self::AdoptSession { id: _, owner: _, settings, max_bytes: _, limit: _ }
             | Self::ChangeSession { id: _, expected: _, settings, max_bytes: _ } => settings.rules(),

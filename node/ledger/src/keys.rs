@@ -47,6 +47,9 @@
 //! | `H` | owner, 0, time, file hash | file hash; history: segments that sessions have replaced |
 //! | `I` | – | random identity of the cluster |
 //! | `J` | file hash, owner | time in the file's key in `H` |
+//! | `K` | – | [`TokenTotals`](crate::token::TokenTotals) |
+//! | `K` | 0, token hash | [`StoredToken`](crate::token::StoredToken) |
+//! | `K` | 1, token hash | [`TokenKey`](crate::token::TokenKey) of a token in the nodes' files |
 //! | `N` | owner, 0, problem, 0, other owner | [`Grades`](crate::grades::Grades) of that owner's expired submissions |
 //! | `P` | other owner, 0, key of a problem | empty; problems that are shared with that owner |
 //! | `R` | rejudging | [`Rejudging`] |
@@ -95,6 +98,7 @@ use crate::node::NodeId;
 use crate::priority::Priority;
 use crate::rejudging::RejudgingId;
 use crate::session::RunId;
+use crate::token::TokenHash;
 
 /// Key of the counters.
 pub const COUNTERS: &[u8] = b"c";
@@ -104,6 +108,8 @@ pub const SETTINGS: &[u8] = b"p";
 pub const LANGUAGE_CHANGES: &[u8] = b"g";
 /// Key of the cluster's identity.
 pub const IDENTITY: &[u8] = b"I";
+/// Key of the counts of the tokens.
+pub const TOKEN_TOTALS: &[u8] = b"K";
 /// Key of the totals of all files.
 pub const ALL_FILES: &[u8] = b"y\0";
 /// First byte above all keys of the ledger. Keys from here on are reserved for the store itself.
@@ -725,6 +731,30 @@ pub fn file_of_environment(hash: FileHash, owner: &str, name: &str) -> Vec<u8> {
         b't',
         &[hash.as_bytes(), owner.as_bytes(), b"\0~", name.as_bytes()],
     )
+}
+
+/// Key of a token.
+#[must_use]
+pub fn token(hash: TokenHash) -> Vec<u8> {
+    key(b'K', &[&[0], hash.as_bytes()])
+}
+
+/// Range of all tokens.
+#[must_use]
+pub fn tokens() -> Range {
+    (vec![b'K', 0], vec![b'K', 1])
+}
+
+/// Key of the public key of a token in the nodes' files.
+#[must_use]
+pub fn file_token_key(hash: TokenHash) -> Vec<u8> {
+    key(b'K', &[&[1], hash.as_bytes()])
+}
+
+/// Range of all those public keys.
+#[must_use]
+pub fn file_token_keys() -> Range {
+    (vec![b'K', 1], vec![b'K', 2])
 }
 
 /// Key of a session in the index by owner.

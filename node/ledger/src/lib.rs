@@ -30,6 +30,7 @@
 //! - [`session`] defines the records of sessions, [`action`] the work of their runs, and
 //!   [`checkpoint`] their saved state.
 //! - [`environment`] defines named starting points for sessions.
+//! - [`token`] defines API tokens and their rights.
 //! - [`rejudging`] defines what is known of jobs that are judged again.
 //! - [`requirement`] defines the labels of nodes, and what jobs require of them.
 //! - [`priority`] and [`fair_queue`] define the order of the queue. [`counters`] holds their state.
@@ -79,6 +80,7 @@ pub mod settings;
 pub mod store;
 pub mod stored_size;
 pub mod time;
+pub mod token;
 pub mod tombstone_cache;
 pub mod transaction;
 mod versions;

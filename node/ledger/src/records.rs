@@ -18,6 +18,7 @@ use crate::problem::{Manifest, Problem};
 use crate::rejudging::{RejudgedJob, Rejudging};
 use crate::session::Session;
 use crate::settings::Settings;
+use crate::token::{StoredToken, TokenKey, TokenTotals};
 use crate::view::KeyRecord;
 
 macro_rules! records {
@@ -66,4 +67,7 @@ records! {
     Session,
     Settings,
     StoredFile,
+    StoredToken,
+    TokenKey,
+    TokenTotals,
 }

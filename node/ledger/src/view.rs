@@ -12,6 +12,7 @@ mod problems;
 mod queue;
 mod rejudgings;
 mod sessions;
+mod tokens;
 
 use serde::{Deserialize, Serialize};
 

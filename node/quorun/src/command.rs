@@ -59,6 +59,10 @@ enum Command {
     #[cfg(target_os = "linux")]
     #[command(flatten)]
     Node(Box<linux::NodeCommand>),
+    /// Create, list, rotate and revoke API tokens
+    #[cfg(not(target_os = "linux"))]
+    #[command(subcommand)]
+    Token(quorun_cli::token::TokenCommand),
     /// Generate shell completions
     Completions(completions::CompletionsArgs),
 }
@@ -107,6 +111,8 @@ pub fn main() -> ExitCode {
             Command::Client(command) => command.run().await,
             #[cfg(target_os = "linux")]
             Command::Node(command) => Box::pin(command.run()).await,
+            #[cfg(not(target_os = "linux"))]
+            Command::Token(command) => quorun_cli::token::token(command).await,
             Command::Completions(args) => completions::completions::<Cli>(&args),
         }
     };

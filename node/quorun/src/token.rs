@@ -1,4 +1,4 @@
-//! The command `quorun token`.
+//! The command `quorun token`, with the parts for the token file. [`remote`] has those for a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -9,132 +9,138 @@ use std::process::ExitCode;
 
 use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
+use quorun_cli::token::{self as remote, IssueCommand, NewToken, TokenOptions};
 use quorun_cli::{print, println};
 use quorun_client::error::usage;
-use quorun_http::access::tokens::{self, Role, Table, Token};
+use quorun_client::target::Target;
+use quorun_engine::tokens::check_name;
+use quorun_http::access::file::Table;
+use quorun_http::access::secret::{self, Source};
+use quorun_http::access::tokens::Token;
 use quorun_text::document::text_of;
 
 use crate::roster::Roster;
 
-/// Create, list and revoke API tokens.
+/// Create, list, rotate and revoke API tokens.
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
-    /// Create a token. It is printed once and stored nowhere; the nodes' file of tokens (quorun
-    /// serve --tokens) has its hash
-    New(NewToken),
+    #[command(flatten)]
+    Issue(Box<IssueCommand>),
+    /// Create a token for the nodes' token file (quorun serve --tokens), such as the first admin.
+    /// It is printed once, and the file gets its hash
+    New {
+        #[command(flatten)]
+        token: NewToken,
+        /// File of tokens to which the entry is added; then only the token is printed
+        #[arg(long, value_name = "FILE")]
+        file: Option<PathBuf>,
+    },
     /// Create a token with the role submit for each person of a list. Prints the list as CSV, with their
     /// owners and tokens
-    Import {
-        /// CSV or text file with a row for each person: a name, an e-mail address, or several columns
-        list: PathBuf,
-        /// Head of the column that names the owners; rows that agree in it share a token [default:
-        /// team, user name, e-mail address or name]
-        #[arg(long, value_name = "COLUMN")]
-        owner: Option<String>,
-        /// File of tokens to which the entries are added
-        #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
-        file: PathBuf,
-        #[command(flatten)]
-        options: TokenOptions,
-    },
-    /// List the tokens of a file, with their ids, owners and roles
-    List {
-        /// File of tokens
-        #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
-        file: PathBuf,
-    },
-    /// Remove tokens from a file. Nodes that read it reject them within seconds
+    Import(Box<ImportArgs>),
+    /// List the tokens of the cluster, or of a file
+    List(Place),
+    /// Revoke tokens of the cluster, or remove them from a file. Nodes reject them within seconds
     Revoke {
         /// Id of a token, or an owner for all of its tokens
         #[arg(value_name = "ID|NAME")]
         which: String,
-        /// File of tokens
-        #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
-        file: PathBuf,
+        #[command(flatten)]
+        place: Place,
     },
 }
 
-/// A token to create.
+/// The cluster or the file whose tokens a command is about.
 #[derive(Args, Debug)]
-pub struct NewToken {
-    /// Owner of the token: letters, digits, dots, underscores and hyphens. An owner may have
-    /// several tokens
-    #[arg(long, value_name = "NAME")]
-    name: String,
-    /// Role: read the owner's jobs; submit and cancel jobs too; or everything
-    #[arg(long, value_enum, value_name = "ROLE")]
-    role: Role,
-    #[command(flatten)]
-    options: TokenOptions,
-    /// File of tokens to which the entry is added; then only the token is printed
-    #[arg(long, value_name = "FILE")]
+pub struct Place {
+    /// Use this file of tokens, and not the cluster
+    #[arg(long, value_name = "FILE", env = "QUORUN_TOKENS")]
     file: Option<PathBuf>,
+    /// Use the cluster even if QUORUN_TOKENS names a file
+    #[arg(long)]
+    no_file: bool,
+    #[command(flatten)]
+    target: Target,
 }
 
-/// Limits and permissions of new tokens.
-#[derive(Args, Clone, Debug)]
-pub struct TokenOptions {
-    /// Requests per second at each node [default: unlimited]
-    #[arg(long, value_name = "N")]
-    requests_per_s: Option<u32>,
-    /// Requests that may come at once after a pause [default: as --requests-per-s]
-    #[arg(long, value_name = "N", requires = "requests_per_s")]
-    burst: Option<u32>,
-    /// Unfinished jobs that the owner may have in the cluster [default: unlimited]
-    #[arg(long, value_name = "N")]
-    max_jobs: Option<u64>,
-    /// Share of the queue that the owner's jobs may fill, percent [default: 100]
-    #[arg(long, value_name = "PERCENT")]
-    queue_percent: Option<u8>,
-    /// Highest priority of the owner's jobs [default: high]
-    #[arg(long, value_name = "PRIORITY", value_parser = ["high", "normal", "low"])]
-    max_priority: Option<String>,
-    /// Let the owner use the sessions, problems and files from before the cluster had tokens, as
-    /// admins can
-    #[arg(long)]
-    inherits: bool,
-    /// Let the programs in the owner's sessions be root, as those of admins can
-    #[arg(long)]
-    root: bool,
-    /// Run its programs only on nodes that meet this requirement, such as gvisor (repeatable)
-    #[arg(long, value_name = "LABEL")]
-    require: Vec<quorun_ledger::Requirement>,
+impl Place {
+    fn file(&self) -> Option<&Path> {
+        if self.no_file {
+            None
+        } else {
+            self.file.as_deref()
+        }
+    }
+}
+
+/// Arguments of `quorun token import`.
+#[derive(Args, Debug)]
+pub struct ImportArgs {
+    /// CSV or text file with a row for each person: a name, an e-mail address, or several columns
+    list: PathBuf,
+    /// Head of the column that names the owners; rows that agree in it share a token [default:
+    /// team, user name, e-mail address or name]
+    #[arg(long, value_name = "COLUMN")]
+    owner: Option<String>,
+    /// Lifetime of tokens in the cluster, such as 120d [default: unlimited]
+    #[arg(long, value_name = "TIME", value_parser = remote::seconds)]
+    expires_in: Option<u64>,
+    #[command(flatten)]
+    options: TokenOptions,
+    #[command(flatten)]
+    place: Place,
 }
 
 /// Runs `quorun token`.
-pub fn token(command: TokenCommand) -> anyhow::Result<ExitCode> {
+pub async fn token(command: TokenCommand) -> anyhow::Result<ExitCode> {
+    use remote::TokenCommand::{Issue, List, Revoke};
+
     match command {
-        TokenCommand::New(command) => create(command)?,
-        TokenCommand::Import {
-            list,
-            owner,
-            file,
-            options,
-        } => import(&list, owner.as_deref(), &file, &options).map_err(|error| usage(&error))?,
-        TokenCommand::List { file } => show(&read(&file).map_err(|error| usage(&error))?.1.all()),
-        TokenCommand::Revoke { which, file } => {
-            revoke(&which, &file).map_err(|error| usage(&error))?;
-        }
+        TokenCommand::Issue(command) => return remote::token(Issue(command)).await,
+        TokenCommand::New { token, file } => create(&token, file)?,
+        TokenCommand::Import(args) => match args.place.file() {
+            Some(file) => import_to_file(&args, file).map_err(|error| usage(&error))?,
+            None => import_to_cluster(&args).await?,
+        },
+        TokenCommand::List(place) => match place.file() {
+            Some(file) => show(&read(file).map_err(|error| usage(&error))?.1.all()),
+            None => return remote::token(List(place.target)).await,
+        },
+        TokenCommand::Revoke { which, place } => match place.file() {
+            Some(file) => revoke(&which, file).map_err(|error| usage(&error))?,
+            None => {
+                return remote::token(Revoke {
+                    which,
+                    target: place.target,
+                })
+                .await;
+            }
+        },
     }
     Ok(ExitCode::SUCCESS)
 }
 
 fn read(file: &Path) -> anyhow::Result<(String, Table)> {
     let text = text_of(file)?;
-    let table =
-        Table::parse(&text, &Table::default()).with_context(|| file.display().to_string())?;
+    let table = Table::parse(&text).with_context(|| file.display().to_string())?;
     Ok((text, table))
 }
 
 fn show(tokens: &[&Token]) {
     for token in tokens {
-        println!("{}  {:<6}  {}", token.id(), token.role.name(), token.name);
+        println!(
+            "{}  {:<6}  {}",
+            token.id(),
+            token.grant.role.name(),
+            token.grant.name
+        );
     }
 }
 
 fn revoke(which: &str, file: &Path) -> anyhow::Result<()> {
     let (text, table) = read(file)?;
-    let is_meant = |token: &&Token| token.name == which || token.id().eq_ignore_ascii_case(which);
+    let is_meant =
+        |token: &&Token| token.grant.name == which || token.id().eq_ignore_ascii_case(which);
     let (revoked, others): (Vec<_>, Vec<_>) = table.all().into_iter().partition(is_meant);
     // The argument may be a token, so the error does not repeat it.
     ensure!(
@@ -148,7 +154,7 @@ fn revoke(which: &str, file: &Path) -> anyhow::Result<()> {
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     let mut rest = String::new();
     for entry in lines.chunk_by(|_, next| !next.trim_start().starts_with("[[")) {
-        let parsed = Table::parse(&entry.concat(), &Table::default());
+        let parsed = Table::parse(&entry.concat());
         let goes = parsed.is_ok_and(|one| one.all().iter().all(is_meant));
         // A comment may be about the next entry.
         rest.extend(
@@ -158,7 +164,7 @@ fn revoke(which: &str, file: &Path) -> anyhow::Result<()> {
                 .filter(|line| !goes || line.starts_with('#')),
         );
     }
-    let left = Table::parse(&rest, &Table::default());
+    let left = Table::parse(&rest);
     ensure!(
         left.is_ok_and(|left| left.all().len() == others.len()),
         "the entries do not begin with [[token]]; remove it with an editor"
@@ -210,53 +216,29 @@ fn open_to_append(path: &Path) -> std::io::Result<File> {
 }
 
 /// Returns a new token, and its entry for the file.
-fn generate(name: &str, role: Role, options: TokenOptions) -> anyhow::Result<(String, String)> {
-    let TokenOptions {
-        requests_per_s,
-        burst,
-        max_jobs,
-        queue_percent,
-        max_priority,
-        inherits,
-        root,
-        require,
-    } = options;
-    let new = tokens::generate()?;
-    let mut entry = format!(
-        "[[token]]\nname = \"{name}\"\nrole = \"{}\"\nsha256 = \"{}\"\n",
-        role.name(),
-        new.sha256
-    );
-    let numbers = [
-        ("requests_per_s", requests_per_s.map(u64::from)),
-        ("burst", burst.map(u64::from)),
-        ("max_jobs", max_jobs),
-        ("queue_percent", queue_percent.map(u64::from)),
-    ];
-    for (key, value) in numbers {
-        if let Some(value) = value {
-            entry += &format!("{key} = {value}\n");
+fn generate(name: &str, role: &str, options: &TokenOptions) -> anyhow::Result<(String, String)> {
+    // The name could contain more TOML than a name.
+    check_name(name).map_err(|error| usage(&error.into()))?;
+    let token = secret::generate(Source::File)?;
+    let hash = secret::hash_of(token.as_bytes());
+    let mut entry =
+        format!("[[token]]\nname = \"{name}\"\nrole = \"{role}\"\nsha256 = \"{hash}\"\n");
+
+    // JSON's strings, numbers and lists are also those of TOML.
+    for (key, value) in options.fields() {
+        match value.as_object() {
+            Some(table) => entry.extend(
+                table
+                    .iter()
+                    .map(|(inner, value)| format!("{key}.{inner} = {value}\n")),
+            ),
+            None => entry += &format!("{key} = {value}\n"),
         }
     }
-    if let Some(priority) = max_priority {
-        entry += &format!("max_priority = \"{priority}\"\n");
-    }
-    if !require.is_empty() {
-        let texts: Vec<_> = require.iter().map(ToString::to_string).collect();
-        entry += &format!("requires = {texts:?}\n");
-    }
-    if root {
-        entry += "root = true\n";
-    }
-    if inherits {
-        entry += "inherits = true\n";
-    }
-    // Reject what a node would reject. Check the name separately, because it could contain more
-    // TOML than a name.
-    tokens::check_name(name)
-        .and_then(|()| Table::parse(&entry, &Table::default()))
-        .map_err(|error| usage(&error))?;
-    Ok((new.token, entry))
+
+    // Reject what a node would reject.
+    Table::parse(&entry).map_err(|error| usage(&error))?;
+    Ok((token, entry))
 }
 
 /// Adds entries at once, so that a node does not read half of one.
@@ -266,52 +248,119 @@ fn append(path: &Path, entries: &[String]) -> anyhow::Result<()> {
         .with_context(|| format!("write {}", path.display()))
 }
 
-fn import(
-    list: &Path,
-    column: Option<&str>,
-    file: &Path,
-    options: &TokenOptions,
-) -> anyhow::Result<()> {
-    let mut roster = Roster::parse(&quorun_cli::run::test_files::text_of(list)?)
-        .with_context(|| list.display().to_string())?;
-    roster
-        .group_by(column)
-        .with_context(|| list.display().to_string())?;
+/// A list of people, with the owner of each row.
+struct Handout {
+    roster: Roster,
+    owners: Vec<String>,
+}
+
+impl Handout {
+    /// Reads the list, and chooses owners whose names are not `taken`.
+    fn read(args: &ImportArgs, mut taken: BTreeSet<String>) -> anyhow::Result<Self> {
+        let list = || args.list.display().to_string();
+        let mut roster =
+            Roster::parse(&quorun_cli::run::test_files::text_of(&args.list)?).with_context(list)?;
+        roster.group_by(args.owner.as_deref()).with_context(list)?;
+
+        let mut owners = Vec::new();
+        let mut teams = BTreeMap::<&str, String>::new();
+        for row in &roster.rows {
+            let team = roster.team(row);
+            if let Some(shared) = team.and_then(|name| teams.get(name)) {
+                owners.push(shared.clone());
+                continue;
+            }
+            let (owner, is_numbered) = roster.owner(row, &taken);
+            if is_numbered {
+                eprintln!("quorun: {owner} has a number, because another owner has its name");
+            }
+            taken.insert(owner.clone());
+            if let Some(name) = team {
+                teams.insert(name, owner.clone());
+            }
+            owners.push(owner);
+        }
+        Ok(Self { roster, owners })
+    }
+
+    /// Prints the rows whose owners have tokens.
+    fn print(&self, tokens: &BTreeMap<&String, String>) {
+        let mut rows = vec![
+            [
+                &self.roster.head[..],
+                &["owner", "token"].map(str::to_owned),
+            ]
+            .concat(),
+        ];
+        for (row, owner) in self.roster.rows.iter().zip(&self.owners) {
+            if let Some(token) = tokens.get(owner) {
+                rows.push([&row[..], &[owner.clone(), token.clone()]].concat());
+            }
+        }
+        print!("{}", quorun_text::sheet::csv(&rows));
+    }
+}
+
+fn import_to_file(args: &ImportArgs, file: &Path) -> anyhow::Result<()> {
+    ensure!(
+        args.expires_in.is_none(),
+        "--expires-in: the tokens of a file do not expire"
+    );
     let mut taken = BTreeSet::new();
     if file.metadata().is_ok_and(|about| about.len() > 0) {
-        taken.extend(read(file)?.1.all().iter().map(|token| token.name.clone()));
+        taken.extend(
+            read(file)?
+                .1
+                .all()
+                .iter()
+                .map(|token| token.grant.name.clone()),
+        );
     }
-    let (mut rows, mut entries) = (
-        vec![[&roster.head[..], &["owner", "token"].map(str::to_owned)].concat()],
-        Vec::new(),
-    );
-    let mut teams = BTreeMap::<&str, [String; 2]>::new();
-    for row in &roster.rows {
-        let team = roster.team(row);
-        if let Some(shared) = team.and_then(|name| teams.get(name)) {
-            rows.push([&row[..], &shared[..]].concat());
-            continue;
-        }
-        let (owner, is_numbered) = roster.owner(row, &taken);
-        if is_numbered {
-            eprintln!("quorun: {owner} has a number, because another owner has its name");
-        }
-        let (token, entry) = generate(&owner, Role::Submit, options.clone())?;
-        taken.insert(owner.clone());
-        let own = [owner, token];
-        rows.push([&row[..], &own[..]].concat());
-        teams.extend(team.map(|name| (name, own)));
+    let handout = Handout::read(args, taken)?;
+
+    let mut tokens = BTreeMap::new();
+    let mut entries = Vec::new();
+    for owner in BTreeSet::from_iter(&handout.owners) {
+        let (token, entry) = generate(owner, "submit", &args.options)?;
+        tokens.insert(owner, token);
         entries.push(entry);
     }
     append(file, &entries)?;
-    print!("{}", quorun_text::sheet::csv(&rows));
+    handout.print(&tokens);
     eprintln!("{} tokens added to {}", entries.len(), file.display());
     Ok(())
 }
 
-fn create(command: NewToken) -> anyhow::Result<()> {
-    let (token, entry) = generate(&command.name, command.role, command.options)?;
-    match command.file {
+async fn import_to_cluster(args: &ImportArgs) -> anyhow::Result<()> {
+    let client = args.place.target.client()?;
+    let taken = remote::all(&client)
+        .await?
+        .into_iter()
+        .map(|known| known.name);
+    let handout = Handout::read(args, taken.collect()).map_err(|error| usage(&error))?;
+
+    let mut tokens = BTreeMap::new();
+    for owner in BTreeSet::from_iter(&handout.owners) {
+        let request = args.options.request(owner, "submit", args.expires_in);
+        match remote::post(&client, &request).await {
+            Ok(created) => tokens.insert(owner, created.token.unwrap_or_default()),
+            Err(error) => {
+                // The secrets so far cannot be shown later.
+                handout.print(&tokens);
+                return Err(error.context(format!(
+                    "create the token of {owner}; only the printed rows have one"
+                )));
+            }
+        };
+    }
+    handout.print(&tokens);
+    eprintln!("{} tokens added to the cluster", tokens.len());
+    Ok(())
+}
+
+fn create(new: &NewToken, file: Option<PathBuf>) -> anyhow::Result<()> {
+    let (token, entry) = generate(&new.name, &new.role, &new.options)?;
+    match file {
         Some(path) => {
             append(&path, &[entry])?;
             println!("{token}");

@@ -212,7 +212,7 @@ pub fn unknown(status: StatusCode, id: &str) -> Failure {
 /// status 502 as its end.
 pub async fn running(client: &SessionClient, id: &str) -> Result<Found, Failure> {
     let mut found = find(client, id).await?;
-    let only_reads = matches!(&client.requester.caller, Caller::Bearer(token) if token.role == quorun_http::access::tokens::Role::Read);
+    let only_reads = matches!(&client.requester.caller, Caller::Bearer(token) if token.grant.role == quorun_http::access::tokens::Role::Read);
     let paused = found
         .as_ref()
         .filter(|found| !only_reads && !found.is_running(client));

@@ -100,7 +100,7 @@ pub fn delivered(details: &Details) -> Vec<u8> {
 }
 
 fn is_admin(caller: &Caller) -> bool {
-    matches!(caller, Caller::Bearer(token) if token.role == Role::Admin)
+    matches!(caller, Caller::Bearer(token) if token.grant.role == Role::Admin)
 }
 
 async fn authenticate() -> StatusCode {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
+use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::response::Response;
 use futures::StreamExt as _;
 use http::StatusCode;
@@ -67,7 +67,11 @@ pub async fn connect(
     };
     upgrade.on_upgrade(move |socket| async move {
         let mut socket = socket;
-        let (code, reason) = match serve(&connection, &mut socket).await {
+        let served = tokio::select! {
+            served = serve(&connection, &mut socket) => served,
+            _ = connection.requester.token_ended() => Ok((close_code::POLICY, "Invalid Token")),
+        };
+        let (code, reason) = match served {
             Ok(end) => end,
             Err(Stopped::Gone) => return,
             Err(Stopped::Refused(refusal)) => {

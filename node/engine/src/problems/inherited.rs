@@ -21,7 +21,7 @@ impl Problems {
     ) -> BoxFuture<'a, Result<(String, Problem), Error>> {
         Box::pin(async move {
             let owner = caller.owner_name();
-            match self.get(owner, name).await {
+            match self.of_owner(caller, owner, name).await {
                 Err(Error::NoProblem(_)) if caller.inherits() => {
                     Ok((String::new(), self.get("", name).await?))
                 }

@@ -24,7 +24,7 @@ impl Problems {
     ) -> BoxFuture<'a, Result<Problem, Error>> {
         Box::pin(async move {
             // The byte 0 separates the parts of the ledger's keys.
-            if !owner.contains('\0') {
+            if !owner.contains('\0') && caller.may_use_problem(owner, name) {
                 let problem = self.get(owner, name).await?;
                 if caller.reaches(owner) || problem.content.is_shared_with(caller.owner_name()) {
                     return Ok(problem);

@@ -50,6 +50,8 @@ pub enum InvalidKind {
     Field,
     /// Content exceeds its size limit.
     TooLarge,
+    /// The token of the request does not allow the value.
+    NotAllowed,
     /// The program is empty.
     EmptySource,
     /// The cluster has no such language.
@@ -96,6 +98,34 @@ impl Invalid {
     pub fn no_such(field: &str, value: &str, should: &str) -> Self {
         let detail = format!("{field} is {}; it should be {should}", quoted(value));
         Self::new(field, detail).with_value(value)
+    }
+
+    /// Error for a field that a temporary token cannot set.
+    #[must_use]
+    pub fn not_allowed(field: &str) -> Self {
+        let detail = format!("{field} is not allowed with this temporary token");
+        Self::of_kind(InvalidKind::NotAllowed, field, detail)
+    }
+
+    /// Error for a language or an environment that a temporary token does not list.
+    #[must_use]
+    pub fn not_listed(field: &str, name: &str) -> Self {
+        let detail = format!(
+            "{field}: this temporary token does not list {} in its `{field}s`",
+            quoted(name)
+        );
+        Self::of_kind(InvalidKind::NotAllowed, field, detail).with_value(name)
+    }
+
+    /// Error for a number that exceeds what the token allows.
+    #[must_use]
+    pub fn above_token(field: &str, value: impl Into<Value>, limit: impl Into<Value>) -> Self {
+        let value = value.into();
+        let limit = limit.into();
+        let detail = format!("{field}: this token allows at most {limit}, not {value}");
+        Self::of_kind(InvalidKind::NotAllowed, field, detail)
+            .with_value(value)
+            .with_limit(limit)
     }
 
     /// Error for a number that exceeds its limit.

@@ -21,7 +21,7 @@ use crate::limits::LEAST;
 use crate::wording::quoted;
 
 /// Language of submissions that are answers.
-const ANSWERS: &str = "text";
+pub(super) const ANSWERS: &str = "text";
 /// Maximum factor of the time for a language.
 const MAX_FACTOR: f64 = 100.0;
 /// Maximum length of a title, in bytes.

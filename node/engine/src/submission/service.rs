@@ -104,6 +104,7 @@ impl Submissions {
             let problems = &self.inner.problems;
             let mut rules = self.rules();
             for name in names {
+                let name = caller.problem_reference(&name);
                 match problems.usable_by(caller, &name).await {
                     Ok(problem) => {
                         let manifest = problems.manifest(problem.content.manifest).await?;
@@ -185,8 +186,11 @@ impl Submissions {
         mut draft: Draft,
         key: Option<&IdempotencyKey>,
     ) -> Result<JobSpec, Error> {
-        self.store_oversized(caller, &mut draft).await?;
-        self.store_large_cases(caller, &mut draft.judging).await?;
+        // The jobs of a temporary token have no stored files.
+        if caller.restrictions().is_none() {
+            self.store_oversized(caller, &mut draft).await?;
+            self.store_large_cases(caller, &mut draft.judging).await?;
+        }
         let names = draft
             .problem
             .iter()
@@ -196,7 +200,7 @@ impl Submissions {
         let mut spec = self
             .rules_with_problems(caller, names)
             .await?
-            .check(draft)?;
+            .check_for(caller, draft)?;
         released::write_flags(&mut spec, self.inner.consensus.rules());
         self.resolve(caller, &mut spec, key).await?;
         Ok(spec)

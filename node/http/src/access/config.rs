@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use http::{HeaderValue, Uri};
 
+use super::file::TokenFile;
 use super::hosts::HostNames;
 use super::tls::Certificate;
-use super::tokens::Tokens;
 
 /// Origins of the web pages that may read responses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Origins {
 #[derive(Clone, Debug)]
 pub struct Access {
     /// API tokens. Without them, every client may do everything.
-    pub tokens: Option<Tokens>,
+    pub tokens: Option<TokenFile>,
     /// Names by which the node may be called if it has no tokens.
     pub hosts: HostNames,
     /// True if `/metrics` needs no token.

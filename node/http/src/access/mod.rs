@@ -1,7 +1,8 @@
 //! Access rules of the HTTP API. `authorization` applies them to requests.
 //!
-//! - `tokens`: API tokens and their roles
-//! - `rate`: rate limits of the tokens
+//! - `authenticator`: lookup of what a client presents, which gives one of the `tokens`
+//! - `secret`, `file`, `temporary`: secrets of tokens, the token file, and signed tokens for browsers
+//! - `rate`: rate limits of tokens and end users
 //! - `config`: settings of the access rules
 //! - `hosts`: names by which a node without tokens may be called
 //! - `tls`: TLS for clients
@@ -9,10 +10,14 @@
 //!
 //! The ledger enforces the maximum number of jobs of an owner.
 
+pub mod authenticator;
 pub mod config;
+pub mod file;
 pub mod hosts;
 pub mod rate;
 pub mod reload;
+pub mod secret;
+pub mod temporary;
 pub mod tls;
 pub mod tokens;
 
@@ -21,7 +26,7 @@ use std::sync::Arc;
 use quorun_engine::caller::{Principal, Reach};
 use quorun_ledger::{Job, Owner, Priority};
 
-use tokens::{Role, Token};
+use tokens::{Role, Scope, Token};
 
 /// Client that makes a request, as far as access to jobs is concerned.
 #[derive(Clone, Debug)]
@@ -44,9 +49,37 @@ impl Caller {
             Some(_) if self.inherits() => Reach::OwnAndInherited,
             Some(_) => Reach::Own,
         };
+        let claims = token.temporary.as_ref();
         Principal::new(owner, reach, self.max_priority())
-            .with_root(token.root || token.role == Role::Admin)
-            .with_requirements(token.requires.clone())
+            .with_root(token.grant.root || token.grant.role == Role::Admin)
+            .with_requirements(token.grant.requires.clone())
+            .with_end_user(
+                claims.map(|claims| claims.end_user.clone()),
+                token.grant.end_user_limits.max_jobs,
+            )
+            .with_restrictions(claims.map(|claims| claims.restrictions.clone()))
+    }
+
+    /// Returns the caller's token.
+    #[must_use]
+    pub fn token(&self) -> Option<&Token> {
+        match self {
+            Self::Anybody => None,
+            Self::Bearer(token) => Some(token),
+        }
+    }
+
+    /// Returns whether the caller has a scope.
+    #[must_use]
+    pub fn has_scope(&self, scope: Scope) -> bool {
+        self.token()
+            .is_none_or(|token| token.grant.has_scope(scope))
+    }
+
+    /// Returns whether the caller is an end user with a temporary token.
+    #[must_use]
+    pub fn is_end_user(&self) -> bool {
+        self.token().is_some_and(|token| token.temporary.is_some())
     }
 
     /// Returns whether the caller may see and change a job. For other callers, the job does not
@@ -67,7 +100,7 @@ impl Caller {
     /// before the cluster had tokens.
     #[must_use]
     pub fn inherits(&self) -> bool {
-        matches!(self, Self::Bearer(token) if token.inherits || token.role == Role::Admin)
+        matches!(self, Self::Bearer(token) if token.grant.inherits || token.grant.role == Role::Admin)
     }
 
     /// Returns the owner whose jobs are the only ones that this caller sees, or `None` if it sees
@@ -76,8 +109,8 @@ impl Caller {
     pub fn only(&self) -> Option<&str> {
         match self {
             Self::Anybody => None,
-            Self::Bearer(token) if token.role == Role::Admin => None,
-            Self::Bearer(token) => Some(&token.name),
+            Self::Bearer(token) if token.grant.role == Role::Admin => None,
+            Self::Bearer(token) => Some(&token.grant.name),
         }
     }
 
@@ -88,9 +121,9 @@ impl Caller {
         match self {
             Self::Anybody => None,
             Self::Bearer(token) => Some(Owner {
-                name: token.name.clone(),
-                max_jobs: token.max_jobs,
-                queue_percent: token.queue_percent,
+                name: token.grant.name.clone(),
+                max_jobs: token.grant.max_jobs,
+                queue_percent: token.grant.queue_percent,
             }),
         }
     }
@@ -100,7 +133,7 @@ impl Caller {
     pub fn max_priority(&self) -> Priority {
         match self {
             Self::Anybody => Priority::High,
-            Self::Bearer(token) => token.max_priority.unwrap_or(Priority::High),
+            Self::Bearer(token) => token.grant.max_priority.unwrap_or(Priority::High),
         }
     }
 }

@@ -28,6 +28,7 @@ use quorun_ledger::NodeId;
 use quorun_sessions::Sessions;
 use tokio_util::sync::CancellationToken;
 
+use crate::access::authenticator::Authenticator;
 use crate::access::config::Access;
 use clusters::Federation;
 use request_metrics::RequestMetrics;
@@ -61,6 +62,8 @@ pub struct Options {
 pub struct AppState {
     /// Settings of the HTTP API.
     pub options: Arc<Options>,
+    /// API tokens.
+    pub authenticator: Arc<Authenticator>,
     /// Language registry.
     pub languages: LanguageRegistry,
     /// Languages with their state on the nodes.

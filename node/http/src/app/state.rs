@@ -17,6 +17,7 @@ macro_rules! parts {
 
 parts! {
     admission: quorun_engine::admission::AdmissionControl,
+    authenticator: std::sync::Arc<crate::access::authenticator::Authenticator>,
     catalogue: quorun_engine::languages::Catalogue,
     cluster: quorun_engine::cluster::Cluster,
     consensus: quorun_consensus::Handle,

@@ -8,6 +8,7 @@
 
 mod cluster;
 mod languages;
+mod tokens;
 pub(crate) mod types;
 
 use axum::response::{IntoResponse, Response};
@@ -299,6 +300,7 @@ impl From<Invalid> for ApiError {
         let detail = invalid.detail;
         let mut error = match invalid.kind {
             InvalidKind::Field => Self::new(ErrorType::InvalidRequest, detail),
+            InvalidKind::NotAllowed => Self::new(ErrorType::NotAllowed, detail),
             InvalidKind::TooLarge => Self::new(ErrorType::TooLarge, detail),
             InvalidKind::EmptySource => Self::new(ErrorType::EmptySource, detail),
             InvalidKind::UnknownLanguage { known } => {

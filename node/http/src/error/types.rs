@@ -296,16 +296,46 @@ error_types! {
         example r#"{"detail": "this cluster wants a token: send one header Authorization: Bearer TOKEN (curl -H 'Authorization: Bearer TOKEN', quorun --token-file FILE); whoever runs the cluster gives tokens out"}"#
 
     UnknownToken "unknown-token" UNAUTHORIZED "The token is not known"
-        means "The token is invalid or was revoked."
+        means "The token is invalid, has expired, or was revoked."
         remedy "Check that it is complete, or ask for a new one."
         example r#"{"detail": "invalid token; it may have been revoked or truncated"}"#
 
     NotAllowed "not-allowed" FORBIDDEN "The token may not do this"
-        means "The token has a role that may not make this call."
-        remedy "Use a token with the [role](api.md#tokens) that `needed` names."
+        means "The token's role or scopes do not allow this request, or a temporary token cannot use the endpoint or field."
+        remedy "Use a token with the necessary [role and scopes](authentication.md#roles-and-scopes), or change what `field` names."
         member "role" "the role that the token has"
         member "needed" "the role that would do"
+        member "scopes" "the scopes of the endpoint"
+        member "field" "the part of the request that the token does not allow"
+        member "value" "its value"
+        member "limit" "the most that the token allows"
         example r#"{"detail": "this takes a token with the role admin; this one has submit", "needed": "admin", "role": "submit"}"#
+
+    TokensDisabled "tokens-disabled" CONFLICT "Authentication is switched off"
+        means "The node accepts requests without a token, so a new token would protect nothing."
+        remedy "[Create the first admin token](../operating/security.md#tokens), and start all nodes with `--tokens`."
+        example r#"{"detail": "this node asks for no tokens; start all nodes with --tokens FILE first"}"#
+
+    NoSuchToken "no-such-token" NOT_FOUND "There is no such token"
+        means "No token has the id in the path. It may have been revoked."
+        remedy "`GET /v1/tokens` lists the ids."
+        example r#"{"detail": "no token has this id"}"#
+
+    TokenOfFile "token-of-file" CONFLICT "The token is defined in a file"
+        means "The API cannot rotate or revoke a token of the nodes' token file."
+        remedy "Change the file on every node."
+        example r#"{"detail": "this token is in the file of --tokens; remove it on every node with `quorun token revoke ID --file FILE`"}"#
+
+    TokenRotated "token-rotated" CONFLICT "The token was already rotated"
+        means "A token can have only one successor."
+        remedy "Rotate the successor, which the token names in `replaced_by`."
+        example r#"{"detail": "this token was already rotated; its successor is 3f1c09a2b7de"}"#
+
+    TooManyTokens "too-many-tokens" CONFLICT "The cluster has too many tokens"
+        means "The cluster has reached its limit of tokens, and none has expired."
+        remedy "Revoke unused tokens. Give the users of a site temporary tokens, which have no limit."
+        member "limit" "the maximum number of tokens"
+        example r#"{"detail": "the cluster has 10000 valid tokens, which is the maximum", "limit": 10000}"#
 
     ForeignOrigin "foreign-origin" FORBIDDEN "Web pages from elsewhere may not use this node"
         means "A web page of another origin has called a node without tokens."
@@ -318,7 +348,7 @@ error_types! {
         means "The token has exceeded its request rate at this node. `RateLimit-Policy` and `RateLimit` show the quota."
         remedy "Retry after `Retry-After`. Submit and await jobs in batches."
         retry true
-        member "field" "`requests`"
+        member "field" "`requests`, or `end_user.requests` for the limit of an end user"
         member "limit" "how many it may make in a second"
         example r#"{"detail": "this token may make 5 requests a second at each node, and 10 at once after a pause; the next one in 1 s", "field": "requests", "limit": 5}"#
 

@@ -21,6 +21,7 @@ use quorun_engine::admission::Resource;
 use quorun_ledger::JobId;
 use uuid::Uuid;
 
+use crate::access::secret::Source;
 use crate::app::clusters::{Cluster, PASSED_TO};
 use crate::app::{App, Shutdown};
 use crate::error::{ApiError, ErrorType};
@@ -49,6 +50,14 @@ pub(crate) async fn route(
             return Ok(next.run(Request::from_parts(head, body)).await);
         }
         let requester = Requester::from_request_parts(&mut head, &app).await?;
+        // No other cluster knows a token of this one's ledger.
+        if requester
+            .caller
+            .token()
+            .is_some_and(|token| token.source == Source::Cluster)
+        {
+            return Ok(next.run(Request::from_parts(head, body)).await);
+        }
         let route = head
             .extensions
             .get::<MatchedPath>()
@@ -193,12 +202,16 @@ async fn pass_on(
     };
     if let Some(near) = upgrade.filter(|_| answer.status() == StatusCode::SWITCHING_PROTOCOLS) {
         let far = hyper::upgrade::on(&mut answer);
+        let requester = requester.clone();
         tokio::spawn(async move {
             if let Ok((near, far)) = tokio::try_join!(near, far) {
                 // Each side notices an error by the end of its connection.
-                let _ =
-                    tokio::io::copy_bidirectional(&mut TokioIo::new(near), &mut TokioIo::new(far))
-                        .await;
+                let mut near = TokioIo::new(near);
+                let mut far = TokioIo::new(far);
+                tokio::select! {
+                    _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
+                    _ = requester.token_ended() => {}
+                }
             }
             drop(waits);
         });

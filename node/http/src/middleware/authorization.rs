@@ -5,13 +5,14 @@
 //! so no handler can forget it. A job of another owner gives the same error, after the same read of
 //! the ledger, as a job that does not exist.
 //!
+//! `scopes` has the tables for scopes and temporary tokens.
+//!
 //! Without tokens, every client may do everything, but a web page in a user's browser must not act
 //! for that user. Browsers send the page's `Origin`, and a request from another origin is rejected
 //! unless the origin is listed.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
-
-use std::sync::Arc;
 
 use axum::RequestExt as _;
 use axum::extract::{Extension, MatchedPath, Query, RawPathParams, Request, State};
@@ -20,17 +21,18 @@ use axum::response::{IntoResponse, Response};
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use quorun_engine::jobs::Jobs;
+use quorun_ledger::Job;
 
-use quorun_engine::admission::retry_after::seconds;
-
+use super::scopes::{NeededScopes, admits_temporary};
 use super::siblings::FromSibling;
-use super::token_protocol;
+use super::{revocation, token_protocol};
 use crate::access::Caller;
-use crate::access::config::{Access, Origins};
+use crate::access::authenticator::{Authenticator, Denial};
+use crate::access::config::Origins;
 use crate::access::hosts::HostNames;
-use crate::access::rate::{Policy, Standing};
-use crate::access::tokens::{Role, Table};
-use crate::app::Options;
+use crate::access::rate::{Exceeded, Rate, Standing};
+use crate::access::tokens::{Role, Scope, Token};
+use crate::app::App;
 use crate::error::{ApiError, ErrorType};
 use crate::request::body;
 use crate::request::path_parameters::job_id;
@@ -54,6 +56,18 @@ enum Requirement {
 #[derive(Clone, Copy, Debug)]
 pub struct NeededRole(pub Role);
 
+/// Extension by which an outer layer learns who has sent a request, even if that is rejected.
+#[derive(Clone, Default)]
+pub(super) struct Identified(pub Arc<OnceLock<Caller>>);
+
+impl Identified {
+    fn report(request: &Request, caller: &Caller) {
+        if let Some(Self(place)) = request.extensions().get() {
+            place.get_or_init(|| caller.clone());
+        }
+    }
+}
+
 /// Returns the authorization that a call needs, by its method and its matched route.
 fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requirement {
     let reads = matches!(*method, Method::GET | Method::HEAD);
@@ -68,6 +82,8 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         Some("/metrics") if open_metrics => return Requirement::Nothing,
         Some("/metrics" | "/v1/languages" | "/v1/cluster" | "/v1/queue") if reads => Role::Read,
         Some("/v1/cluster/history" | "/v1/token") if reads => Role::Read,
+        // A temporary token has no more rights than the token that asks for it.
+        Some("/v1/tokens/temporary") => Role::Read,
         Some("/lang/{language}") => Role::Submit,
         Some("/v1/jobs") if reads => Role::Read,
         Some("/v1/jobs") => Role::Submit,
@@ -127,25 +143,72 @@ fn is_job_route(route: &str) -> bool {
 
 /// Middleware that rejects unauthorized requests and adds a [`Caller`] to the extensions of the
 /// others.
-pub async fn authorize(
-    State(options): State<Arc<Options>>,
-    mut request: Request,
-    next: Next,
-) -> Response {
+pub async fn authorize(State(app): State<App>, mut request: Request, next: Next) -> Response {
     let route = request.extensions().get::<MatchedPath>().cloned();
     let route = route.as_ref().map(MatchedPath::as_str);
     token_protocol::take(request.headers_mut());
-    let access = &options.access;
+    if route == Some("/v1/jobs/{id}/events") {
+        token_protocol::take_from_query(&mut request);
+    }
+    let access = &app.options.access;
     let requirement = match request.extensions().get() {
         Some(NeededRole(role)) => Requirement::Role(*role),
         None => requirement(request.method(), route, access.open_metrics),
     };
-    let (caller, rate) = match identify(access, requirement, &request) {
-        Ok(identified) => identified,
+
+    if let Requirement::Role(least) = requirement {
+        if access.tokens.is_some() {
+            return serve_bearer(&app.authenticator, least, request, next).await;
+        }
+        Identified::report(&request, &Caller::Anybody);
+        let checked = check_host(access.hosts, &access.origins, &request)
+            .and_then(|()| check_origin(&access.origins, &request));
+        if let Err(refusal) = checked {
+            return refusal.answer(request).await;
+        }
+    }
+    request.extensions_mut().insert(Caller::Anybody);
+    next.run(request).await
+}
+
+/// Serves a request that needs a token with at least this role.
+async fn serve_bearer(
+    authenticator: &Arc<Authenticator>,
+    least: Role,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let token = match presented(request.headers()) {
+        Ok(secret) => authenticator
+            .authenticate(secret)
+            .await
+            .map_err(|denial| Refusal::denied(denial, "")),
+        Err(problem) => Err(Refusal::new(problem).challenge("Bearer")),
+    };
+    let token = match token {
+        Ok(token) => token,
         Err(refusal) => return refusal.answer(request).await,
     };
+    let caller = Caller::Bearer(Arc::clone(&token));
+    Identified::report(&request, &caller);
+
+    let rate = match authenticator.rates.count(&token, Instant::now()) {
+        Ok(rate) => rate,
+        Err(exceeded) => return Refusal::rate_limited(exceeded).answer(request).await,
+    };
+    if let Err(problem) = check_rights(&token, least, &request) {
+        let refusal = Refusal::new(problem).challenge("Bearer error=\"insufficient_scope\"");
+        return refusal.rate(rate).answer(request).await;
+    }
+
     request.extensions_mut().insert(caller);
-    with_rate_limit(next.run(request).await, rate)
+    match revocation::run_while_valid(authenticator, &token, request, next).await {
+        Ok(response) => with_rate_limit(response, rate),
+        Err(denial) => {
+            Refusal::denied(denial, "; the request had begun, and may have taken effect")
+                .into_response()
+        }
+    }
 }
 
 /// Middleware that rejects requests for the jobs of other owners.
@@ -156,23 +219,16 @@ pub async fn only_own_jobs(
     next: Next,
 ) -> Response {
     let route = request.extensions().get::<MatchedPath>();
+    let sees_all = caller.only().is_none()
+        && caller.has_scope(Scope::Jobs)
+        && caller.has_scope(Scope::Sessions);
     if route.is_some_and(|route| is_job_route(route.as_str()))
-        && caller.only().is_some()
+        && !sees_all
         && let Err(problem) = check_owner(&jobs, &caller, &mut request).await
     {
         return Refusal::new(problem).answer(request).await;
     }
     next.run(request).await
-}
-
-/// Returns who has sent a request, unless it lacks a valid token.
-pub fn caller(access: &Access, headers: &HeaderMap) -> Option<Caller> {
-    let Some(tokens) = &access.tokens else {
-        return Some(Caller::Anybody);
-    };
-    let mut headers = headers.clone();
-    token_protocol::take(&mut headers);
-    bearer(&tokens.now(), &headers).ok()
 }
 
 /// Returns an error if the job in the path does not exist or the caller may not see it. The read is
@@ -193,66 +249,50 @@ async fn check_owner(jobs: &Jobs, caller: &Caller, request: &mut Request) -> Res
     // The handler reports a query that is malformed.
     let stale = parameters.and_then(|parameters| allows_stale(&parameters));
     let stale = stale.unwrap_or(false);
-    let seen = jobs.check_visible(id, stale, |job| caller.sees(job));
+    let is_attach = request.uri().path().ends_with("/attach");
+    let has_scope = |job: &Job| match job.run {
+        // Input to a run is a command in its session.
+        Some(_) => caller.has_scope(Scope::Sessions) || !is_attach,
+        None => caller.has_scope(Scope::Jobs),
+    };
+    let seen = jobs.check_visible(id, stale, |job| caller.sees(job) && has_scope(job));
     Ok(seen.await?)
 }
 
-type Rate = Option<(Policy, Standing)>;
-
-/// Identifies the caller, and counts the request against the rate limit of its token.
-fn identify(
-    access: &Access,
-    requirement: Requirement,
-    request: &Request,
-) -> Result<(Caller, Rate), Refusal> {
-    let headers = request.headers();
-    let Some(tokens) = &access.tokens else {
-        if requirement != Requirement::Nothing {
-            check_host(access.hosts, &access.origins, request)?;
-            check_origin(&access.origins, request)?;
-        }
-        return Ok((Caller::Anybody, None));
+/// Returns an error unless the kind, the role and the scopes of a token allow a call.
+fn check_rights(token: &Token, least: Role, request: &Request) -> Result<(), ApiError> {
+    // Every token may learn that a path does not exist.
+    let Some(route) = request.extensions().get::<MatchedPath>() else {
+        return Ok(());
     };
-    let Requirement::Role(least) = requirement else {
-        return Ok((Caller::Anybody, None));
-    };
-    let caller = bearer(&tokens.now(), headers)?;
-    let Caller::Bearer(token) = &caller else {
-        return Ok((caller, None));
-    };
-    let rate = match &token.requests {
-        None => None,
-        Some(bucket) => {
-            let policy = bucket.policy();
-            let standing = bucket
-                .take(Instant::now())
-                .map_err(|wait| Refusal::rate_limited(policy, seconds(wait)))?;
-            Some((policy, standing))
-        }
-    };
-    if token.role < least {
-        let problem = ApiError::new(
-            ErrorType::NotAllowed,
-            format!(
-                "this takes a token with the role {}; this one has {}",
-                least.name(),
-                token.role.name()
-            ),
-        )
-        .with("role", token.role.name())
-        .with("needed", least.name());
-        let refusal = Refusal::new(problem).challenge("Bearer error=\"insufficient_scope\"");
-        return Err(refusal.rate(rate));
+    if token.temporary.is_some() && !admits_temporary(request.method(), route.as_str()) {
+        let detail = "a temporary token cannot use this endpoint";
+        return Err(ApiError::new(ErrorType::NotAllowed, detail));
     }
-    Ok((caller, rate))
+
+    let role = token.grant.role;
+    if role < least {
+        let detail = format!(
+            "this takes a token with the role {}; this one has {}",
+            least.name(),
+            role.name()
+        );
+        return Err(ApiError::new(ErrorType::NotAllowed, detail)
+            .with("role", role.name())
+            .with("needed", least.name()));
+    }
+
+    let scopes = match request.extensions().get::<NeededScopes>() {
+        Some(of_other_api) => *of_other_api,
+        None if least == Role::Admin => NeededScopes::EVERY,
+        None => NeededScopes::of(request.method(), route.as_str()),
+    };
+    scopes.check(&token.grant)
 }
 
-/// Returns the caller whose token the request carries.
-fn bearer(tokens: &Table, headers: &HeaderMap) -> Result<Caller, Refusal> {
-    let missing = |detail: &str| {
-        let problem = ApiError::new(ErrorType::NoToken, detail);
-        Refusal::new(problem).challenge("Bearer")
-    };
+/// Returns the token that a request carries.
+pub fn presented(headers: &HeaderMap) -> Result<&[u8], ApiError> {
+    let missing = |detail: &str| ApiError::new(ErrorType::NoToken, detail);
     let mut given = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(value), None) = (given.next(), given.next()) else {
         return Err(missing(
@@ -265,16 +305,7 @@ fn bearer(tokens: &Table, headers: &HeaderMap) -> Result<Caller, Refusal> {
             "the Authorization header should be Bearer TOKEN; there are no other schemes",
         ));
     }
-    match tokens.find(token.trim_ascii()) {
-        Some(token) => Ok(Caller::Bearer(token.clone())),
-        None => {
-            let problem = ApiError::new(
-                ErrorType::UnknownToken,
-                "invalid token; it may have been revoked or truncated",
-            );
-            Err(Refusal::new(problem).challenge("Bearer error=\"invalid_token\""))
-        }
-    }
+    Ok(token.trim_ascii())
 }
 
 /// Returns the host and the port that the client has requested.
@@ -343,21 +374,21 @@ impl Refusal {
         }
     }
 
-    fn rate_limited(policy: Policy, wait_s: u64) -> Self {
-        let problem = ApiError::new(ErrorType::RateLimited,
-            format!(
-                "this token may make {} requests a second at each node, and {} at once after a pause; the next one in {wait_s} s",
-                policy.per_second, policy.burst
-            ),
-        )
-        .with("field", "requests")
-        .with("limit", policy.per_second)
-        .retry_after(wait_s);
+    fn rate_limited(exceeded: Exceeded) -> Self {
         let standing = Standing {
             left: 0,
-            more_in_s: wait_s,
+            more_in_s: exceeded.wait_s,
         };
-        Self::new(problem).rate(Some((policy, standing)))
+        Self::new(exceeded.into()).rate(Some((exceeded.policy, standing)))
+    }
+
+    fn denied(denial: Denial, note: &str) -> Self {
+        let detail = format!("{denial}{note}");
+        if denial == Denial::Unconfirmed {
+            return Self::new(ApiError::new(ErrorType::NoQuorum, detail).retry());
+        }
+        Self::new(ApiError::new(ErrorType::UnknownToken, detail))
+            .challenge("Bearer error=\"invalid_token\"")
     }
 
     /// Sets `WWW-Authenticate`, which tells the client how to authenticate.
@@ -371,10 +402,16 @@ impl Refusal {
         self
     }
 
-    async fn answer(self, request: Request) -> Response {
+    async fn answer(mut self, request: Request) -> Response {
         let (parts, body) = request.into_parts();
-        let problem = body::reject(*self.problem, &parts.headers, body).await;
-        let mut response = problem.into_response();
+        *self.problem = body::reject(*self.problem, &parts.headers, body).await;
+        self.into_response()
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let mut response = (*self.problem).into_response();
         if let Some(challenge) = self.challenge {
             let challenge = HeaderValue::from_static(challenge);
             response
@@ -413,7 +450,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::access::tokens::generate;
 
     #[test]
     fn unlisted_calls_need_admin() {
@@ -467,49 +503,30 @@ mod tests {
         assert_eq!(requirement(&Method::GET, None, false), read);
     }
 
-    fn table(sha256: &str) -> Table {
-        let text = format!("[[token]]\nname = \"a\"\nrole = \"read\"\nsha256 = \"{sha256}\"");
-        Table::parse(&text, &Table::default()).unwrap()
-    }
-
     #[test]
     fn token_needs_one_bearer_header() {
-        let new = generate().unwrap();
-        let tokens = table(&new.sha256);
-        let with = |values: &[String]| {
+        for (values, expected) in [
+            (&["Bearer abc"][..], Some("abc")),
+            (&["bearer abc"], Some("abc")),
+            (&["Bearer   abc"], Some("abc")),
+            (&["Bearer "], Some("")),
+            (&["Bearer abc abc"], Some("abc abc")),
+            (&[], None),
+            (&["abc"], None),
+            (&[""], None),
+            (&["Basic abc"], None),
+            (&["Bearerabc"], None),
+            (&["Bearer abc"; 2], None),
+        ] {
             let mut headers = HeaderMap::new();
             for value in values {
                 headers.append(header::AUTHORIZATION, value.parse().unwrap());
             }
-            bearer(&tokens, &headers)
-        };
-        let token = &new.token;
-        for right in [
-            format!("Bearer {token}"),
-            format!("bearer {token}"),
-            format!("Bearer   {token}"),
-        ] {
-            assert!(with(&[right]).is_ok());
-        }
-        for (wrong, challenge) in [
-            (vec![], "Bearer"),
-            (vec![token.clone()], "Bearer"),
-            (vec![String::new()], "Bearer"),
-            (vec![format!("Basic {token}")], "Bearer"),
-            (vec![format!("Bearer{token}")], "Bearer"),
-            (vec![format!("Bearer {token}"); 2], "Bearer"),
-            (vec!["Bearer ".to_owned()], "Bearer error=\"invalid_token\""),
-            (
-                vec![format!("Bearer {token} {token}")],
-                "Bearer error=\"invalid_token\"",
-            ),
-            (
-                vec![format!("Bearer {token}x")],
-                "Bearer error=\"invalid_token\"",
-            ),
-        ] {
-            let refusal = with(&wrong).err().unwrap();
-            assert_eq!(refusal.challenge, Some(challenge), "{wrong:?}");
+            assert_eq!(
+                presented(&headers).ok(),
+                expected.map(str::as_bytes),
+                "{values:?}"
+            );
         }
     }
 
@@ -590,7 +607,7 @@ mod tests {
             if let Ok(value) = HeaderValue::from_bytes(&value) {
                 headers.insert(header::AUTHORIZATION, value);
             }
-            prop_assert!(bearer(&table(&"0".repeat(64)), &headers).is_err());
+            let _ = presented(&headers);
         }
 
         #[test]

@@ -4,6 +4,8 @@ pub mod audit;
 pub(crate) mod authorization;
 pub(crate) mod cors;
 pub(crate) mod response_memory;
+mod revocation;
+pub(crate) mod scopes;
 pub(crate) mod siblings;
 pub(crate) mod token_protocol;
 pub(crate) mod traces;

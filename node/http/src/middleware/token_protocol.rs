@@ -1,7 +1,10 @@
-//! Token of a WebSocket request. Browsers cannot set headers for a WebSocket, so they send the token
-//! as a subprotocol.
+//! Tokens of requests for which browsers cannot set headers. A WebSocket has its token as a
+//! subprotocol, and an `EventSource` in the query.
 
+use axum::extract::Request;
 use http::{HeaderMap, HeaderValue, header};
+
+use crate::access::temporary::Unverified;
 
 /// Prefix of the subprotocol.
 pub const PREFIX: &str = "quorun.bearer.";
@@ -27,6 +30,25 @@ pub fn take(headers: &mut HeaderMap) {
     bearer.set_sensitive(true);
     headers.append(header::AUTHORIZATION, bearer);
     headers.insert(header::SEC_WEBSOCKET_PROTOCOL, others);
+}
+
+/// Copies the parameter `access_token` to the `Authorization` header, unless there is one. Proxies
+/// log URLs, so only a temporary token counts.
+pub fn take_from_query(request: &mut Request) {
+    let query = request.uri().query().unwrap_or_default();
+    let mut pairs = url::form_urlencoded::parse(query.as_bytes());
+    let Some((_, token)) = pairs.find(|(name, _)| name == "access_token") else {
+        return;
+    };
+    if Unverified::parse(token.as_bytes()).is_some()
+        && let Ok(mut bearer) = HeaderValue::try_from(format!("Bearer {token}"))
+    {
+        bearer.set_sensitive(true);
+        request
+            .headers_mut()
+            .entry(header::AUTHORIZATION)
+            .or_insert(bearer);
+    }
 }
 
 #[cfg(test)]

@@ -29,7 +29,7 @@ use utoipa::openapi::{
     ServerBuilder,
 };
 
-use crate::middleware::authorization;
+use crate::middleware::{authorization, scopes};
 use crate::render::etag;
 use crate::request::query::operations;
 use crate::request::schemas;
@@ -40,7 +40,7 @@ const OWN_PROBLEMS: &str = "x-problems";
 const BEARER: &str = "bearer";
 
 /// Groups of calls, in the order of the document.
-const TAGS: [(&str, &str); 11] = [
+const TAGS: [(&str, &str); 12] = [
     ("run", "Run a program in one request."),
     ("jobs", "Submit, look at, list and cancel jobs."),
     ("many", "Several jobs in one request."),
@@ -57,6 +57,7 @@ const TAGS: [(&str, &str); 11] = [
     ("rejudgings", "Jobs that are judged again."),
     ("languages", "What can be run. Changes are for admins."),
     ("cluster", "How the nodes stand. Changes are for admins."),
+    ("tokens", "API keys, and temporary tokens for browsers."),
     ("description", "This API, described."),
 ];
 
@@ -100,7 +101,7 @@ pub fn document() -> OpenApi {
             HttpBuilder::new()
                 .scheme(HttpAuthScheme::Bearer)
                 .description(Some(
-                    "A token of the cluster (`quorun token new`), where it has some",
+                    "An API token or a temporary token, if the cluster requires authentication",
                 ))
                 .build(),
         ),
@@ -142,10 +143,13 @@ fn add_schemas(components: &mut Components) {
 fn finish(path: &str, method: &http::Method, operation: &mut Operation) {
     let mut kinds = own_problems(operation);
     let role = authorization::role(method, path);
-    let needs = role.map_or_else(
+    let mut needs = role.map_or_else(
         || "Needs no token.".to_owned(),
         |role| format!("Needs a token with the role `{}`.", role.name()),
     );
+    if scopes::admits_temporary(method, path) {
+        needs += " Temporary tokens can use it.";
+    }
     operation.description = Some(match &operation.description {
         Some(text) if !text.is_empty() => format!("{text}\n\n{needs}"),
         _ => needs,
@@ -189,6 +193,7 @@ fn finish(path: &str, method: &http::Method, operation: &mut Operation) {
             "not-allowed",
             "foreign-origin",
             "rate-limited",
+            "no-quorum",
         ];
         kinds.extend(of_tokens.map(ToOwned::to_owned));
     }
@@ -410,7 +415,7 @@ mod tests {
                 }
             }
         }
-        assert_eq!(ids.len(), 84);
+        assert_eq!(ids.len(), 90);
     }
 
     /// Checks the limits that the attributes repeat as literals, because attributes take no

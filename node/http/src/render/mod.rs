@@ -7,4 +7,5 @@ pub mod json;
 pub mod language;
 pub(crate) mod resubmission;
 pub(crate) mod results;
+pub(crate) mod token;
 pub mod values;

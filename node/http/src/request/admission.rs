@@ -10,9 +10,11 @@ use http::request::Parts;
 use quorun_engine::admission::{Client, LimitExceeded, Permit, Resource};
 use quorun_engine::caller::Principal;
 use quorun_engine::jobs::SubmissionPermit;
+use quorun_engine::submission::check_end_user;
 
 use super::body;
 use crate::access::Caller;
+use crate::access::authenticator::Denial;
 use crate::app::App;
 use crate::error::{ApiError, ErrorType};
 
@@ -61,6 +63,29 @@ impl Requester {
     #[must_use]
     pub fn principal(&self) -> Principal {
         self.caller.principal()
+    }
+
+    /// Waits until the client's token is no longer valid. Whoever serves a WebSocket must stop then.
+    pub async fn token_ended(&self) -> Denial {
+        match self.caller.token() {
+            Some(token) => self.app.authenticator.ended(token).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Counts a request against the rate limit of the end user that its body names. With a temporary
+    /// token, it has been counted already.
+    pub(crate) fn count_end_user(&self, named: Option<&str>) -> Result<(), ApiError> {
+        if let Some((token, name)) = self.caller.token().zip(named)
+            && token.temporary.is_none()
+        {
+            check_end_user(name)?;
+            self.app
+                .authenticator
+                .rates
+                .count_end_user(token, name, Instant::now())?;
+        }
+        Ok(())
     }
 
     /// Returns the maximum size of a submission's body, in bytes.

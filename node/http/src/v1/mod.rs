@@ -8,4 +8,4 @@ pub mod languages;
 pub(crate) mod problems;
 pub(crate) mod rejudgings;
 pub mod sessions;
-pub(crate) mod token;
+pub(crate) mod tokens;

@@ -107,6 +107,8 @@ pub enum Reply {
         /// True if the command has not dealt with all runs yet, and should be repeated.
         more: bool,
     },
+    /// The tokens are as the command wants them.
+    TokensChanged,
     /// The environment is as the command wants it.
     EnvironmentSet,
 }
@@ -278,6 +280,12 @@ pub enum Rejection {
     /// The session's settings do not have the expected version.
     #[error("the session has been changed meanwhile")]
     SessionChanged,
+    /// A token was revoked or rotated since the command was made.
+    #[error("the tokens have been changed meanwhile")]
+    TokensOutdated,
+    /// The cluster has the maximum number of tokens.
+    #[error("the cluster has too many tokens")]
+    TooManyTokens,
     /// The environment does not have the expected revision.
     #[error("the environment has been changed meanwhile")]
     EnvironmentChanged,

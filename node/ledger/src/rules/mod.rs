@@ -31,6 +31,7 @@ mod sessions;
 mod storage_wait;
 mod submit;
 mod time;
+mod tokens;
 
 use crate::command::{Batch, Command, QueueBound, Reply};
 use crate::event::Event;
@@ -252,6 +253,13 @@ fn apply<S: Store>(
             millicpus,
             cached,
         } => Ok(machines::offer(tx, node, memory_mb, millicpus, cached)),
+        Command::CreateToken {
+            token,
+            rotation,
+            revoked,
+        } => tokens::create(tx, &token, rotation, revoked),
+        Command::RevokeTokens { tokens } => tokens::revoke(tx, &tokens),
+        Command::RegisterTokenKey { key } => tokens::register_key(tx, &key),
         Command::SetEnvironment {
             environment,
             expected,

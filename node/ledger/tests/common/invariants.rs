@@ -51,6 +51,16 @@ impl State<'_> {
     }
 }
 
+/// Checks the counts of the tokens.
+fn check_tokens(now: &State<'_>) {
+    let totals = now.view.token_totals().unwrap();
+    assert_eq!(totals.tokens, now.view.tokens().unwrap().len() as u64);
+    assert_eq!(
+        totals.file_keys,
+        now.view.file_token_keys().unwrap().len() as u64
+    );
+}
+
 impl InvariantChecker {
     /// Checks the invariants after a batch. `store` is the state after the batch.
     ///
@@ -95,6 +105,7 @@ impl InvariantChecker {
         check_files(&now);
         check_rounds(&now);
         check_hash(store);
+        check_tokens(&now);
     }
 
     /// Checks stored sizes and the index of finished jobs with a pending callback. The size by

@@ -13,6 +13,7 @@ mod problems;
 mod rejudgings;
 mod samples;
 mod sessions;
+mod tokens;
 mod values;
 
 use std::error::Error;

@@ -22,6 +22,7 @@ mod sessions;
 mod storage_wait;
 mod submissions;
 mod time;
+mod tokens;
 
 use quorun_ledger::{Command, IdempotencyKey, JobId, JobSpec, JobState, Owner, Submission};
 

@@ -22,7 +22,7 @@ pub enum NodeCommand {
     /// Run a whole cluster on this machine, for development
     Dev(dev::DevArgs),
     Restore(restore::RestoreArgs),
-    /// Create API tokens
+    /// Create, list, rotate and revoke API tokens
     #[command(subcommand)]
     Token(token::TokenCommand),
     Bench(Box<quorun_bench::BenchArgs>),
@@ -38,7 +38,7 @@ impl NodeCommand {
             Self::Serve(args) => Box::pin(serve::serve(*args)).await,
             Self::Dev(args) => dev::dev(args).await,
             Self::Restore(args) => restore::restore(args).await,
-            Self::Token(command) => token::token(command),
+            Self::Token(command) => Box::pin(token::token(command)).await,
             Self::Bench(args) => quorun_bench::bench(*args).await,
             Self::Doctor(args) => Box::pin(doctor::doctor(args)).await,
             Self::Openapi => {

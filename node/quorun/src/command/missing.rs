@@ -3,7 +3,7 @@
 use clap::error::{ContextKind, ErrorKind};
 use quorun_client::error::UsageError;
 
-/// Commands that only the program for Linux has.
+/// Commands that only the program for Linux has, or has in full.
 const NEED_LINUX: [&str; 7] = [
     "serve", "dev", "restore", "token", "bench", "doctor", "openapi",
 ];

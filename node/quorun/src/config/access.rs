@@ -12,9 +12,10 @@ use http::{HeaderValue, Uri};
 use quorun_client::tls::certificates;
 use quorun_consensus::{PeerAccess, PeerCertificates, PeerTls, Secrets};
 use quorun_http::access::config::{Access, Origins, is_loopback};
+use quorun_http::access::file::TokenFile;
 use quorun_http::access::hosts::HostNames;
+use quorun_http::access::secret::{self, Source};
 use quorun_http::access::tls::Certificate;
-use quorun_http::access::tokens::{self, Tokens};
 use quorun_text::document::text_of;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -34,7 +35,11 @@ pub fn clients(settings: &Settings) -> anyhow::Result<Access> {
     } else {
         HostNames::Any
     };
-    let tokens = settings.tokens.as_deref().map(Tokens::open).transpose()?;
+    let tokens = settings
+        .tokens
+        .as_deref()
+        .map(TokenFile::open)
+        .transpose()?;
     ensure!(
         tokens.is_some() || settings.open || hosts != HostNames::Any,
         "--http {http} can be reached from other machines, and there are no --tokens: anybody there could run programs and change the cluster; give --tokens FILE, or --open if that is meant"
@@ -194,7 +199,7 @@ fn draw_secret(path: &Path) -> anyhow::Result<()> {
             .create_new(true)
             .mode(0o600)
             .open(&draft)?;
-        writeln!(file, "{}", tokens::generate()?.token)?;
+        writeln!(file, "{}", secret::generate(Source::File)?)?;
         file.sync_all()?;
         match std::fs::hard_link(&draft, path) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),

@@ -7,6 +7,7 @@ use anyhow::Context;
 use quorun_engine::admission::AdmissionControl;
 use quorun_engine::cluster::Cluster;
 use quorun_engine::monitoring::Exporter;
+use quorun_http::access::authenticator::Authenticator;
 use quorun_http::access::config::is_loopback;
 use quorun_http::{self as http, App, AppState, Clients, RequestMetrics, Server};
 use quorun_sessions::Sessions;
@@ -41,6 +42,7 @@ pub fn state(
         certificates: super::certificates::in_use(config),
     };
     App::from(AppState {
+        authenticator: Authenticator::new(config.access.tokens.clone(), base.consensus.clone()),
         languages: services.registry.clone(),
         catalogue: services.catalogue.clone(),
         submissions: services.submissions.clone(),
@@ -120,8 +122,8 @@ pub fn serve(
     let listener = tokio::net::TcpListener::from_std(listener).context("the HTTP listener")?;
     let access = &app.options.access;
     let certificate = access.certificate.clone();
-    if let Some(tokens) = access.tokens.clone() {
-        tasks.spawn(tokens.follow());
+    if access.tokens.is_some() {
+        tasks.spawn(Arc::clone(&app.authenticator).follow());
     }
     if let Some(certificate) = certificate.clone() {
         tasks.spawn(certificate.follow());

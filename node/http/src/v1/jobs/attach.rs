@@ -49,6 +49,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_tungstenite::tungstenite;
 
 use super::events;
+use crate::access::authenticator::Denial;
 use crate::app::Shutdown;
 use crate::error::{ApiError, ErrorType};
 use crate::render::json::text;
@@ -140,7 +141,7 @@ pub async fn attach(
     let cursor = StreamCursor::from_id(last.as_deref());
     Ok(upgrade
         .on_upgrade(move |socket| async move {
-            serve(&jobs, &shutdown, id, cursor, socket).await;
+            serve(&jobs, &shutdown, &requester, id, cursor, socket).await;
             drop(waits);
         })
         .into_response())
@@ -176,6 +177,7 @@ impl End {
 async fn serve(
     jobs: &Jobs,
     shutdown: &Shutdown,
+    requester: &Requester,
     job: JobId,
     cursor: StreamCursor,
     socket: WebSocket,
@@ -183,7 +185,9 @@ async fn serve(
     let (mut sink, mut source) = socket.split();
     let (to_program, received) = mpsc::channel(MESSAGES);
     let (runs, place) = watch::channel(None);
-    let followed = jobs.follow(job, cursor, FollowUntil::End);
+    let followed = jobs
+        .follow(job, cursor, FollowUntil::End)
+        .map(|item| events::visible_part(requester, item));
     // The three tasks depend on each other only through channels, so output is sent while the
     // client is still sending input.
     let end = {
@@ -194,6 +198,10 @@ async fn serve(
             end = &mut sending => end,
             end = receiving => end,
             end = &mut forwarding => Some(end),
+            denial = requester.token_ended() => {
+                let code = if denial == Denial::Unconfirmed { TRY_AGAIN } else { POLICY };
+                Some(End::new(code, denial.to_string()))
+            }
             () = shutdown.begun() => {
                 Some(End::new(NODE_ENDS, "this node is about to end; attach through another one"))
             }

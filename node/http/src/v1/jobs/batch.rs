@@ -10,6 +10,7 @@ use http::{HeaderMap, StatusCode};
 use quorun_api::bounded::BoundedVec;
 use quorun_api::job::{Job, ListedJob};
 use quorun_api::submission::JobRequest;
+use quorun_engine::caller::Principal;
 use quorun_engine::jobs::{Accepted, Error, Jobs, SubmissionPermit, key_of_item};
 use quorun_engine::submission::{Rules, Submissions};
 use quorun_ledger::{self as ledger, IdempotencyKey, JobSpec};
@@ -111,7 +112,7 @@ pub async fn submit(
 ) -> Result<Json<BatchAnswer>, ApiError> {
     let parameters = Parameters::new(query)?;
     let timeout = wait_time(parameters.one("wait")?)?;
-    let include = Include::read(&parameters)?;
+    let include = Include::read(&parameters)?.allowed_for(&requester)?;
     let waits = timeout.is_some();
     let (admission, bytes) = requester.admit_json(&headers, body, waits).await?;
     let Admission {
@@ -122,8 +123,15 @@ pub async fn submit(
     let rules = submissions
         .rules_with_problems(&caller, problem_names(&bytes))
         .await?;
-    let (mut items, atomic) = read(&rules, &headers, &bytes)?;
+    let (mut items, atomic) = read(&rules, &caller, &headers, &bytes)?;
     drop(bytes);
+    let end_users = items
+        .iter()
+        .flatten()
+        .map(|(spec, _)| spec.end_user.as_deref());
+    for end_user in BTreeSet::from_iter(end_users) {
+        requester.count_end_user(end_user)?;
+    }
     for (n, item) in items.iter_mut().enumerate() {
         if let Ok((spec, key)) = item
             && let Err(error) = submissions.resolve(&caller, spec, key.as_ref()).await
@@ -203,6 +211,7 @@ fn problem_names(bytes: &[u8]) -> BTreeSet<String> {
 /// Returns the jobs of a batch, and whether the batch is atomic.
 fn read(
     rules: &Rules<'_>,
+    caller: &Principal,
     headers: &HeaderMap,
     bytes: &[u8],
 ) -> Result<(Vec<Item>, bool), ApiError> {
@@ -212,12 +221,13 @@ fn read(
         let problem = ApiError::invalid("jobs", "jobs is empty; send at least one job");
         return Err(problem.with("value", 0).with("limit", 1));
     }
-    Ok((items(rules, headers, jobs)?, request.atomic))
+    Ok((items(rules, caller, headers, jobs)?, request.atomic))
 }
 
 /// Validates each job, and derives its idempotency key from the key of the batch.
 fn items(
     rules: &Rules<'_>,
+    caller: &Principal,
     headers: &HeaderMap,
     jobs: Vec<Box<RawValue>>,
 ) -> Result<Vec<Item>, ApiError> {
@@ -230,7 +240,7 @@ fn items(
     for (n, raw) in jobs.into_iter().enumerate() {
         let place = format!("jobs[{n}]");
         let item = body::json::<JobRequest>(raw.get().as_bytes())
-            .and_then(|request| Ok(rules.check(draft::job(request)?)?))
+            .and_then(|request| Ok(rules.check_for(caller, draft::job(request)?)?))
             .and_then(|spec| {
                 let key = idempotency(headers, || {
                     canonical(raw.get().as_bytes(), &rules.languages)
@@ -366,16 +376,31 @@ mod tests {
             (json!({ "jobs": [], "atomic": "yes" }), "atomic"),
             (json!({ "jobs": [], "colour": 1 }), "colour"),
         ] {
-            let read = read(&fuzz::rules(), &headers, batch.to_string().as_bytes());
+            let read = read(
+                &fuzz::rules(),
+                &Principal::ANYBODY,
+                &headers,
+                batch.to_string().as_bytes(),
+            );
             fuzz::assert_names(read.map(drop), field, &batch);
         }
         for text in ["", "{", "{\"jobs\":[}", "[]", "{\"jobs\":[{]}"] {
-            let read = read(&fuzz::rules(), &headers, text.as_bytes());
+            let read = read(
+                &fuzz::rules(),
+                &Principal::ANYBODY,
+                &headers,
+                text.as_bytes(),
+            );
             fuzz::assert_names(read.map(drop), "body", &text);
         }
         headers.insert("idempotency-key", "k".repeat(256).parse().unwrap());
         let batch = json!({ "jobs": [job] });
-        let read = read(&fuzz::rules(), &headers, batch.to_string().as_bytes());
+        let read = read(
+            &fuzz::rules(),
+            &Principal::ANYBODY,
+            &headers,
+            batch.to_string().as_bytes(),
+        );
         fuzz::assert_names(read.map(drop), "Idempotency-Key", &batch);
     }
 
@@ -385,7 +410,7 @@ mod tests {
             bytes in fuzz::bodies(&sound(), fuzz::NAMES),
             headers in fuzz::headers(&["idempotency-key"]),
         ) {
-            match read(&fuzz::rules(), &headers, &bytes) {
+            match read(&fuzz::rules(), &Principal::ANYBODY, &headers, &bytes) {
                 Ok((items, _)) => {
                     prop_assert!((1..=MAX_JOBS).contains(&items.len()));
                     for problem in items.iter().filter_map(|item| item.as_ref().err()) {

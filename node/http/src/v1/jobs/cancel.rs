@@ -11,7 +11,7 @@ use quorun_api::bounded::BoundedVec;
 use quorun_api::job::Job;
 use quorun_api::words;
 use quorun_engine::jobs::Jobs;
-use quorun_engine::submission::Submissions;
+use quorun_engine::submission::{Invalid, Submissions};
 use quorun_ledger::{JobFilter, JobState};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -110,6 +110,9 @@ pub async fn one(
 ) -> Result<Response, ApiError> {
     let id = job_id(&path(id)?)?;
     if purges(query)? {
+        if caller.is_end_user() {
+            return Err(Invalid::not_allowed("purge").into());
+        }
         if !caller
             .principal()
             .may_remove(&jobs.get(id, false).await?.job)
@@ -122,7 +125,10 @@ pub async fn one(
         client.sessions.purge(&client.user, id).await?;
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let details = jobs.cancel(id).await?;
+    let mut details = jobs.cancel(id).await?;
+    if caller.is_end_user() {
+        details.callback = None;
+    }
     Ok(Json(render::job::details(&details)).into_response())
 }
 

@@ -61,6 +61,7 @@ pub struct Params {
         ("id" = String, Path, format = Uuid, description = "The job"),
         ("last_event_id" = Option<String>, Query, description = "The id of the last event that came; the header goes before it"),
         ("follow" = Option<bool>, Query, description = "With `false` the stream ends when all has been sent that there is, with `shown` where the job goes on"),
+        ("access_token" = Option<String>, Query, description = "A temporary token, for an `EventSource`, which cannot set `Authorization`"),
         ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event that came"),
     ),
     responses(
@@ -106,7 +107,7 @@ pub async fn events(
     });
     let events = events.map(move |item| {
         let _waits = &waits;
-        Ok::<_, Infallible>(event(item))
+        Ok::<_, Infallible>(event(visible_part(&requester, item)))
     });
     let mut response = Sse::new(events)
         .keep_alive(KeepAlive::new().interval(KEEP_ALIVE))
@@ -118,6 +119,19 @@ pub async fn events(
         HeaderValue::from_static("no"),
     );
     Ok(response)
+}
+
+/// Removes the callback from an event for an end user. The owner's URL may contain a secret.
+pub(super) fn visible_part(
+    requester: &Requester,
+    mut item: Result<StreamEvent, Error>,
+) -> Result<StreamEvent, Error> {
+    if let Ok((JobEvent::Finished(details), _)) = &mut item
+        && requester.caller.is_end_user()
+    {
+        details.callback = None;
+    }
+    item
 }
 
 /// Parses the query parameters.

@@ -9,7 +9,7 @@ use quorun_ledger as ledger;
 use serde_json::json;
 
 use crate::app::App;
-use crate::error::ApiError;
+use crate::error::{ApiError, ErrorType};
 use crate::render;
 use crate::render::resubmission;
 use crate::render::results::ViewOptions;
@@ -49,6 +49,17 @@ impl Include {
             output: parts.contains("output"),
             submission: parts.contains("submission"),
         })
+    }
+
+    /// Rejects the submission for an end user. The owner may have sent it, with hidden tests or
+    /// secret variables.
+    pub fn allowed_for(self, requester: &Requester) -> Result<Self, ApiError> {
+        if self.submission && requester.caller.is_end_user() {
+            let detail =
+                "include=submission is not allowed with a temporary token; use include=source";
+            return Err(ApiError::new(ErrorType::NotAllowed, detail).with("field", "include"));
+        }
+        Ok(self)
     }
 
     fn is_anything(self) -> bool {
@@ -110,13 +121,18 @@ impl JobRenderer {
             if include.tests {
                 self.problems.complete(&mut spec).await?;
                 options.cases = Some(spec.tests);
-                options.reveals = requester.caller.reaches(details.job.owner_of_tests());
+                options.reveals = requester
+                    .principal()
+                    .sees_hidden(details.job.owner_of_tests());
             }
         }
-        Ok(Job {
-            submission,
-            ..render::job::details_as(details, &options)
-        })
+        let mut job = render::job::details_as(details, &options);
+        job.submission = submission;
+        // The owner's URL may contain a secret.
+        if requester.caller.is_end_user() {
+            job.callback = None;
+        }
+        Ok(job)
     }
 
     /// Returns jobs as in lists, or whole jobs if any parts were requested.

@@ -75,7 +75,7 @@ pub async fn list(
         None => None,
         Some(text) => Some(cursor::read(text, &filter)?),
     };
-    let include = Include::read(&parameters)?;
+    let include = Include::read(&parameters)?.allowed_for(&requester)?;
     let page = jobs.list(filter.clone(), behind, limit, stale).await?;
     Ok(Json(JobList {
         jobs: renderer.many(&requester, include, &page.jobs).await?,

@@ -92,7 +92,8 @@ pub async fn submit(
 ) -> Result<Response, ApiError> {
     let parameters = Parameters::new(query)?;
     let timeout = wait_time(parameters.one("wait")?)?;
-    let (encoding, include) = (encoding(&parameters)?, Include::read(&parameters)?);
+    let encoding = encoding(&parameters)?;
+    let include = Include::read(&parameters)?.allowed_for(&requester)?;
     let waits = timeout.is_some();
     let (admission, bytes) = requester.admit_json(&headers, body, waits).await?;
     let request: JobRequest = body::json(&bytes)?;
@@ -101,6 +102,7 @@ pub async fn submit(
     })?;
     drop(bytes);
     let draft = draft::job(request)?;
+    requester.count_end_user(draft.end_user.as_deref())?;
     let caller = requester.principal();
     let mut accepted = submissions
         .submit(&caller, admission.place, draft, key)
@@ -147,7 +149,8 @@ pub async fn get(
     let id = job_id(&path(id)?)?;
     let stale = allows_stale(&parameters)?;
     let timeout = wait_time(parameters.one("wait")?)?;
-    let (encoding, include) = (encoding(&parameters)?, Include::read(&parameters)?);
+    let encoding = encoding(&parameters)?;
+    let include = Include::read(&parameters)?.allowed_for(&requester)?;
     let mut details = waiter.jobs.get(id, stale).await?;
     if let Some(timeout) = timeout
         && details.job.state != JobState::Finished

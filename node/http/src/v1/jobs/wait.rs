@@ -150,7 +150,7 @@ pub async fn wait(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Waited>, ApiError> {
-    let include = Include::read(&Parameters::new(query)?)?;
+    let include = Include::read(&Parameters::new(query)?)?.allowed_for(&requester)?;
     let _waits = requester.waiting_slot()?;
     let bytes = body::read(&headers, body, MAX_BODY).await?;
     let (ids, until, timeout) = body::json::<WaitRequest>(&bytes)?.check()?;

@@ -21,6 +21,7 @@ use utoipa::ToSchema;
 
 use super::jobs::list as lists;
 use crate::access::Caller;
+use crate::access::tokens::Scope;
 use crate::error::{ApiError, ErrorType, quoted};
 use crate::render::json::Json;
 use crate::render::values;
@@ -118,7 +119,8 @@ pub async fn get(
     if !parts.is_empty() {
         let manifest = problems.manifest(problem.content.manifest).await?;
         let title = problem.content.title.clone();
-        content = Some(if caller.reaches(&owner) {
+        let is_author = caller.has_scope(Scope::Problems) && caller.principal().sees_hidden(&owner);
+        content = Some(if is_author {
             let mut request = content::request(title, &manifest);
             request
                 .shared_with
@@ -231,14 +233,17 @@ pub async fn list(
         None => None,
         Some(text) => Some(cursor::read_position(text, &only)?),
     };
-    let page = problems.list(only.clone(), behind, limit, stale).await?;
+    let principal = caller.principal();
+    let mut page = problems.list(only.clone(), behind, limit, stale).await?;
+    page.problems
+        .retain(|listed| principal.may_use_problem(&listed.owner, &listed.name));
     let problems = page.problems.into_iter().map(|listed| {
         let ListedProblem {
             owner,
             name,
             problem,
         } = listed;
-        render(&caller.principal(), owner, name, problem)
+        render(&principal, owner, name, problem)
     });
     Ok(Json(ProblemList {
         problems: problems.collect(),
@@ -279,7 +284,7 @@ fn render(
             .content
             .shared_with
             .into_iter()
-            .filter(|_| caller.reaches(&owner))
+            .filter(|_| caller.sees_hidden(&owner))
             .collect(),
         owner: Some(owner).filter(|owner| !owner.is_empty()),
         tests: problem.content.tests,

@@ -9,6 +9,7 @@ pub(crate) mod output;
 mod paths;
 pub mod ports;
 pub(crate) mod processes;
+mod restricted;
 pub(crate) mod root;
 pub(crate) mod runs;
 
@@ -128,8 +129,12 @@ pub async fn create(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, ApiError> {
-    let request: SessionRequest = client.read(&headers, body).await?;
+    let mut request: SessionRequest = client.read(&headers, body).await?;
     let key = idempotency::idempotency(&headers, || json!(request))?;
+    client
+        .requester
+        .count_end_user(request.end_user.as_deref())?;
+    restricted::restrict_session(&client, &mut request).await?;
     let default = client.sessions.default_settings();
     let mut settings = SessionSettings {
         language: request

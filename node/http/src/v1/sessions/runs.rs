@@ -178,6 +178,7 @@ pub async fn run_code(
     let id = path(id)?;
     let request: RunRequest = client.read(&headers, body).await?;
     let key = idempotency::idempotency(&headers, || json!(request))?;
+    super::restricted::check_run(&client.user.principal, &request)?;
     let is_background = request.background;
     let step = Step {
         limits: request.limits.clone(),

@@ -11,6 +11,7 @@ use tokio_util::io::{InspectReader, InspectWriter};
 
 use crate::app::Shutdown;
 use crate::error::ApiError;
+use crate::request::Requester;
 use crate::v1::sessions::client::{STREAM_MEMORY, SessionClient};
 
 /// Time without a byte in either direction after which an HTTP request ends.
@@ -22,6 +23,7 @@ pub(super) const SOCKET_IDLE: Duration = Duration::from_secs(3600);
 pub(super) struct Lease {
     activity: Activity,
     shutdown: Shutdown,
+    requester: Requester,
     _permits: [Permit; 2],
 }
 
@@ -30,6 +32,7 @@ impl Lease {
     pub(super) async fn expired(&self, idle: Duration) -> String {
         tokio::select! {
             () = self.activity.idle_for(idle) => format!("nothing was sent or received for {} s", idle.as_secs()),
+            denial = self.requester.token_ended() => denial.to_string(),
             () = self.shutdown.grace_over() => "this node is about to end; connect through another one".to_owned(),
         }
     }
@@ -55,6 +58,7 @@ pub(super) async fn open(
         Lease {
             activity,
             shutdown,
+            requester: client.requester.clone(),
             _permits: permits,
         },
     ))

@@ -5,9 +5,10 @@ use quorun_api::cluster::Rights;
 use quorun_api::words::TokenRole;
 
 use crate::access::Caller;
-use crate::access::tokens::Role;
+use crate::access::tokens::Token;
 use crate::render::json::Json;
-use crate::render::values::priority;
+use crate::render::token::{role, scopes};
+use crate::render::values::{priority, time};
 
 /// Get the rights of your token
 #[utoipa::path(
@@ -18,21 +19,15 @@ use crate::render::values::priority;
     }))),
 )]
 pub async fn show(Extension(caller): Extension<Caller>) -> Json<Rights> {
-    let (name, role) = match &caller {
-        Caller::Anybody => (None, TokenRole::Admin),
-        Caller::Bearer(token) => (Some(token.name.clone()), role(token.role)),
-    };
+    let token = caller.token();
+    let grant = token.map(|token| &token.grant);
     Json(Rights {
-        name,
-        role,
+        name: grant.map(|grant| grant.name.clone()),
+        role: grant.map_or(TokenRole::Admin, |grant| role(grant.role)),
         max_priority: priority(caller.max_priority()),
+        scopes: grant.and_then(|grant| grant.scopes.as_ref()).map(scopes),
+        id: token.map(Token::id),
+        end_user: caller.principal().end_user().map(str::to_owned),
+        expires_at: token.and_then(|token| token.expires_ms).map(time),
     })
-}
-
-const fn role(role: Role) -> TokenRole {
-    match role {
-        Role::Read => TokenRole::Read,
-        Role::Submit => TokenRole::Submit,
-        Role::Admin => TokenRole::Admin,
-    }
 }
