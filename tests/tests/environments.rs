@@ -1,6 +1,7 @@
 //! Environments: their builds, their cache, and the sessions that begin with them.
 
 mod dockerfiles;
+mod jobs;
 
 use quorun_tests::{
     Answer, Client, Cluster, Engine, ExecutionRecorder, Executor, Plan, SharedCluster, Tokens,

@@ -136,6 +136,10 @@ pub struct ProblemRequest {
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(schema_with = requirements)]
     pub requires: RequirementsRequest,
+    /// Environment in which submissions run, also those of other owners: `NAME`, `NAME:TAG` or `NAME:BUILD`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 384)]
+    pub environment: Option<String>,
     /// Files that are added to submissions, by language. `default` has those for the other languages.
     #[serde(default, skip_serializing_if = "is_empty")]
     #[schema(value_type = BTreeMap<String, Vec<FileRequest>>)]

@@ -191,6 +191,11 @@ pub struct JobRequest {
     /// Start an interpreter for this job instead of forking its program from a template.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fresh_interpreter: bool,
+    /// Environment whose packages, files and variables the program gets: `NAME`, `NAME:TAG` or `NAME:BUILD`.
+    /// A submission to a `problem` runs in the problem's environment instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(min_length = 1, max_length = 384)]
+    pub environment: Option<String>,
     /// Run the job only on a node whose labels meet all of these requirements.
     #[serde(default, skip_serializing_if = "BoundedVec::is_empty")]
     #[schema(schema_with = requirements)]

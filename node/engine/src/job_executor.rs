@@ -1,4 +1,5 @@
-//! Execution of jobs that refer to stored files or have a network, and of the runs of sessions.
+//! Execution of jobs that refer to stored files or have a network or an environment, and of the runs
+//! of sessions.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -6,16 +7,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quorun_executor::deadline::Step;
+use quorun_executor::machines::JobLayer;
 use quorun_executor::{
     DOWNLOAD_LIMIT, Executor, JobFiles, JobStreams, OutputStore, StoredFile, StoredFiles, Task,
 };
-use quorun_ledger::{FileHash, JobResult, JobSpec, Verdict};
+use quorun_ledger::{FileHash, JobResult, JobSpec, Outcome, Output, Verdict};
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{Content, Error, Files, StorageWatch};
+use crate::languages::images::wording;
 use crate::network::{JobNetwork, Proxy};
 use crate::problems::Problems;
-use crate::session_host::SessionHost;
+use crate::session_host::{NoLayer, SessionHost};
 use crate::worker::{JobExecutor, NotRun};
 
 /// Executor whose jobs can refer to stored files and have a network.
@@ -109,6 +112,19 @@ impl JobExecutor for ExecutorWithFiles {
                 return self.host.execute(task, streams, cancel).await;
             }
 
+            let layer = tokio::select! {
+                biased;
+                entered = self.enter_environment(&mut task) => match entered {
+                    Ok(layer) => layer,
+                    Err(NoLayer::Unusable(reason)) => return Ok(JobResult::internal_error(reason)),
+                    Err(NoLayer::NotHere(not_run)) => return Err(not_run),
+                },
+                () = cancel.cancelled() => return Ok(JobResult {
+                    outcome: Outcome::without_run(Verdict::Cancelled, "cancelled before it ran"),
+                    output: Output::default(),
+                }),
+            };
+
             let network = self.proxy.of_job(&task.spec);
             for (name, value) in network.iter().flat_map(JobNetwork::variables) {
                 task.language.env.entry(name).or_insert(value);
@@ -126,7 +142,13 @@ impl JobExecutor for ExecutorWithFiles {
                 return Err(NotRun::Storage(reason.clone()));
             }
 
+            if let (Some(layer), Err(_)) = (&layer, &result) {
+                self.executor.machines().forget_if_removed(layer).await;
+            }
             let mut result = result?;
+            if let Some(notice) = layer.as_ref().and_then(JobLayer::notice) {
+                wording::add_message(&mut result.outcome, notice);
+            }
             if let Some(network) = network {
                 result.output.network = network.connections();
             }
@@ -136,6 +158,32 @@ impl JobExecutor for ExecutorWithFiles {
 }
 
 impl ExecutorWithFiles {
+    /// Lets a task run in its environment, if it has one. The layer stays while the result exists.
+    async fn enter_environment(&self, task: &mut Task) -> Result<Option<JobLayer>, NoLayer> {
+        let Some(environment) = &task.spec.environment else {
+            return Ok(None);
+        };
+        let name = &environment.name;
+        let unusable = |reason: &str| {
+            NoLayer::Unusable(format!("the environment {name:?} cannot be used: {reason}"))
+        };
+        let Some(build) = &environment.build else {
+            return Err(unusable("it has been removed"));
+        };
+
+        let owner = task.spec.owner_of_tests();
+        let layer = match self
+            .host
+            .job_layer(owner, build, &task.language.image)
+            .await
+        {
+            Err(NoLayer::Unusable(reason)) => return Err(unusable(&reason)),
+            provided => provided?,
+        };
+        layer.enter(task);
+        Ok(Some(layer))
+    }
+
     /// Brings a file to this node.
     async fn download(&self, hash: FileHash) -> Result<(), Error> {
         let _step = Step::begin(DOWNLOAD_LIMIT);
@@ -146,15 +194,7 @@ impl ExecutorWithFiles {
     /// with the field that refers to the file.
     async fn find(&self, task: &mut Task) -> Result<(), (String, Error)> {
         // A submission to a shared problem has no stored files of its own.
-        let sharer = task
-            .spec
-            .problem
-            .as_ref()
-            .and_then(|problem| problem.sharer());
-        let owner = sharer
-            .or(task.spec.owner_name())
-            .unwrap_or_default()
-            .to_owned();
+        let owner = task.spec.owner_of_tests().to_owned();
         let is_run = task.spec.session.is_some();
         let mut found = std::collections::HashSet::new();
         for (field, stored) in task.spec.stored_files_mut() {

@@ -40,6 +40,7 @@ pub mod clock;
 pub mod cluster;
 pub mod compilations;
 pub mod dispatch;
+pub mod environments;
 pub mod files;
 pub mod hosts;
 pub mod job_executor;

@@ -2,7 +2,9 @@
 
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use quorun_executor::machines::JobLayer;
 use quorun_executor::{JobStreams, Task};
+use quorun_ledger::job::PinnedBuild;
 use quorun_ledger::{JobResult, JobSpec};
 use quorun_proto::v1::MachineBytes;
 use tokio_util::sync::CancellationToken;
@@ -10,6 +12,14 @@ use uuid::Uuid;
 
 use crate::files;
 use crate::worker::NotRun;
+
+/// Reason why a job does not get the files of its environment.
+pub enum NoLayer {
+    /// A further attempt would fail in the same way.
+    Unusable(String),
+    /// Another node may provide them, or this one later.
+    NotHere(NotRun),
+}
 
 /// The machines of the sessions that are live on this node.
 pub trait SessionHost: Send + Sync {
@@ -29,6 +39,15 @@ pub trait SessionHost: Send + Sync {
         streams: JobStreams,
         cancel: CancellationToken,
     ) -> BoxFuture<'_, Result<JobResult, NotRun>>;
+
+    /// Returns the layer with which an owner's jobs run in a build. `image` is this node's name for the
+    /// image of the build.
+    fn job_layer<'a>(
+        &'a self,
+        owner: &'a str,
+        build: &'a PinnedBuild,
+        image: &'a str,
+    ) -> BoxFuture<'a, Result<JobLayer, NoLayer>>;
 
     /// Answers another node's request to a machine.
     fn serve_peer(

@@ -35,6 +35,7 @@ use bollard::query_parameters::{
 };
 use futures::StreamExt;
 use quorun_metrics::Pace;
+use quorun_warden::protocol::CONFINED_OPTION;
 use tokio_util::io::StreamReader;
 
 pub(crate) use self::builds::Build;
@@ -293,6 +294,11 @@ impl Docker {
         let name = format!("quorun-sandbox-{sandbox}");
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
         let mut body = self.container(key);
+        if machine.is_none() && layers::is_layer(&key.image) {
+            body.cmd
+                .get_or_insert_default()
+                .push(CONFINED_OPTION.to_owned());
+        }
         let socket = if let Some(machine) = machine {
             // Root could enter the folder with the sockets of other sandboxes, so it uses the engine's streams.
             machine::configure(&mut body, machine, self.is_gvisor());

@@ -137,6 +137,13 @@ impl Sandboxes {
             CreateError::Unreachable(_) => {
                 RunResult::Unavailable(self.health.set_unavailable(error.to_string()))
             }
+            // One owner's files must not suspend the node. A probe finds out whether it is sick.
+            _ if task.is_in_environment() => {
+                self.health.doubt();
+                RunResult::Unavailable(Unavailable {
+                    reason: format!("the job's environment: {error}"),
+                })
+            }
             CreateError::ImageMissing(_) => {
                 RunResult::finished(JobResult::internal_error(error.to_string()))
             }

@@ -10,6 +10,7 @@ use quorun_warden::protocol::{
     Collect, Limits, Program, Run, Step, TEMPLATE_LEAST_KB, Template, Zygote, largest_stdin_file,
 };
 
+use crate::docker::layers::is_layer;
 use crate::files::{JobFiles, announced};
 use crate::input;
 use crate::warden_client::Network;
@@ -164,6 +165,11 @@ impl Task {
             files: self.files.clone(),
             network: None,
         }
+    }
+
+    /// Returns whether the task runs on the files of an environment, whose tools are not trusted.
+    pub(crate) fn is_in_environment(&self) -> bool {
+        is_layer(&self.language.image)
     }
 
     /// Returns whether clients may follow the program's output while it runs. The output of test

@@ -284,9 +284,14 @@ fn not_started(task: &Task, error: &StartError, party: Party) -> Outcome {
         _ => "run",
     };
     if error.not_found {
+        let place = if task.is_in_environment() {
+            "the job's environment"
+        } else {
+            &task.language.image
+        };
         return internal(format!(
-            "the program {} ({step} step of {}) was not found in {}; install it there",
-            error.program, task.language.name, task.language.image
+            "the program {} ({step} step of {}) was not found in {place}; install it there",
+            error.program, task.language.name
         ));
     }
     internal(format!(

@@ -474,6 +474,7 @@ pub const NAMES: &[&str] = &[
     "zygote",
     "preload",
     "fresh_interpreter",
+    "environment",
     "requires",
     "commands",
     "network",

@@ -1,4 +1,4 @@
-//! Environments: named starting points for sessions.
+//! Environments: named starting points for sessions and jobs.
 //!
 //! The ledger knows their builds and holds their files. The checkpoint, the settings and the log of a
 //! build are in these files, and so count towards the owner's quota.
@@ -12,6 +12,17 @@ use crate::content::StoredContent;
 use crate::file::FileHash;
 use crate::job::JobId;
 use crate::node::NodeId;
+
+/// Tag of a name that has none.
+pub const DEFAULT_TAG: &str = "default";
+
+/// Splits `NAME` or `NAME:TAG`.
+#[must_use]
+pub fn split_tag(reference: &str) -> (&str, &str) {
+    reference
+        .split_once(':')
+        .unwrap_or((reference, DEFAULT_TAG))
+}
 
 /// Record of an environment. It does not expire.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +40,26 @@ pub struct Environment {
 }
 
 impl Environment {
+    /// Returns the ID and the result of the build that has a tag or an ID.
+    ///
+    /// # Errors
+    /// If none is ready, returns the end of the sentence "the environment does not exist".
+    pub fn ready_build(&self, tag: &str) -> Result<(Uuid, StoredContent), String> {
+        let wanted = self.tags.get(tag).copied().or_else(|| tag.parse().ok());
+        let found = self
+            .builds
+            .iter()
+            .rfind(|(id, build)| wanted.map_or(build.tags.contains(tag), |wanted| wanted == **id));
+        match found.map(|(id, build)| (id, &build.state)) {
+            Some((id, BuildState::Ready(result))) => Ok((*id, *result)),
+            Some((_, BuildState::Failed { reason, .. })) => {
+                Err(format!(", because its build has failed: {reason}"))
+            }
+            Some(_) => Err(" yet; its build is under way".to_owned()),
+            None => Err(format!("; its tags are {:?}", self.tags.keys())),
+        }
+    }
+
     /// Returns the stored files that it needs.
     #[must_use]
     pub fn files(&self) -> BTreeSet<FileHash> {

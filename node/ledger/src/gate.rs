@@ -20,9 +20,9 @@ use crate::content::Content;
 use crate::environment::{Build, BuildState, Environment};
 use crate::job::network::{ConnectionOutcome, Connections};
 use crate::job::{
-    Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, GroupResult, JobProblem,
-    JobResult, JobSpec, Judged, Outcome, Output, OutputFile, Party, Protocol, Reason, Terminal,
-    TestCase, TestGroup, TestResult, UnitTests, Verdict, Words,
+    Aggregation, Calls, Cause, Checker, CheckerProgram, Compile, GroupResult, JobEnvironment,
+    JobProblem, JobResult, JobSpec, Judged, Outcome, Output, OutputFile, Party, PinnedBuild,
+    Protocol, Reason, Terminal, TestCase, TestGroup, TestResult, UnitTests, Verdict, Words,
 };
 use crate::language::{Language, Pinned};
 use crate::owner::Owner;
@@ -288,6 +288,7 @@ impl JobSpec {
             terminal,
             problem,
             fresh_interpreter,
+            environment,
             requires,
             commands,
             rejudge,
@@ -321,6 +322,7 @@ impl JobSpec {
             terminal.rules(),
             problem.rules(),
             commands.rules(),
+            environment.rules(),
             session.rules(),
             run.rules(),
             if_used(*fresh_interpreter, RULES_TEMPLATES),
@@ -343,6 +345,15 @@ impl JobSpec {
                 .as_ref()
                 .map_or(ALWAYS, |spec| spec.needed_rules().max(RULES_HEALTH)),
         ])
+    }
+}
+
+impl Gated for JobEnvironment {
+    #[rustfmt::skip] // lists of fields
+    fn rules(&self) -> u32 {
+        let Self { name: _, owner: _, build } = self;
+        let (None | Some(PinnedBuild { id: _, image: _, result: _, segments: _ })) = build;
+        RULES_HEALTH
     }
 }
 
@@ -544,8 +555,11 @@ impl Gated for NewJob {
             manifest: _,
             limits: _,
             requires,
+            environment,
         } = self;
-        if_used(!requires.is_empty(), RULES_KEEPING).max(RULES_FILES)
+        if_used(!requires.is_empty(), RULES_KEEPING)
+            .max(environment.rules())
+            .max(RULES_FILES)
     }
 }
 

@@ -28,7 +28,8 @@ pub use self::judging::{
     TestResult, Tolerance, UnitTests, Words,
 };
 pub use self::references::{
-    IdempotencyKey, JobProblem, Judgement, Rejudge, RejudgingId, Replacement,
+    IdempotencyKey, JobEnvironment, JobProblem, Judgement, PinnedBuild, Rejudge, RejudgingId,
+    Replacement,
 };
 pub use self::result::{Compile, JobResult, Outcome, Output, Verdict};
 use self::run::{MachineRun, Run, RunId};
@@ -191,6 +192,9 @@ pub struct Job {
     /// True if the submission refers to stored files.
     #[serde(default, skip_serializing_if = "is_false")]
     pub stored_files: bool,
+    /// Name of its environment, and ID of the build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<Box<(String, Uuid)>>,
     /// Requirements of the submission.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<String>,

@@ -10,7 +10,7 @@ use crate::codec::is_false;
 use crate::content::StoredContent;
 use crate::file::FileHash;
 pub use crate::job::JobProblem;
-use crate::job::{Checker, GroupTree, JobSpec, TestCase};
+use crate::job::{Checker, GroupTree, JobEnvironment, JobSpec, TestCase};
 use crate::program::SourceFile;
 
 /// Stands for all owners in [`ProblemContent::shared_with`].
@@ -103,16 +103,23 @@ impl Manifest {
     /// problem judge it.
     #[must_use]
     pub fn requires(&self, tests_only: bool) -> &[String] {
-        let JobSpec {
-            checker,
-            grader,
-            requires,
-            ..
-        } = &self.judging;
-        if tests_only && checker.program().is_none() && grader.is_none() {
+        if tests_only && !self.has_judges() {
             return &[];
         }
-        requires
+        &self.judging.requires
+    }
+
+    /// Returns its environment. It applies to the same jobs as its [requirements](Self::requires).
+    #[must_use]
+    pub fn environment(&self, tests_only: bool) -> Option<Box<JobEnvironment>> {
+        if tests_only && !self.has_judges() {
+            return None;
+        }
+        self.judging.environment.clone()
+    }
+
+    fn has_judges(&self) -> bool {
+        self.judging.checker.program().is_some() || self.judging.grader.is_some()
     }
 
     /// Returns the stored files that the manifest refers to. The same file may occur several times.

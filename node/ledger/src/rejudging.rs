@@ -167,4 +167,7 @@ pub struct NewJob {
     /// Requirements of that version, which the job gets in addition to its own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requires: Vec<String>,
+    /// Environment of the new job, in place of that of the old one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<Box<crate::job::JobEnvironment>>,
 }

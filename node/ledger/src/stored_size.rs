@@ -76,6 +76,9 @@ pub fn of_submission(spec: &JobSpec, key: Option<&str>) -> u64 {
     let problem = spec.problem.as_ref();
     let of_job = of_job
         + problem.map_or(0, |problem| text(&problem.name) + text("problem"))
+        + spec.environment.as_ref().map_or(0, |own| {
+            text("environment") + encoded(&(&own.name, uuid::Uuid::nil()))
+        })
         + spec
             .rejudge
             .map_or(0, |job| encoded(&job) + text("rejudge"))

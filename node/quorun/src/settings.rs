@@ -176,7 +176,7 @@ pub struct Settings {
     /// Size of the images that this node has pulled for sessions, MiB; beyond it the least recently used are removed [default: 51200]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..1 << 40))]
     pub session_image_cache_mb: Option<u64>,
-    /// Size of the layers from which forks and sessions of environments start on this node, MiB; 0 for none [default: 20480]
+    /// Size of the layers from which forks and environments start on this node, MiB; 0 keeps only those that jobs are using [default: 20480]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(..1 << 40))]
     pub session_layer_cache_mb: Option<u64>,
     /// Hosts that sandboxes of E2B, sessions of MCP and builds reach unless they name their own (comma-separated)

@@ -10,6 +10,7 @@
 
 mod archive;
 mod cgroup;
+mod confinement;
 mod environment;
 mod files;
 mod filter;

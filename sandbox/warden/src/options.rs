@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 
+use quorun_warden::protocol::CONFINED_OPTION;
 use quorun_warden::protocol::network::NETWORK_OPTION;
 
 /// Search path of a step if the warden's environment has none.
@@ -28,6 +29,8 @@ pub(crate) struct Options {
     pub(crate) path: String,
     /// `true` if programs may connect to the [`network`](quorun_warden::protocol::network).
     pub(crate) network: bool,
+    /// `true` if the sandbox needs a [`Confinement`](crate::confinement::Confinement).
+    pub(crate) confined: bool,
 }
 
 impl Options {
@@ -35,13 +38,9 @@ impl Options {
         arguments: impl Iterator<Item = OsString>,
     ) -> Result<Self, String> {
         let contained = std::process::id() == 1;
-        let mut network = false;
-        let arguments = arguments.filter(|argument| {
-            let is_network = argument == NETWORK_OPTION;
-            network |= is_network;
-            !is_network
-        });
-        let (work, tmp) = folders(arguments)?;
+        let (flags, arguments): (Vec<_>, Vec<_>) = arguments
+            .partition(|argument| argument == NETWORK_OPTION || argument == CONFINED_OPTION);
+        let (work, tmp) = folders(arguments.into_iter())?;
         let (work, tmp) = match (work, tmp, contained) {
             (Some(work), Some(tmp), _) => (work, tmp),
             (None, None, true) => (PathBuf::from("/box"), PathBuf::from("/tmp")),
@@ -71,7 +70,8 @@ impl Options {
             contained,
             uids,
             path,
-            network,
+            network: flags.contains(&NETWORK_OPTION.into()),
+            confined: flags.contains(&CONFINED_OPTION.into()),
         })
     }
 }
@@ -86,7 +86,7 @@ fn folders(
             b"--tmp" => &mut tmp,
             other => {
                 return Err(format!(
-                    "unknown argument {:?}; it takes --box DIR, --tmp DIR and {NETWORK_OPTION}",
+                    "unknown argument {:?}; it takes --box DIR, --tmp DIR, {CONFINED_OPTION} and {NETWORK_OPTION}",
                     String::from_utf8_lossy(other)
                 ));
             }

@@ -265,6 +265,9 @@ pub struct Template {
     pub needed: Vec<String>,
 }
 
+/// Option of a warden whose image has files of a client, so that its interpreters are not trusted.
+pub const CONFINED_OPTION: &str = "--confined";
+
 /// Environment variable that enables a template's hook. Without it the hook does nothing.
 pub const TEMPLATE_VARIABLE: &str = "QUORUN_TEMPLATE";
 

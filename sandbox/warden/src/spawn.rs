@@ -14,6 +14,7 @@ use std::path::Path;
 use quorun_warden::protocol::{StartError, Step, WindowSize};
 use rustix::process::Pid;
 
+use crate::confinement::Confinement;
 use crate::environment::Variable;
 use crate::memory::ForkExclusion;
 use crate::user::User;
@@ -47,6 +48,7 @@ pub(crate) struct SpawnContext<'a> {
     pub(crate) image: &'a [Variable],
     pub(crate) user: Option<User>,
     pub(crate) contained: bool,
+    pub(crate) confinement: Option<&'a Confinement>,
 }
 
 /// A program that has been started, and the warden's ends of its stdin, stdout and stderr.
@@ -98,6 +100,7 @@ pub(crate) fn spawn(
         extra,
         user: context.user,
         contained: context.contained,
+        confinement: context.confinement,
         parent: rustix::process::getpid(),
         limits: rlimits(&step.limits, context.user.is_some()),
     };

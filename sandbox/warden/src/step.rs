@@ -46,6 +46,8 @@ pub(crate) struct Meters {
     pub(crate) processors: u32,
     /// Processes of the template interpreters.
     pub(crate) templates: Vec<Pid>,
+    /// `true` if their CPU time during a step counts for that step.
+    pub(crate) charges_templates: bool,
 }
 
 impl Meters {
@@ -68,8 +70,11 @@ impl Meters {
         others.is_some()
     }
 
-    /// Returns the CPU time of the warden and its templates, in microseconds.
+    /// Returns the CPU time of the warden and its trusted templates, in microseconds.
     fn own_cpu_us(&self) -> u64 {
+        if self.charges_templates {
+            return processes::own_cpu_us();
+        }
         let templates = self.templates.iter().copied().map(processes::cpu_us_of);
         processes::own_cpu_us() + templates.sum::<u64>()
     }

@@ -26,6 +26,7 @@ use rustix::stdio;
 
 use crate::archive::Archive;
 use crate::cgroup::Cgroup;
+use crate::confinement::Confinement;
 use crate::environment::{self, Variable};
 use crate::files;
 use crate::filter::Filter;
@@ -63,6 +64,7 @@ pub(crate) struct Warden {
     /// Variables that the image sets in every program's environment.
     image: Vec<Variable>,
     next_uid: Option<u32>,
+    confinement: Option<Confinement>,
     signals: OwnedFd,
     decoder: Decoder,
     /// Descriptors that have come with [`Request::Pipes`].
@@ -144,7 +146,7 @@ enum Source {
 }
 
 impl Warden {
-    pub(crate) fn new(options: Options) -> io::Result<Self> {
+    pub(crate) fn new(mut options: Options) -> io::Result<Self> {
         if options.uids.is_some() {
             rustix::thread::set_thread_groups(&[])?;
         }
@@ -189,6 +191,11 @@ impl Warden {
         if let Some(network) = &network {
             image.extend(network.variables()?);
         }
+        let mut confinement = None;
+        if let (Some(uids), true) = (&mut options.uids, options.confined) {
+            let random = random_uid(uids)?;
+            confinement = Some(Confinement::new(uids, random)?);
+        }
         let next_uid = options.uids.as_ref().map(random_uid).transpose()?;
         // Allocate the buffer without placing it on the stack first, because every program would
         // inherit the larger stack.
@@ -201,6 +208,7 @@ impl Warden {
                 cgroup,
                 contained: options.contained,
                 processors: processes::processors(),
+                charges_templates: options.confined,
                 templates: Vec::new(),
             },
             options,
@@ -208,6 +216,7 @@ impl Warden {
             initial,
             image,
             next_uid,
+            confinement,
             signals,
             decoder: Decoder::default(),
             pipes: Vec::new(),
@@ -266,6 +275,9 @@ impl Warden {
             self.out.flush()?;
             self.start_zygote()?;
             self.maintain_template()?;
+            if let (Some(confinement), None) = (&mut self.confinement, &self.job) {
+                confinement.check_idle(&self.meters.cgroup)?;
+            }
         }
         Ok(())
     }
@@ -327,7 +339,14 @@ impl Warden {
             Some(active) => Some(active.next_check()),
             None => self.renewal_time(),
         };
-        let next = next.into_iter().chain(self.out.due_later(now)).min();
+        let idle_check = match (&self.confinement, &self.job) {
+            (Some(confinement), None) => Some(confinement.next_check),
+            _ => None,
+        };
+        let next = [next, idle_check, self.out.due_later(now)]
+            .into_iter()
+            .flatten()
+            .min();
         let timeout = next.map(|next| {
             let rest = next.saturating_duration_since(now);
             // Cap a wait that is too long for the type. The loop then waits again.

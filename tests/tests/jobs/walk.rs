@@ -383,6 +383,14 @@ async fn guides_lead_to_their_results() {
     for guide in guides {
         let mut examples = examples(&guide);
         assert!(!examples.is_empty(), "{guide} has no examples");
+        // Jobs in an environment need containers.
+        if guide.contains("install-packages") {
+            let plan = quorun_tests::Plan::new(quorun_tests::Executor::Docker);
+            let cluster = Cluster::start(plan.nodes(1).slots(1)).await;
+            cluster.last_rules().await;
+            check(&examples, &cluster).await;
+            continue;
+        }
         if !examples
             .iter()
             .any(|example| example.command.contains("quorun token "))

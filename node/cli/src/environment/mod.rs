@@ -22,7 +22,7 @@ use crate::table::table;
 
 const ENVIRONMENTS: &str = "/v1/environments";
 
-/// Build and manage the starting points of sessions.
+/// Build and manage environments: packages and files for jobs and sessions.
 #[derive(Debug, Subcommand)]
 pub enum EnvCommand {
     /// Build an environment from a folder with a Dockerfile

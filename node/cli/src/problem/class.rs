@@ -58,6 +58,9 @@ pub struct PutArgs {
     /// Limit of submissions, such as cpu_ms=1000; repeatable
     #[arg(long, value_name = "NAME=NUMBER")]
     limit: Vec<String>,
+    /// Environment with the packages that submissions and tests can use
+    #[arg(long, value_name = "NAME")]
+    environment: Option<String>,
     /// Other owners who can submit to it (comma-separated), or '*' for all
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
@@ -78,6 +81,9 @@ pub async fn put(args: &PutArgs) -> anyhow::Result<ExitCode> {
     problem["languages"] = json!(args.lang);
     problem["limits"] = job::limits(&args.limit)?.into();
     problem["shared_with"] = json!(args.share);
+    if let Some(name) = &args.environment {
+        problem["environment"] = json!(name);
+    }
     if !args.compile_arg.is_empty() {
         problem["compile_args"] = json!(args.compile_arg);
     }

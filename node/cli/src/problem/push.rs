@@ -49,6 +49,9 @@ pub struct PushOptions {
     /// repeatable
     #[arg(long, value_name = "LABEL")]
     require: Vec<String>,
+    /// Environment with the packages that submissions can use
+    #[arg(long, value_name = "NAME")]
+    environment: Option<String>,
     /// Other owners who can submit to it (comma-separated), or '*' for all
     #[arg(long, value_name = "OWNERS", value_delimiter = ',')]
     share: Vec<String>,
@@ -134,6 +137,9 @@ pub async fn push(
     );
     options.limits.apply(package, &mut problem)?;
     problem["time_factors"] = json!(time_factors(&options.time_factor)?);
+    if let Some(name) = &options.environment {
+        problem["environment"] = json!(name);
+    }
     if !options.require.is_empty() {
         problem["requires"] = json!(options.require);
     }

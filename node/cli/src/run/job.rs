@@ -227,6 +227,9 @@ pub fn options(args: &RunArgs) -> anyhow::Result<Value> {
     if !args.compile_arg.is_empty() {
         options["compile_args"] = json!(args.compile_arg);
     }
+    if let Some(name) = &args.environment {
+        options["environment"] = json!(name);
+    }
     if !args.require.is_empty() {
         options["requires"] = json!(args.require);
     }

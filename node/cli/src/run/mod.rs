@@ -88,6 +88,9 @@ pub struct RunArgs {
     /// Label that the node must have, such as gpu or 'memory>=32g'; repeatable
     #[arg(long, value_name = "LABEL")]
     require: Vec<String>,
+    /// Environment with the packages that the program needs; see `quorun env build`
+    #[arg(long, value_name = "NAME", conflicts_with = "problem")]
+    environment: Option<String>,
     /// Host that the program can reach, such as pypi.org or '*.example.com'; repeatable
     #[arg(long, value_name = "HOST")]
     network: Vec<String>,

@@ -100,6 +100,9 @@ pub async fn before_class(
     let mut problem = grader.sent.clone();
     problem["limits"] = job::limits(&args.limit)?.into();
     problem["requires"] = json!(args.require);
+    if let Some(name) = &args.environment {
+        problem["environment"] = json!(name);
+    }
     if !args.compile_arg.is_empty() {
         problem["compile_args"] = json!(args.compile_arg);
     }

@@ -70,6 +70,7 @@ impl Problems {
                 judging: JobSpec {
                     checker,
                     tests,
+                    environment: manifest.judging.environment.clone(),
                     ..JobSpec::default()
                 },
                 limits: manifest.limits.clone(),

@@ -320,18 +320,25 @@ impl Rejudgings {
                 manifest: None,
                 limits: None,
                 requires: Vec::new(),
+                environment: spec.environment.clone(),
             };
             if let (Some(problem), Some(own)) = (problem, &spec.problem) {
                 let stored = problem.content.manifest;
                 new.manifest = Some(stored);
                 let manifest = self.problems.manifest(stored).await?;
                 new.requires = manifest.requires(own.tests_only).to_vec();
+                if !own.tests_only || new.environment.is_none() {
+                    new.environment = manifest.environment(own.tests_only);
+                }
                 if !own.tests_only && !own.own_limits {
                     let limits = submissions
                         .rules()
                         .limits_by_problem(&spec.language, &manifest);
                     new.limits = Some(limits.unwrap_or(spec.limits));
                 }
+            }
+            if let Some(reference) = new.environment.take() {
+                new.environment = Some(submissions.renew_environment(*reference).await?);
             }
             jobs.push(new);
         }

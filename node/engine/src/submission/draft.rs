@@ -68,6 +68,8 @@ pub struct Draft {
     pub terminal: Option<Terminal>,
     /// Start an interpreter for this job instead of forking its program from a template.
     pub fresh_interpreter: bool,
+    /// Name of the environment in which the program runs.
+    pub environment: Option<String>,
     /// Requirements on the labels of the node.
     pub requires: Vec<String>,
     /// Hosts that the program and its compiler can reach.
@@ -322,6 +324,8 @@ pub struct ProblemDraft {
     pub source_kb: Option<u64>,
     /// Languages in which the problem may be solved; all if it is empty.
     pub languages: Vec<String>,
+    /// Name of the environment in which submissions run.
+    pub environment: Option<String>,
     /// Requirements on the labels of the nodes that judge submissions.
     pub requires: Vec<String>,
     /// Files that are added to submissions, by language.

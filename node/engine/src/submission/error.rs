@@ -64,6 +64,11 @@ pub enum InvalidKind {
         /// Name of the problem.
         name: String,
     },
+    /// The owner has no such environment, or no build of it is ready.
+    UnknownEnvironment {
+        /// Name of the environment.
+        name: String,
+    },
     /// The owner has no such stored file.
     UnknownFile {
         /// Hash of the file.

@@ -11,7 +11,7 @@ use super::end_user::check_end_user;
 use super::error::Invalid;
 use super::judging::Judging;
 use super::rules::{Rules, not_printable, word, words};
-use super::{callback, interactive};
+use super::{callback, environment, interactive};
 use crate::callbacks;
 use crate::languages::registry;
 use crate::limits::MIN_RETENTION;
@@ -156,6 +156,7 @@ impl Rules<'_> {
             callback,
             interactive: draft.interactive,
             terminal,
+            environment: environment::of_job(draft.environment, named.as_ref())?,
             problem: named.map(|(problem, _)| Box::new(problem)),
             fresh_interpreter: draft.fresh_interpreter,
             requires,

@@ -22,8 +22,8 @@
 //!    all checks without I/O: `job` for the whole, `source_files`, `limits`, `judging`, `checker`,
 //!    `calls`, `groups`, `problem`, `network` and `callback` for the parts. It fills in every default, so
 //!    that the job means the same on any node at any later time. [`Submissions::resolve`] finally
-//!    confirms that the owner has the stored files that the job refers to. A mistake is an
-//!    [`Invalid`], which names the field, its value and its limit.
+//!    confirms that the owner has the stored files that the job refers to, and fixes the build of
+//!    its `environment`. A mistake is an [`Invalid`], which names the field, its value and its limit.
 //!
 //! 4. **Proposal** ([`crate::jobs`], `quorun_consensus`). The node draws the job's id, begins to
 //!    watch for it, and sends a command to the leader. It repeats a proposal that gets no reply,
@@ -68,6 +68,7 @@ mod checker;
 mod custom_tests;
 mod draft;
 mod end_user;
+mod environment;
 mod error;
 mod groups;
 mod interactive;

@@ -13,10 +13,10 @@ use super::draft::{Data, Draft, DraftFile, DraftTest, ProblemDraft};
 use super::error::{Invalid, InvalidKind};
 use super::job::compile_args;
 use super::judging::Judging;
-use super::requirements;
 use super::rules::{Rules, not_printable, words};
 use super::solution::usable_solution;
 use super::source_files::data_files;
+use super::{environment, requirements};
 use crate::limits::LEAST;
 use crate::wording::quoted;
 
@@ -142,6 +142,7 @@ impl Rules<'_> {
                 parallel,
                 stop_on_failure,
                 compile_args: draft.compile_args,
+                environment: draft.environment.map(environment::named).transpose()?,
                 requires: requirements::parse(&draft.requires)?.into_iter().collect(),
                 ..JobSpec::default()
             },

@@ -36,6 +36,11 @@ impl Rules<'_> {
         {
             return Err(Invalid::not_listed("language", &language));
         }
+        if let Some(name) = &draft.environment
+            && !restrictions.environments.contains(name)
+        {
+            return Err(Invalid::not_listed("environment", name));
+        }
         match &mut draft.problem {
             Some(name) => *name = caller.problem_reference(name),
             None => check_maxima(&draft.limits, &self.maxima(restrictions, &draft)?)?,
@@ -112,7 +117,7 @@ fn check_fields(draft: &Draft) -> Result<(), Invalid> {
         language: _, source: _, files: _, lists_files: _, entrypoint: _, stdin: _, problem: _,
         samples_only: _, outputs: _, args: _, compile_args: _, env: _, limits: _, labels: _, end_user: _,
         priority: _, interactive: _, terminal: _, fresh_interpreter: _, output_order: _, buffered: _,
-        plain_flags: _,
+        plain_flags: _, environment: _,
     } = draft;
     #[rustfmt::skip] // list of fields
     let DraftJudging {

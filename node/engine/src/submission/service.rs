@@ -15,6 +15,7 @@ use super::rules::{NamedProblems, Rules, SOURCE_SETTING};
 use super::spill;
 use crate::caller::Principal;
 use crate::cluster::settings::ClusterSettings;
+use crate::environments::Builds;
 use crate::files::{self, Files};
 use crate::jobs::{self, Accepted, Jobs, SubmissionPermit};
 use crate::languages::Catalogue;
@@ -56,14 +57,17 @@ pub struct Parts {
 #[derive(Clone)]
 pub struct Submissions {
     pub(super) inner: Arc<Parts>,
+    pub(super) builds: Builds,
 }
 
 impl Submissions {
     /// Creates the service of a node.
     #[must_use]
     pub fn new(parts: Parts) -> Self {
-        let inner = Arc::new(parts);
-        Self { inner }
+        Self {
+            builds: Builds::new(parts.files.clone()),
+            inner: Arc::new(parts),
+        }
     }
 
     /// Returns the upper bounds of what a submission may request.
@@ -256,7 +260,7 @@ impl Submissions {
     }
 
     /// Completes a job that has passed [`Rules::check`] with what only the ledger knows: the sizes
-    /// of its stored files.
+    /// of its stored files, and the build of its environment.
     ///
     /// # Errors
     /// Returns an error if the caller does not have one of the files, unless a job with this key
@@ -268,13 +272,19 @@ impl Submissions {
         key: Option<&'a IdempotencyKey>,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
-            let found = self.find_files(caller, spec.stored_files_mut()).await;
+            let mut found = self.find_files(caller, spec.stored_files_mut()).await;
+            if found.is_ok() {
+                found = self.pin_environment(caller, spec).await;
+            }
             if let Err(Error::Invalid(invalid)) = &found
-                && matches!(invalid.kind, InvalidKind::UnknownFile { .. })
+                && matches!(
+                    invalid.kind,
+                    InvalidKind::UnknownFile { .. } | InvalidKind::UnknownEnvironment { .. }
+                )
             {
                 let owner = caller.owner().map(|owner| owner.name);
                 if self.inner.jobs.has_key(owner.as_deref(), key).await? {
-                    // The request is repeated, and its job was accepted when the file was there.
+                    // The request is repeated, and its job was accepted when nothing was missing.
                     return Ok(());
                 }
             }

@@ -69,6 +69,11 @@ impl Submissions {
             wait_for_rules(&self.inner.consensus, rules).await?;
             self.find_files(caller, manifest.stored_files_mut()).await?;
             self.check_stored_cases(&manifest.judging).await?;
+            self.pin_environment(caller, &mut manifest.judging).await?;
+            if let Some(environment) = &mut manifest.judging.environment {
+                // Each submission gets the build that is current then.
+                environment.build = None;
+            }
 
             let manifest = Arc::new(manifest);
             let problems = &self.inner.problems;

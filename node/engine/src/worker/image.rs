@@ -115,6 +115,15 @@ impl<'a> ImageSearch<'a> {
         if let Some(session) = &spec.session {
             return self.of_run(session.id, spec, language).await;
         }
+        if let Some(build) = spec.environment_build() {
+            language.image.clone_from(&build.image);
+            // Any other image is pulled when the layer is made.
+            if own_images::is_own(&build.image) {
+                self.find(language, |_, _| false).await;
+            }
+            return Ok(());
+        }
+
         let fits = |absence: &Absence, language: &Language| {
             absence.base.is_some() && base::fits(spec, language)
         };

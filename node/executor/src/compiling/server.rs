@@ -96,6 +96,8 @@ impl Servers {
 fn request(task: &Task) -> Option<Bytes> {
     let Task { language, spec, .. } = task;
     if spec.fresh_interpreter
+        // Its `javac` would run beyond the limits and the end of the job.
+        || task.is_in_environment()
         || spec.isolation_key.is_some()
         || task::compile_memory_kb(task) < MEMORY_KB
     {

@@ -22,6 +22,11 @@ const REPOSITORY: &str = "quorun.invalid/layer";
 /// End of a tar archive, and so an empty one.
 pub(crate) const END_OF_TAR: [u8; 1024] = [0; 1024];
 
+/// Returns whether an image is one of these, and so has files that a client has chosen.
+pub(crate) fn is_layer(image: &str) -> bool {
+    image.starts_with(REPOSITORY)
+}
+
 /// Returns the zeros that follow content of this size in a tar archive.
 pub(crate) fn padding(size: u64) -> &'static [u8] {
     &END_OF_TAR[..(size.next_multiple_of(512) - size) as usize]
@@ -88,7 +93,10 @@ impl Docker {
         let base = self.inspect_image(base).await?;
         let volumes = base.config.as_ref().and_then(|all| all.volumes.as_ref());
         if volumes.is_some_and(|volumes| !volumes.is_empty()) {
-            return Err(io::Error::other("the image declares volumes"));
+            return Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "the image declares volumes",
+            ));
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let name = format!("{REPOSITORY}:{:x}-{number}", self.tag);

@@ -22,6 +22,7 @@ pub use quorun_warden::checkpoint;
 pub use quorun_warden::protocol::machine as protocol;
 pub use quorun_warden::protocol::{Decoder, build, channels};
 
+pub use self::layers::for_jobs::{JobLayer, JobLayerSpec};
 pub use self::machine::Machine;
 pub use self::printed::{MAX_KEPT, WHOLE_OUTPUT};
 pub use self::report::{CodeError, Completeness, Restored, RunReport};

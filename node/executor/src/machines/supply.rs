@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
-use quorun_ledger::Limits;
 use quorun_ledger::checkpoint::Checkpoint;
+use quorun_ledger::{FileHash, Limits};
 use quorun_warden::protocol::channels::{Connection, Side};
 use quorun_warden::protocol::machine::{Call, ImageFolder};
 use tokio::sync::{OnceCell, Semaphore};
@@ -17,11 +17,12 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::image_cache::ImageCache;
+use super::layers::for_jobs::{JobLayer, JobLayerSpec, unusable};
 use super::layers::{Layer, Layers};
 use super::machine::{Container, DISK_TIMEOUT, Listing, Machine, cause, within};
 use crate::backend::Backend;
 use crate::backend_types::{MachineKey, MachineSize};
-use crate::docker::Build;
+use crate::docker::{Build, Docker};
 use crate::files::JobFiles;
 use crate::health::{HealthState, Unavailable};
 use crate::options::Options;
@@ -35,6 +36,12 @@ const SPARE_FOR: Duration = Duration::from_mins(10);
 const LISTINGS: usize = 8;
 /// Maximum size of a listing, in bytes.
 const MAX_LISTING: usize = 256 << 20;
+/// Size of a machine that only lists its image.
+const LISTER: MachineSize = MachineSize {
+    memory_kb: 256 << 10,
+    processes: 16,
+    millicpus: 1000,
+};
 /// Memory for the output of all runs beyond their `output_kb`, in bytes.
 const OUTPUT_BYTES: usize = 512 << 20;
 
@@ -183,26 +190,34 @@ impl MachineSupply {
         Ok(())
     }
 
-    /// Returns the build of a machine's checkpoint if the engine has that, and else the current one.
+    /// Returns the build of an image that a checkpoint names if the engine has that, and else the
+    /// current one.
+    async fn saved_or_current(
+        &self,
+        docker: &Docker,
+        image: &str,
+        may_pull: bool,
+        saved: &str,
+    ) -> Result<Build, String> {
+        let current = self.0.images.provide(docker, image, may_pull).await;
+        if !saved.is_empty()
+            && !current.as_ref().is_ok_and(|build| build.is(saved))
+            && let Some(earlier) = docker.find_build(saved).await
+            && may_stay_with(&earlier, image)
+        {
+            return Ok(earlier);
+        }
+        current
+    }
+
+    /// Returns the build for a machine, and keeps it on the engine.
     async fn build_for(&self, spec: &MachineSpec) -> Result<Build, String> {
         let Backend::Docker(docker) = self.0.pool.backend() else {
             return Ok(Build::default());
         };
-        let current = self
-            .0
-            .images
-            .provide(docker, &spec.image, spec.may_pull)
-            .await;
-        let saved = &spec.checkpoint.image;
-        let build = if !saved.is_empty()
-            && !current.as_ref().is_ok_and(|build| build.is(saved))
-            && let Some(earlier) = docker.find_build(saved).await
-            && may_stay_with(&earlier, &spec.image)
-        {
-            earlier
-        } else {
-            current?
-        };
+        let build = self
+            .saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image)
+            .await?;
 
         let reference = spec.reference_to(&build);
         self.0
@@ -295,14 +310,63 @@ impl MachineSupply {
         let (Backend::Docker(docker), false) = (backend, backend.is_gvisor()) else {
             return Ok(None);
         };
-        let listing = async {
-            match self.0.listing(&kind.image.id).get().cloned() {
-                Some(listing) => Ok(listing),
-                None => Ok(Arc::clone(&self.make(kind.clone()).await??.listing)),
-            }
-        };
+        let listing = self.listing_of(kind);
         let layers = &self.0.layers;
         layers.provide(docker, spec, &kind.image.id, listing).await
+    }
+
+    async fn listing_of(&self, kind: &Kind) -> io::Result<Arc<Listing>> {
+        match self.0.listing(&kind.image.id).get().cloned() {
+            Some(listing) => Ok(listing),
+            None => Ok(Arc::clone(&self.make(kind.clone()).await??.listing)),
+        }
+    }
+
+    /// Returns the layer for an owner's jobs in a build, if this node has it.
+    #[must_use]
+    pub fn known_job_layer(&self, owner: &str, build: FileHash) -> Option<JobLayer> {
+        self.0.layers.known_for_jobs(owner, build)
+    }
+
+    /// Returns a layer for jobs, which it makes first if necessary. That goes on if the caller is dropped.
+    ///
+    /// # Errors
+    /// Returns an error of the kind `Unsupported` if a further attempt would fail too.
+    pub async fn job_layer(&self, spec: JobLayerSpec) -> io::Result<JobLayer> {
+        let supply = self.clone();
+        let making = tokio::spawn(async move {
+            let making = Box::pin(supply.make_job_layer(&spec));
+            supply.0.closing.run_until_cancelled(making).await
+        });
+        making
+            .await?
+            .unwrap_or_else(|| Err(io::Error::other(Unavailable::shutting_down())))
+    }
+
+    async fn make_job_layer(&self, spec: &JobLayerSpec) -> io::Result<JobLayer> {
+        let Backend::Docker(docker) = self.0.pool.backend() else {
+            return Err(unusable("jobs in an environment need --executor docker"));
+        };
+        let image =
+            self.saved_or_current(docker, &spec.image, spec.may_pull, &spec.checkpoint.image);
+        let kind = Kind {
+            image: image.await.map_err(io::Error::other)?,
+            layer: None,
+            size: LISTER,
+            allows_set_id: false,
+        };
+        let listing = self.listing_of(&kind);
+        self.0
+            .layers
+            .provide_for_jobs(docker, spec, &kind.image, listing)
+            .await
+    }
+
+    /// Lets the next job make a layer again if somebody has removed it from the engine.
+    pub async fn forget_if_removed(&self, layer: &JobLayer) {
+        if let Backend::Docker(docker) = self.0.pool.backend() {
+            Box::pin(self.0.layers.forget_if_removed(docker, layer)).await;
+        }
     }
 
     async fn start_as(&self, kind: &Kind, spec: &MachineSpec) -> io::Result<Arc<Machine>> {
@@ -378,7 +442,10 @@ impl MachineSupply {
                 .retain(|spare| spare.since.elapsed() < SPARE_FOR);
             if let Backend::Docker(docker) = self.0.pool.backend() {
                 self.0.images.trim(docker).await;
-                let give_up = |layer: &str| self.spares().retain(|one| one.kind.source() != layer);
+                let give_up = |layer: &str| {
+                    self.spares().retain(|one| one.kind.source() != layer);
+                    self.0.pool.retire(layer);
+                };
                 self.0.layers.trim(docker, give_up).await;
             }
         }

@@ -309,6 +309,9 @@ impl From<Invalid> for ApiError {
             InvalidKind::UnknownProblem { name } => {
                 Self::new(ErrorType::UnknownProblem, detail).with("problem", name)
             }
+            InvalidKind::UnknownEnvironment { name } => {
+                Self::new(ErrorType::UnknownEnvironment, detail).with("environment", name)
+            }
             InvalidKind::UnknownFile { hash } => {
                 Self::new(ErrorType::UnknownFile, detail).with("sha256", hash.to_string())
             }

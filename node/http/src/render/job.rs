@@ -42,6 +42,11 @@ pub fn summary(job: &ledger::Job) -> Job {
         priority: priority(job.priority),
         problem: job.problem.clone(),
         samples_only: job.samples_only,
+        environment: job.environment.as_deref().map(|(name, _)| name.clone()),
+        environment_build: job
+            .environment
+            .as_deref()
+            .map(|(_, build)| build.to_string()),
         rejudge_of: job.rejudge.map(|rejudge| id(rejudge.job)),
         replaced_by: job.replaced_by.as_ref().map(|new| {
             let result = judgement(new.job, Some(&new.result));

@@ -46,6 +46,13 @@ pub fn request(spec: &JobSpec) -> JobRequest {
         }),
         ..JobRequest::default()
     };
+    if spec
+        .problem
+        .as_ref()
+        .is_none_or(|problem| problem.tests_only)
+    {
+        request.environment = spec.environment.as_ref().map(|own| own.name.clone());
+    }
     if let Some(problem) = &spec.problem {
         let field = if problem.tests_only {
             &mut request.test_set

@@ -88,7 +88,7 @@ impl Runner<'_> {
         match self.framework.control(&plan.language, &sources) {
             Control::Compile(function, paths) => {
                 make_plain(&mut plan);
-                junit::set_classpath(&mut plan.language);
+                junit::set_classpath(&mut plan);
                 plan.spec.files = files.iter().map(cargo::only_tests).collect();
 
                 let compiler = plan.language.compile.take().into_iter().flatten();

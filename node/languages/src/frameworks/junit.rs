@@ -82,7 +82,7 @@ impl Framework for Junit {
         plan.spec.args.extend(sources.paths());
         runner.path.clone_into(&mut plan.spec.entrypoint);
 
-        set_classpath(&mut plan.language);
+        set_classpath(plan);
         let run = &mut plan.language.run;
         run.insert(run.len().min(1), "-ea".to_owned());
 
@@ -98,8 +98,12 @@ impl Framework for Junit {
     }
 }
 
-/// Lets Java find JUnit and the jars of the job, unless the language has its own class path.
-pub(super) fn set_classpath(language: &mut Language) {
-    let classpath = language.env.entry("CLASSPATH".to_owned());
+/// Lets Java find JUnit and the jars of the job, unless the language has its own class path. That of
+/// an environment only adds libraries.
+pub(super) fn set_classpath(plan: &mut Plan) {
+    let mut classpath = plan.language.env.entry("CLASSPATH".to_owned());
+    if plan.spec.environment.is_some() {
+        classpath = classpath.and_modify(|own| *own = format!("{CLASSPATH}:{own}"));
+    }
     classpath.or_insert_with(|| CLASSPATH.to_owned());
 }

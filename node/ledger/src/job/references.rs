@@ -8,6 +8,7 @@ use uuid::Uuid;
 use super::{Job, JobId, Judged, Verdict};
 use crate::codec::is_false;
 use crate::content::StoredContent;
+use crate::file::FileHash;
 
 /// Idempotency key of a submission. A retry with the same key joins the first job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +75,44 @@ impl Job {
                 .chain(self.problem_name())
                 .any(|name| problems.contains(name))
     }
+}
+
+/// Reference of a job or a problem to the environment in which programs run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobEnvironment {
+    /// Name as the client has given it, perhaps with an owner and a tag.
+    pub name: String,
+    /// Owner of the environment, once the client's access is confirmed. Submissions to a problem take
+    /// it from there, and so need no access of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// Build that the name stood for when the job was accepted. A problem has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<PinnedBuild>,
+}
+
+impl JobEnvironment {
+    /// Returns a reference that is not looked up yet.
+    #[must_use]
+    pub fn named(name: String) -> Box<Self> {
+        Box::new(Self {
+            name,
+            ..Self::default()
+        })
+    }
+}
+
+/// Build of an environment. A job holds its files until it has finished.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PinnedBuild {
+    /// ID of the build.
+    pub id: Uuid,
+    /// Name of the image that it begins with.
+    pub image: String,
+    /// File with its settings and its checkpoint.
+    pub result: StoredContent,
+    /// Files with the segments of that checkpoint.
+    pub segments: Vec<FileHash>,
 }
 
 /// Permanent ID of a rejudging: a UUID that the node generates that is asked for it.

@@ -9,7 +9,7 @@ use super::action::RunSpec;
 use super::groups::TestGroup;
 use super::judging::{Checker, TestCase, is_lines};
 use super::run::InSession;
-use super::{JobProblem, Rejudge};
+use super::{JobEnvironment, JobProblem, PinnedBuild, Rejudge};
 use crate::callback::Callback;
 use crate::codec::is_false;
 use crate::content::{Content, StoredContent};
@@ -120,6 +120,9 @@ pub struct JobSpec {
     /// True if the program must get an interpreter of its own, and not a copy of a template.
     #[serde(default, skip_serializing_if = "is_false")]
     pub fresh_interpreter: bool,
+    /// Environment whose files and variables the program has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub environment: Option<Box<JobEnvironment>>,
     /// Requirements on the node, including those of the languages: sorted, and without duplicates.
     /// See [`requirement`](crate::requirement).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -207,6 +210,19 @@ impl JobSpec {
     #[must_use]
     pub fn owner_name(&self) -> Option<&str> {
         self.owner.as_ref().map(|owner| owner.name.as_str())
+    }
+
+    /// Returns the build of the job's environment, if it has one.
+    #[must_use]
+    pub fn environment_build(&self) -> Option<&PinnedBuild> {
+        self.environment.as_ref()?.build.as_ref()
+    }
+
+    /// Returns the owner of the job's test cases: that of its shared problem, or else its own.
+    #[must_use]
+    pub fn owner_of_tests(&self) -> &str {
+        let sharer = self.problem.as_ref().and_then(|problem| problem.sharer());
+        sharer.or(self.owner_name()).unwrap_or_default()
     }
 
     /// Returns the stored files that the job refers to. The same file may occur several times.
@@ -377,6 +393,7 @@ mod tests {
             "terminal",
             "compile_args",
             "fresh_interpreter",
+            "environment",
             "problem",
             "requires",
             "commands",

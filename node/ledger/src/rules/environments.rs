@@ -7,6 +7,11 @@ use crate::environment::Environment;
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
+use crate::versions::RULES_HEALTH;
+
+/// Least time for which a released file stays, in milliseconds. A job that needs it may be on its way
+/// to the log.
+const GRACE_MS: u64 = 60_000;
 
 /// Replaces the record that has the `expected` revision. One without builds is removed.
 pub(super) fn set<S: Store>(
@@ -42,6 +47,9 @@ pub(super) fn set<S: Store>(
     }
     for hash in before.difference(&after) {
         tx.remove(keys::file_of_environment(*hash, owner, name))?;
+        if tx.counters.rules >= RULES_HEALTH {
+            super::files::keep(tx, owner, *hash, GRACE_MS)?;
+        }
     }
     match (count + u64::from(exists)).saturating_sub(existed.into()) {
         0 => tx.remove(keys::environment_count(owner))?,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::file::{FileHash, FileTotals, StoredFile};
-use crate::job::{Job, JobSpec, Output};
+use crate::job::{Job, JobEnvironment, JobSpec, Output};
 use crate::keys;
 use crate::problem::ProblemContent;
 use crate::store::{Store, StoreError};
@@ -34,6 +34,9 @@ pub(super) fn hold_for_job<S: Store>(
     for stored in spec.stored_files() {
         tx.put(keys::file_user(stored.hash, owner, job.id), &())?;
     }
+    for key in environment_holds(job, spec) {
+        tx.put(key, &())?;
+    }
     shared_manifest(job, spec).map_or(Ok(()), |key| tx.put(key, &()))
 }
 
@@ -43,7 +46,7 @@ pub(super) fn release_for_job<S: Store>(
     tx: &mut Transaction<S>,
     job: &Job,
 ) -> Result<(), StoreError> {
-    if !job.stored_files && job.run.is_none() {
+    if !job.stored_files && job.run.is_none() && job.environment.is_none() {
         return Ok(());
     }
     let spec = tx.view().spec(job.id)?;
@@ -68,6 +71,9 @@ pub(super) fn release_for_job<S: Store>(
         tx.remove(keys::file_user(hash, owner, job.id))?;
     }
     if let Some(key) = spec.as_ref().and_then(|spec| shared_manifest(job, spec)) {
+        tx.remove(key)?;
+    }
+    for key in spec.iter().flat_map(|spec| environment_holds(job, spec)) {
         tx.remove(key)?;
     }
     if let Some(spec) = spec.filter(|_| is_indexed(tx, job)) {
@@ -488,4 +494,20 @@ fn shared_manifest(job: &Job, spec: &JobSpec) -> Option<Vec<u8>> {
         job.sharer()?,
         job.id,
     ))
+}
+
+/// Returns the keys by which a job holds the files of its environment, which can be another owner's.
+fn environment_holds(job: &Job, spec: &JobSpec) -> Vec<Vec<u8>> {
+    let Some(JobEnvironment {
+        owner: Some(owner),
+        build: Some(build),
+        ..
+    }) = spec.environment.as_deref()
+    else {
+        return Vec::new();
+    };
+    let files = build.segments.iter().chain([&build.result.hash]);
+    files
+        .map(|hash| keys::file_user(*hash, owner, job.id))
+        .collect()
 }

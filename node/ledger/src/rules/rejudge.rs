@@ -131,6 +131,7 @@ fn add_job<S: Store>(
         problem.manifest = manifest;
     }
     spec.limits = new.limits.unwrap_or(spec.limits);
+    spec.environment.clone_from(&new.environment);
     crate::requirement::add(&mut spec.requires, &new.requires);
     let entry = tx.view().language(&spec.language)?;
     if let Some(definition) = entry.and_then(|entry| entry.definition) {

@@ -248,6 +248,10 @@ fn accept<S: Store>(
         callback: spec.callback.is_some(),
         compile_args: !spec.compile_args.is_empty(),
         stored_files: spec.stored_files().next().is_some(),
+        environment: spec
+            .environment
+            .as_ref()
+            .and_then(|own| Some(Box::new((own.name.clone(), own.build.as_ref()?.id)))),
         requires: spec.requires.clone(),
         problem: spec.problem.as_ref().map(|problem| problem.name.clone()),
         rejudge: spec.rejudge,

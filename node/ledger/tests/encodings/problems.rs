@@ -2,6 +2,7 @@
 
 use quorun_ledger::codec::encode;
 use quorun_ledger::grades::{Grade, Grades};
+use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::job::{Judged, Judgement, Verdict};
 use quorun_ledger::{
     Command, Manifest, Problem, ProblemContent, ProblemLimits, Rejection, Reply, StoredContent,
@@ -77,6 +78,16 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             created: false,
         }),
         "problem-removed" => encode(&Reply::ProblemRemoved),
+        "job-environment" => encode(&JobEnvironment {
+            name: "e".to_owned(),
+            owner: Some("a".to_owned()),
+            build: Some(PinnedBuild {
+                id: uuid::Uuid::nil(),
+                image: "i".to_owned(),
+                result: content().manifest,
+                segments: vec![file(8)],
+            }),
+        }),
         "unknown-problem" => encode(&Reply::Rejected(Rejection::UnknownProblem)),
         "too-many-problems" => encode(&Reply::Rejected(Rejection::TooManyProblems {
             limit: 10_000,

@@ -65,6 +65,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
             id: rejudging,
             behind: Some(id(1)),
             jobs: vec![NewJob {
+                environment: None,
                 id: id(3),
                 of: id(2),
                 requires: Vec::new(),

@@ -103,6 +103,10 @@ fn command_needs_rules_of_its_newest_field() {
         RULES_TEMPLATES
     );
     assert_eq!(needed(|spec| spec.plain_flags = true), RULES_HEALTH);
+    assert_eq!(
+        needed(|spec| spec.environment = Some(Box::default())),
+        RULES_HEALTH
+    );
     let changes: [fn(&mut JobSpec); 11] = [
         |spec| spec.files[0].content = stored(),
         |spec| case(spec).expected = Some(stored()),

@@ -1,5 +1,6 @@
 //! Files that jobs, problems and rejudgings need.
 
+use quorun_ledger::job::{JobEnvironment, PinnedBuild};
 use quorun_ledger::rejudging::{RejudgingId, Selection};
 use quorun_ledger::view::{Expired, FileUser, FileUsers, MAX_FILE_USERS, Selecting};
 use quorun_ledger::{
@@ -95,6 +96,33 @@ fn file_of_unfinished_job_stays() {
     assert_eq!(remove(&mut ledger, Some("a"), 1), Reply::FileRemoved);
     ledger.run(complete(1, 1, 1, ""));
     assert_eq!(remove(&mut ledger, None, 1), Reply::FileRemoved);
+}
+
+#[test]
+fn job_holds_the_files_of_a_lent_environment() {
+    let environment = JobEnvironment {
+        name: "e".to_owned(),
+        owner: Some("a".to_owned()),
+        build: Some(PinnedBuild {
+            id: uuid::Uuid::nil(),
+            image: "i".to_owned(),
+            result: stored(1),
+            segments: vec![file(2)],
+        }),
+    };
+    let spec = JobSpec {
+        environment: Some(Box::new(environment)),
+        ..spec("python")
+    };
+    let mut ledger = with_files(0);
+    ledger.batch(vec![store("a", 1), store("a", 2), submit(1, spec)]);
+    expire_files(&mut ledger);
+    for n in [1, 2] {
+        assert_eq!(remove(&mut ledger, Some("a"), n), NEEDED);
+    }
+
+    ledger.run(complete(1, 1, 1, ""));
+    assert!(!has_references(&ledger));
 }
 
 #[test]

@@ -76,6 +76,7 @@ fn judged() -> Ledger {
 
 fn new_job(of: u8) -> NewJob {
     NewJob {
+        environment: None,
         id: id(of + 10),
         of: id(of),
         manifest: Some(manifest(2)),

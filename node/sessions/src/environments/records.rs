@@ -10,6 +10,7 @@ use quorun_engine::clock::id_after;
 use quorun_engine::submission::Invalid;
 use quorun_engine::{jobs, ledger};
 use quorun_ledger::environment::{Build, BuildState, Environment};
+pub use quorun_ledger::environment::{DEFAULT_TAG, split_tag};
 use quorun_ledger::{Command, JobId, Rejection, Reply, StoredContent};
 use uuid::Uuid;
 
@@ -18,8 +19,6 @@ use super::store::Environments;
 use crate::error::Error;
 use crate::service::{deadline, owners};
 
-/// Tag of a name that has none.
-pub const DEFAULT_TAG: &str = "default";
 /// Maximum length of a name and of a tag, in bytes.
 const MAX_NAME: usize = 128;
 /// Maximum number of an environment's tags, with those of the builds under way.
@@ -83,14 +82,6 @@ pub struct BuildId {
     pub id: Uuid,
 }
 
-/// Splits `NAME` or `NAME:TAG`.
-#[must_use]
-pub fn split_tag(reference: &str) -> (&str, &str) {
-    reference
-        .split_once(':')
-        .unwrap_or((reference, DEFAULT_TAG))
-}
-
 /// Returns the name by which a caller finds an environment: `OWNER/NAME` unless it is its own.
 #[must_use]
 pub fn name_for(principal: &Principal, environment: &Environment) -> String {
@@ -113,24 +104,9 @@ fn unknown(name: &str, why: &str) -> Error {
 /// # Errors
 /// Returns an error if there is none that is ready.
 pub fn build_of(environment: &Environment, tag: &str) -> Result<(Uuid, StoredContent), Error> {
-    let wanted = environment
-        .tags
-        .get(tag)
-        .copied()
-        .or_else(|| tag.parse().ok());
-    let found = environment
-        .builds
-        .iter()
-        .rfind(|(id, build)| wanted.map_or(build.tags.contains(tag), |wanted| wanted == **id));
-    let why = match found.map(|(id, build)| (id, &build.state)) {
-        Some((id, BuildState::Ready(result))) => return Ok((*id, *result)),
-        Some((_, BuildState::Failed { reason, .. })) => {
-            format!(", because its build has failed: {reason}")
-        }
-        Some(_) => " yet; its build is under way".to_owned(),
-        None => format!("; its tags are {:?}", environment.tags.keys()),
-    };
-    Err(unknown(&format!("{}:{tag}", environment.name), &why))
+    environment
+        .ready_build(tag)
+        .map_err(|why| unknown(&format!("{}:{tag}", environment.name), &why))
 }
 
 /// Returns the steady time of the last change of a build.

@@ -22,7 +22,8 @@ use crate::step::Step;
 /// Time in which the `ready` command of an environment must succeed, in milliseconds.
 const READY_WITHIN_MS: u64 = 120_000;
 
-/// Initial state and settings of the sessions of an environment.
+/// Initial state and settings of the sessions of an environment. Jobs read the same file as a
+/// [`BuildResult`](quorun_engine::environments::BuildResult).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct StartingPoint {
     /// Defaults of the session. See [`Environments::create_session`] for those that apply.

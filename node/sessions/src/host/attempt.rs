@@ -5,14 +5,16 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use quorun_engine::network::JobNetwork;
-use quorun_engine::session_host::SessionHost;
+use quorun_engine::session_host::{NoLayer, SessionHost};
 use quorun_engine::worker::NotRun;
 use quorun_engine::{files, ledger};
 use quorun_executor::deadline::{self, Step};
 use quorun_executor::kernel::RESULT;
+use quorun_executor::machines::JobLayer;
 use quorun_executor::machines::{RunOutcome, Work};
 use quorun_executor::{DOWNLOAD_LIMIT, JobStreams, Task};
 use quorun_ledger::action::{Action, Mode, RunSpec};
+use quorun_ledger::job::PinnedBuild;
 use quorun_ledger::session::Session;
 use quorun_ledger::{Job, JobResult, JobSpec, Outcome, Output, Verdict};
 use quorun_proto::v1::MachineBytes;
@@ -56,6 +58,15 @@ impl SessionHost for Host {
         cancel: CancellationToken,
     ) -> BoxFuture<'_, Result<JobResult, NotRun>> {
         Box::pin(self.run_attempt(task, streams, cancel))
+    }
+
+    fn job_layer<'a>(
+        &'a self,
+        owner: &'a str,
+        build: &'a PinnedBuild,
+        image: &'a str,
+    ) -> BoxFuture<'a, Result<JobLayer, NoLayer>> {
+        Box::pin(self.provide_job_layer(owner, build, image))
     }
 
     fn serve_peer(

@@ -3,10 +3,11 @@
 //! The ledger says which session is live here, and in which epoch. The `attempt` at a run finds the
 //! machine of its epoch or restores one (`machines`). `keeper` saves, parks and ends machines between
 //! runs, `room` shares the node among the owners, `sickness` moves sessions away, and `requests` serves
-//! the calls that need no entry in the log.
+//! the calls that need no entry in the log. `job_layers` gives jobs the files of their environments.
 
 mod attempt;
 mod hosted;
+mod job_layers;
 mod keeper;
 mod machines;
 pub(crate) mod requests;

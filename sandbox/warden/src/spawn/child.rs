@@ -11,6 +11,7 @@ use rustix::process::{DumpableBehavior, Pid, Resource, Rlimit, Signal};
 use rustix::thread::{CapabilitySet, CapabilitySets};
 
 use super::{ExecArguments, ExtraDescriptor, User};
+use crate::confinement::Confinement;
 use crate::gvisor;
 
 /// Stages between fork and exec that can fail.
@@ -110,6 +111,7 @@ pub(super) struct ChildSetup<'a> {
     pub(super) extra: &'a [ExtraDescriptor],
     pub(super) user: Option<User>,
     pub(super) contained: bool,
+    pub(super) confinement: Option<&'a Confinement>,
     pub(super) parent: Pid,
     pub(super) limits: Rlimits,
 }
@@ -162,7 +164,7 @@ impl ChildSetup<'_> {
             set_limit(*resource, *limit).map_err(at(Stage::Limits))?;
         }
         if let Some(user) = self.user {
-            change_user(user).map_err(at(Stage::User))?;
+            change_user(user, self.confinement).map_err(at(Stage::User))?;
         }
         // Set this after the change of user, which would clear it. In a container the end of PID 1
         // ends every process anyway.
@@ -209,8 +211,12 @@ impl ChildSetup<'_> {
     }
 }
 
-fn change_user(user: User) -> Result<(), Errno> {
-    let is_template = user == User::TEMPLATE;
+fn change_user(user: User, confinement: Option<&Confinement>) -> Result<(), Errno> {
+    let is_template = user == confinement.map_or(User::TEMPLATE, |own| own.template_user);
+    if is_template && let Some(confinement) = confinement {
+        seccompiler::apply_filter(&confinement.template_filter).map_err(|_| last_errno())?;
+    }
+
     let (uid, gid) = (user.uid(), user.gid());
     rustix::thread::set_thread_groups(&[])?;
     if is_template {

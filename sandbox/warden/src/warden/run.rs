@@ -28,6 +28,9 @@ impl Warden {
             return Err(io::Error::other("told to run before what is held was sent"));
         }
         self.loading = false;
+        if let Some(confinement) = &mut self.confinement {
+            confinement.note_job();
+        }
         let mut waiting = self.claim(&run)?;
         let forked = self.prepare_template(&run)?;
         let input = match &mut waiting {
@@ -400,6 +403,7 @@ impl Warden {
             image: &self.image,
             user,
             contained: self.options.contained,
+            confinement: self.confinement.as_ref(),
         }
     }
 }

@@ -72,7 +72,7 @@ impl Warden {
         if let Some(index) = self.templates.iter().position(Template::is_used_up) {
             self.end_template(index)?;
         }
-        let context = self.spawn_context(Some(User::TEMPLATE), &[None, None], &[], None);
+        let context = self.spawn_context(Some(self.template_user()), &[None, None], &[], None);
         match Template::start(&context, description, limit_kb) {
             Ok(template) => {
                 self.meters.templates.push(template.pid());
@@ -174,11 +174,17 @@ impl Warden {
         }
         for folder in &self.folders {
             if !files::is_empty(folder)? {
-                let _acting = ActingAs::new(Some(User::TEMPLATE))?;
+                let _acting = ActingAs::new(Some(self.template_user()))?;
                 files::wipe(folder)?;
             }
         }
         Ok(())
+    }
+
+    fn template_user(&self) -> User {
+        self.confinement
+            .as_ref()
+            .map_or(User::TEMPLATE, |own| own.template_user)
     }
 
     fn templates_take_too_much(&self) -> bool {

@@ -29,6 +29,14 @@ pub(crate) fn awaited_by(job: &Job) -> Option<&str> {
 
 /// Adds to the message of an outcome that the image `used` has replaced the image `wanted`.
 pub(crate) fn add_notice(outcome: &mut Outcome, wanted: &str, used: &str) {
+    add_message(
+        outcome,
+        &format!("{REPLACED}{used}, because the node lacks {wanted}"),
+    );
+}
+
+/// Appends a text to the message of an outcome.
+pub(crate) fn add_message(outcome: &mut Outcome, text: &str) {
     if outcome.verdict == Verdict::Cancelled {
         return;
     }
@@ -37,9 +45,7 @@ pub(crate) fn add_notice(outcome: &mut Outcome, wanted: &str, used: &str) {
     let code = code.map(|code| format!("exit code {code}"));
     let before = outcome.message.take().or(code);
     let before = before.map(|text| text + "; ").unwrap_or_default();
-    outcome.message = Some(format!(
-        "{before}{REPLACED}{used}, because the node lacks {wanted}"
-    ));
+    outcome.message = Some(format!("{before}{text}"));
 }
 
 /// Returns the part of an outcome's message that names the image which has replaced another one.

@@ -19,25 +19,38 @@ const MAX_HARNESSES: usize = 64;
 /// Compiled harnesses, by all that the compilation depends on. Those that have failed are empty. Cheap
 /// to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Bytecode(Arc<Mutex<BTreeMap<String, Bytes>>>);
+pub(crate) struct Bytecode(Arc<Mutex<BTreeMap<Key, Bytes>>>);
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    compilation: String,
+    is_in_environment: bool,
+}
 
 /// Returns the key of a task's harness, if it has one for Python. An isolated job shares nothing.
-fn key(task: &Task) -> Option<String> {
+fn key(task: &Task) -> Option<Key> {
     if task.spec.isolation_key.is_some() {
         return None;
     }
-    python_bytecode::key(&task.language, &task.spec)
+    Some(Key {
+        compilation: python_bytecode::key(&task.language, &task.spec)?,
+        is_in_environment: task.is_in_environment(),
+    })
 }
 
 impl Bytecode {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, Bytes>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<Key, Bytes>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the run that compiles the harness of a task, if one is due.
     pub(crate) fn compiler(&self, task: &Task) -> Option<Box<Task>> {
         let key = key(task)?;
-        let known = self.known();
+        let mut known = self.known();
+        if known.len() >= MAX_HARNESSES && !known.contains_key(&key) {
+            // Environments come and go.
+            known.retain(|other, _| !other.is_in_environment);
+        }
         if known.contains_key(&key) || known.len() >= MAX_HARNESSES {
             return None;
         }

@@ -1,7 +1,7 @@
 //! The tar archive of a layer.
 //!
-//! It has only paths that the image lacks, so a restore can take away all that its checkpoint does not
-//! have. Records come from inside a machine, and are not trusted.
+//! For sessions it has only paths that the image lacks, so a restore can take away all that its checkpoint
+//! does not have. Records come from inside a machine, and are not trusted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -24,12 +24,15 @@ const MAX_RECORDS: u64 = 64 << 20;
 /// anew, in bytes.
 const PIECE: usize = 256 << 10;
 
+/// Type of an entry that is a further name of the file at its `target`. No inode has it.
+pub(super) const HARD_LINK: u32 = TYPE;
+
 /// Content of a layer.
 pub(super) struct Plan {
     /// Paths in the order of the archive.
     entries: Vec<(Vec<u8>, Inode)>,
-    /// Content of the file [`LAYER_LIST`].
-    list: Vec<u8>,
+    /// Bytes that follow them.
+    end: Vec<u8>,
     /// Size of the archive, in bytes.
     pub(super) size: u64,
 }
@@ -42,7 +45,10 @@ pub(super) async fn records(files: &JobFiles, segments: &[Segment]) -> io::Resul
         while let Some(piece) = pieces.next().await? {
             bytes.extend(piece);
             if bytes.len() as u64 > MAX_RECORDS {
-                return Err(io::Error::other("the checkpoint has too many paths"));
+                return Err(io::Error::new(
+                    io::ErrorKind::Unsupported,
+                    "the checkpoint has too many paths",
+                ));
             }
         }
     }
@@ -88,19 +94,25 @@ impl Plan {
             };
             chosen.insert(path, inode);
         }
-        let mut entries = Vec::from_iter(chosen);
+        Self::of_entries(chosen, end(&checkpoint::encode_layer_list(&list)?)?)
+    }
+
+    /// Orders the entries of an archive. The extents of each must be in order, and within its size.
+    pub(super) fn of_entries(entries: BTreeMap<Vec<u8>, Inode>, end: Vec<u8>) -> io::Result<Self> {
+        let mut entries = Vec::from_iter(entries);
         // Folders have no content, and so keep their order at the beginning.
-        entries.sort_by_key(|(_, inode)| inode.extents.first().map(|extent| extent.place));
-        let list = checkpoint::encode_layer_list(&list)?;
-        let mut size = end(&list)?.len() as u64;
+        entries.sort_by_key(|(_, inode)| {
+            let place = inode.extents.first().map(|extent| extent.place);
+            (inode.mode & TYPE == HARD_LINK, place)
+        });
+        let mut size = end.len() as u64;
         for (path, inode) in &entries {
-            size += header(path, inode)?.len() as u64 + size_of(inode).next_multiple_of(512);
+            let content = size_of(inode).div_ceil(512).saturating_mul(512);
+            size = size
+                .saturating_add(header(path, inode)?.len() as u64)
+                .saturating_add(content);
         }
-        Ok(Self {
-            entries,
-            list,
-            size,
-        })
+        Ok(Self { entries, end, size })
     }
 
     /// Returns the archive in pieces.
@@ -111,11 +123,10 @@ impl Plan {
     ) -> impl Stream<Item = io::Result<Vec<u8>>> + Send + 'a {
         let writer = Writer {
             plan: self,
-            files,
-            segments,
+            chunks: Chunks::new(files, segments),
             entry: 0,
             extent: 0,
-            open: None,
+            written: 0,
         };
         stream::try_unfold(writer, |mut writer| async move {
             let piece = writer.next().await?;
@@ -159,6 +170,10 @@ fn header(path: &[u8], inode: &Inode) -> io::Result<Vec<u8>> {
             fields.push(("linkpath", &inode.target));
             EntryType::Symlink
         }
+        HARD_LINK => {
+            fields.push(("linkpath", &inode.target));
+            EntryType::Link
+        }
         _ => EntryType::Regular,
     });
     header.set_path("path")?;
@@ -185,11 +200,18 @@ fn end(list: &[u8]) -> io::Result<Vec<u8>> {
 
 struct Writer<'a> {
     plan: &'a Plan,
-    files: &'a JobFiles,
-    segments: &'a [Segment],
+    chunks: Chunks<'a>,
     /// Index of the next entry, and of its next extent.
     entry: usize,
     extent: usize,
+    /// Bytes of that entry's content that are written.
+    written: u64,
+}
+
+/// Reader of the chunks in some segments.
+pub(super) struct Chunks<'a> {
+    files: &'a JobFiles,
+    segments: &'a [Segment],
     open: Option<OpenSegment<'a>>,
 }
 
@@ -203,30 +225,49 @@ struct OpenSegment<'a> {
 
 impl Writer<'_> {
     async fn next(&mut self) -> io::Result<Vec<u8>> {
-        let Plan { entries, list, .. } = self.plan;
+        let Plan { entries, end, .. } = self.plan;
         let mut piece = Vec::new();
         while piece.len() < PIECE && self.entry <= entries.len() {
             let Some((path, inode)) = entries.get(self.entry) else {
-                piece.extend(end(list)?);
+                piece.extend(end);
                 self.entry += 1;
                 break;
             };
-            if self.extent == 0 {
+            if self.extent == 0 && self.written == 0 {
                 piece.extend(header(path, inode)?);
             }
-            if let Some(extent) = inode.extents.get(self.extent) {
-                piece.extend_from_slice(self.chunk(extent.place).await?);
+
+            let extent = inode.extents.get(self.extent);
+            let hole_end = extent.map_or(size_of(inode), |extent| extent.at);
+            if self.written < hole_end {
+                let zeros = (hole_end - self.written).min(PIECE as u64);
+                piece.resize(piece.len() + zeros as usize, 0);
+                self.written += zeros;
+            } else if let Some(extent) = extent {
+                piece.extend_from_slice(self.chunks.read(extent.place).await?);
+                self.written += u64::from(extent.place.length);
                 self.extent += 1;
             } else {
                 piece.extend_from_slice(padding(size_of(inode)));
                 self.entry += 1;
                 self.extent = 0;
+                self.written = 0;
             }
         }
         Ok(piece)
     }
+}
 
-    async fn chunk(&mut self, place: Place) -> io::Result<&[u8]> {
+impl<'a> Chunks<'a> {
+    pub(super) const fn new(files: &'a JobFiles, segments: &'a [Segment]) -> Self {
+        Self {
+            files,
+            segments,
+            open: None,
+        }
+    }
+
+    pub(super) async fn read(&mut self, place: Place) -> io::Result<&[u8]> {
         let missing = || io::Error::other("a segment is missing or too short");
         let is_near = |open: &OpenSegment<'_>| {
             let near = open.offset..=open.offset + (open.read.len() + PIECE) as u64;

@@ -2,8 +2,12 @@
 //!
 //! A layer serves every checkpoint that still has most of its segments. The warden restores only the
 //! difference. Layers are a cache that ends with the node's process, and the checkpoint stays the truth.
+//!
+//! The same cache has the layers `for_jobs`, each with the whole `tree` of an environment.
 
 mod archive;
+pub(super) mod for_jobs;
+mod tree;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -26,6 +30,8 @@ const LEAST_COST: u64 = 32 << 20;
 const MAX_LAYERS: usize = 64;
 /// Time for which a layer stays without being used.
 const KEPT_FOR: Duration = Duration::from_hours(6);
+/// Time for which a layer of jobs stays even in a full cache, because they cannot run without it.
+const LEAST_KEPT_FOR: Duration = Duration::from_mins(1);
 /// Time after which a layer that has failed is tried again.
 const RETRY_AFTER: Duration = Duration::from_mins(30);
 
@@ -44,6 +50,8 @@ pub(super) struct Layer {
     bytes: u64,
     used: Mutex<Instant>,
     has_failed: AtomicBool,
+    /// Present if it is for jobs. It has no costs then, and so serves no machine.
+    for_jobs: Option<Arc<for_jobs::Surroundings>>,
 }
 
 #[derive(Debug)]
@@ -161,6 +169,7 @@ impl Layers {
             bytes: 0,
             used: Instant::now().into(),
             has_failed: AtomicBool::new(false),
+            for_jobs: None,
         };
         let segments = &spec.checkpoint.segments;
         let making = async {
@@ -186,7 +195,7 @@ impl Layers {
     }
 
     /// Removes the layers that are old or surplus, the least recently used first. Those of machines stay.
-    /// `give_up` drops the spare machines of a layer.
+    /// `give_up` drops the spare machines and the warm sandboxes of a layer.
     pub(super) async fn trim(&self, docker: &Docker, give_up: impl Fn(&str)) {
         let mut all = self.all().clone();
         all.sort_by_cached_key(|layer| *layer.used());
@@ -199,6 +208,9 @@ impl Layers {
                 KEPT_FOR
             };
             if bytes <= self.max_bytes && count <= MAX_LAYERS && layer.used().elapsed() < kept_for {
+                continue;
+            }
+            if layer.for_jobs.is_some() && layer.used().elapsed() < LEAST_KEPT_FOR {
                 continue;
             }
             give_up(&layer.name);

@@ -1,6 +1,6 @@
 //! `POST /v1/jobs/batch`: submission of many jobs in one request, atomically or one by one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -132,13 +132,7 @@ pub async fn submit(
     for end_user in BTreeSet::from_iter(end_users) {
         requester.count_end_user(end_user)?;
     }
-    for (n, item) in items.iter_mut().enumerate() {
-        if let Ok((spec, key)) = item
-            && let Err(error) = submissions.resolve(&caller, spec, key.as_ref()).await
-        {
-            *item = Err(ApiError::from(error).of_part(&format!("jobs[{n}]")));
-        }
-    }
+    resolve(&submissions, &caller, &mut items).await;
     place.set_job_count(items.len() as u64);
     let submitted = if atomic {
         let jobs = all_valid(items)?;
@@ -184,6 +178,27 @@ pub async fn submit(
         refused,
         jobs: jobs.collect(),
     }))
+}
+
+/// Completes the valid jobs of a batch. Those that name the same environment share one lookup.
+async fn resolve(submissions: &Submissions, caller: &Principal, items: &mut [Item]) {
+    let mut environments = BTreeMap::new();
+    for (n, item) in items.iter_mut().enumerate() {
+        let Ok((spec, key)) = item else { continue };
+        let asked = spec
+            .environment
+            .as_ref()
+            .map(|own| (own.owner.clone(), own.name.clone()));
+        if let Some(found) = environments.get(&asked) {
+            spec.environment.clone_from(found);
+        }
+        match submissions.resolve(caller, spec, key.as_ref()).await {
+            Ok(()) => {
+                environments.insert(asked, spec.environment.clone());
+            }
+            Err(error) => *item = Err(ApiError::from(error).of_part(&format!("jobs[{n}]"))),
+        }
+    }
 }
 
 /// Returns the names of the problems that the jobs of a batch name. Errors are found later.

@@ -77,7 +77,7 @@ pub use waiter::Waiter;
             headers(("Location" = String, description = "Where the job is")), example = json!(render::job::example())),
     ),
     extensions(("x-problems" = json!([
-        "unknown-language", "unknown-file", "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "idempotency-conflict", "older-nodes", "owner-busy", "queue-full",
+        "unknown-language", "unknown-file", "unknown-environment", "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "idempotency-conflict", "older-nodes", "owner-busy", "queue-full",
         "disk-full", "cluster-unreachable", "no-quorum", "unconfirmed", "node-failing",
     ]))),
 )]

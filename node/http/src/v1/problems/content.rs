@@ -28,6 +28,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         share_process,
         unit_tests,
         requires,
+        environment,
         stop_on_failure,
         compile_args,
         ..
@@ -101,6 +102,7 @@ pub fn request(title: Option<String>, manifest: &Manifest) -> ProblemRequest {
         source_kb: *source_kb,
         languages: BoundedVec(manifest.languages.clone()),
         requires,
+        environment,
         included: BoundedMap(included.collect::<BTreeMap<_, _>>()),
         answers: manifest.answers,
         compile_args,
@@ -145,6 +147,7 @@ mod tests {
             "included": { "python": [{ "name": "h.py", "content": "" }], "default": [{ "name": "h", "content": "x" }] },
             "answers": true,
             "requires": ["gpu", "memory>=32g"],
+            "environment": "libraries:v2",
         });
         let talking = json!({ "tests": [{}], "interactor": program, "passes": 2, "parallel": 4 });
         let checked = json!({ "tests": [{}], "checker": { "type": "program", "language": "python", "source": "x" } });

@@ -50,7 +50,7 @@ const MAX_NAME: usize = 128;
         (status = 200, description = "The owner's problem with this name was replaced, or is the same", body = api::Problem, example = json!(example())),
     ),
     extensions(("x-problems" = json!([
-        "unknown-language", "unknown-file", "file-quota", "file-not-stored", "too-many-problems", "older-nodes",
+        "unknown-language", "unknown-file", "unknown-environment", "file-quota", "file-not-stored", "too-many-problems", "older-nodes",
         "language-disabled", "language-not-ready", "language-unavailable", "empty-source", "owner-busy", "queue-full", "cluster-unreachable",
         "not-tried", "disk-full", "no-quorum", "unconfirmed", "node-failing",
     ]))),

@@ -94,7 +94,9 @@ impl Joined for Java {
         if source.contains("org.javatuples") {
             plan.language
                 .env
-                .insert("CLASSPATH".to_owned(), WITH_TUPLES.to_owned());
+                .entry("CLASSPATH".to_owned())
+                .and_modify(|own| *own = format!("{WITH_TUPLES}:{own}"))
+                .or_insert_with(|| WITH_TUPLES.to_owned());
         }
         plan.set_program(source);
         Ok(())
