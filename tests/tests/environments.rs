@@ -398,9 +398,8 @@ async fn dockerfile_is_built_in_a_container() {
 #[test]
 async fn failed_ready_command_shows_its_output() {
     let cluster = SharedCluster::join().await;
-    // The second try ends the wait, which would last two minutes.
-    let ready = "[ -e tried ] && kill $$; touch tried; echo no server; exit 7";
-    let refused = put(cluster.any(), "unready", &json!({ "ready": ready })).await;
+    let request = json!({ "ready": "echo no server; exit 7", "ready_timeout_s": 10 });
+    let refused = put(cluster.any(), "unready", &request).await;
     assert_has(
         &refused.problem(422, "build-failed")["detail"],
         "exit code 7 and prints: no server",

@@ -44,8 +44,12 @@ pub struct EnvironmentRequest {
     /// Commands that start in the background with each session.
     #[schema(value_type = Option<Vec<String>>, max_items = 16)]
     pub start: Option<BoundedVec<String, 16>>,
-    /// Command that a new session repeats until it succeeds, for up to two minutes.
+    /// Command that succeeds once the servers of `start` answer. Sessions wait for it whenever they start.
     pub ready: Option<String>,
+    /// Time for which `ready` is repeated, in seconds; 120 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 240)]
+    pub ready_timeout_s: Option<u32>,
     /// Hosts that the steps can reach; by default those of `--session-network`.
     #[schema(value_type = Option<Vec<String>>)]
     pub network: Option<HostsRequest>,

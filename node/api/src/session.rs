@@ -44,6 +44,14 @@ pub struct SessionRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>, max_items = 16)]
     pub start: Option<BoundedVec<String, 16>>,
+    /// Readiness check: a command that succeeds once the servers of `start` answer. The creation waits for
+    /// it, and so do commands, code and ports after each fork, rewind and restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<String>,
+    /// Time for which `ready` is repeated, in seconds; 120 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 240)]
+    pub ready_timeout_s: Option<u32>,
     /// Files that the session begins with.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<super::submission::FileRequest>>, max_items = 100)]
@@ -126,6 +134,18 @@ pub struct RunRequest {
     /// `internal_error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_output_limit: Option<OnOutputLimit>,
+}
+
+/// Treatment of output above `output_kb`. `kill`, the default except in the background, keeps the beginning
+/// and ends the run at ten times the limit. With `truncate` the run goes on, and each stream keeps its
+/// beginning and its end around a line that names the gap.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OnOutputLimit {
+    Kill,
+    Truncate,
 }
 
 /// The run to go back to.
@@ -151,6 +171,21 @@ pub struct PointRequest {
 #[serde(default, deny_unknown_fields)]
 #[schema(as = SessionChange)]
 pub struct ChangeRequest {
+    /// Commands that start in the background after each fork, rewind and restore. They do not start now.
+    /// An empty list also removes `ready`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Vec<String>>, max_items = 16)]
+    pub start: Option<BoundedVec<String, 16>>,
+    /// Command that succeeds once the servers of `start` answer. Null or an empty text removes it.
+    #[serde(
+        deserialize_with = "null_as_empty",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub ready: Option<String>,
+    /// Time for which `ready` is repeated, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(minimum = 1, maximum = 240)]
+    pub ready_timeout_s: Option<u32>,
     /// Hosts that it can reach from now on.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Vec<String>>)]
@@ -173,6 +208,10 @@ pub struct ChangeRequest {
 #[serde(rename_all = "snake_case")]
 pub enum Permissions {
     Image,
+}
+
+fn null_as_empty<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<String>, D::Error> {
+    Ok(Some(Option::deserialize(field)?.unwrap_or_default()))
 }
 
 /// A `live` session has a machine on a node. A `parked` one is only data until its next run.
@@ -231,12 +270,24 @@ pub struct Session {
     /// Present if its users have only the rights that the image gives them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permissions: Option<Permissions>,
+    /// Command that succeeds once the servers of `start` answer.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub ready: Option<String>,
+    /// Time for which `ready` is repeated, in seconds.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub ready_timeout_s: u64,
     /// True if its runs may be root, or any other user.
     #[serde(default)]
     #[schema(required = true)]
     pub root: bool,
     /// Number of the last run.
     pub run: u32,
+    /// Commands that start in the background after each fork, rewind and restore.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub start: Vec<String>,
     #[serde(default)]
     #[schema(required = true)]
     pub state: SessionState,

@@ -16,11 +16,26 @@ pub fn of(report: &RunReport, details: &Details) -> Vec<String> {
     notes.extend(image.map(str::to_owned));
     notes.extend(details.history_notice());
     let output = &details.output;
-    for (name, is_cut, kept) in [
-        ("stdout", output.stdout_truncated, output.stdout.len()),
-        ("stderr", output.stderr_truncated, output.stderr.len()),
+    let gaps = report.gaps.unwrap_or_default();
+    for (name, gap, is_cut, kept) in [
+        (
+            "stdout",
+            gaps[0],
+            output.stdout_truncated,
+            output.stdout.len(),
+        ),
+        (
+            "stderr",
+            gaps[1],
+            output.stderr_truncated,
+            output.stderr.len(),
+        ),
     ] {
-        notes.extend(is_cut.then(|| format!("{name} was cut after {kept} bytes")));
+        if gap > 0 {
+            notes.push(format!("{gap} bytes in the middle of {name} were left out"));
+        } else if is_cut {
+            notes.push(format!("{name} was cut after {kept} bytes"));
+        }
     }
     let saved = output.saved.as_ref();
     let is_as_before = saved.is_none_or(|saved| saved.failure.is_some() && !saved.partly);

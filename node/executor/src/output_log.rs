@@ -143,13 +143,16 @@ impl OutputLog {
         self.0.send_modify(|contents| contents.push(stream, data));
     }
 
-    /// Handles the truncation of a stream by removing an incomplete character at its end.
-    pub(crate) fn cut(&self, stream: Stream) {
+    /// Handles the truncation of a stream: removes an incomplete character at its end, and returns it.
+    pub(crate) fn cut(&self, stream: Stream) -> Vec<u8> {
+        let mut incomplete = Vec::new();
         self.0.send_modify(|contents| {
             let log = &mut contents.streams[stream.index()];
+            incomplete = log.bytes[log.readable..].to_vec();
             log.bytes.truncate(log.readable);
             log.incomplete_since = None;
         });
+        incomplete
     }
 
     /// Appends the result of a test case, without its output.

@@ -45,6 +45,7 @@ fn run_of_a_session_names_the_shutdown_that_ends_it() {
     with(|executor| async move {
         let task = common::task(common::bash(), "");
         let machine_spec = MachineSpec {
+            environment_files: std::collections::BTreeSet::new(),
             image: task.language.image.clone(),
             uses_content_id: true,
             may_pull: false,

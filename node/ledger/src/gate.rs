@@ -580,6 +580,8 @@ impl Gated for SessionSettings {
             user: _,
             cwd: _,
             start: _,
+            ready,
+            ready_timeout_s,
             requires: _,
             root: _,
             no_sudo,
@@ -594,6 +596,7 @@ impl Gated for SessionSettings {
             if_used(*no_sudo, RULES_RECORDS),
             if_used(*image_permissions, RULES_HEALTH),
             if_used(*is_build, RULES_HEALTH),
+            if_used(ready.is_some() || ready_timeout_s.is_some(), RULES_HEALTH),
         ])
     }
 }

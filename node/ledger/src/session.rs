@@ -8,6 +8,7 @@
 //! gives such a chain its record.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -21,6 +22,8 @@ use crate::node::{Node, NodeId};
 
 /// Maximum number of runs of a session that are under way at once.
 pub const MAX_ACTIVE: usize = 128;
+/// Default of [`SessionSettings::ready_timeout_s`].
+const READY_TIMEOUT_S: u32 = 120;
 
 /// Record of a session. It has the following invariants:
 ///
@@ -170,6 +173,12 @@ pub struct SessionSettings {
     /// Commands that start in the background whenever it gets a machine.
     #[serde(default, skip_serializing_if = "is_default")]
     pub start: Vec<String>,
+    /// Command that must succeed in each of its machines before commands and code run there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<String>,
+    /// Time for which a run waits for that, in seconds, if the client has chosen one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready_timeout_s: Option<u32>,
     /// Requirements on the labels of its nodes, from the token that has created it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub requires: Vec<String>,
@@ -226,6 +235,12 @@ impl SessionSettings {
     #[must_use]
     pub const fn has_variables_of(&self, provider: &crate::action::Provider) -> bool {
         !self.image_permissions && (self.image.is_none() || provider.is_named)
+    }
+
+    /// Returns the time for which a run waits for [`ready`](Self::ready).
+    #[must_use]
+    pub fn ready_timeout(&self) -> Duration {
+        Duration::from_secs(self.ready_timeout_s.unwrap_or(READY_TIMEOUT_S).into())
     }
 }
 

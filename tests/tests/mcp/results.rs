@@ -133,3 +133,29 @@ async fn process_runs_beside_other_calls_until_it_is_stopped() {
         true
     );
 }
+
+#[test]
+async fn long_output_keeps_its_end() {
+    let cluster = SharedCluster::join().await;
+    let created = call(cluster.any(), "create_session", json!({})).await;
+    let session = &created["structuredContent"]["session_id"];
+    let command = "seq 900000; echo passed";
+    let arguments = json!({ "session_id": session, "command": command, "timeout_ms": 60_000 });
+    let result = call(cluster.any(), "run_command", arguments).await;
+    assert_eq!(result["isError"], false, "{result}");
+    assert_both_have(&result, "stdout", "passed");
+    assert_both_have(&result, "notes", "in the middle of stdout");
+}
+
+#[test]
+async fn model_registers_its_servers() {
+    let cluster = SharedCluster::join().await;
+    let client = cluster.any();
+    let created = call(client, "create_session", json!({})).await;
+    let id = created["structuredContent"]["session_id"].as_str().unwrap();
+    let arguments = json!({ "session_id": id, "start": ["serve"], "ready": "check" });
+    call(client, "set_start_commands", arguments).await;
+    let session = client.get(&format!("/v1/sessions/{id}")).await.expect(200);
+    assert_eq!(session["start"], json!(["serve"]));
+    assert_eq!(session["ready"], "check");
+}

@@ -7,8 +7,10 @@ use super::create;
 use super::disk::{command, containers, printed};
 use super::restores::fork;
 
-/// Makes a tree for `tree.py`, and enough bytes beside it for a layer.
+/// Makes a tree for `tree.py`, and enough bytes beside it for a layer. `/small` takes all the room outside
+/// the layer.
 const FILL: &str = "head -c 34M /dev/urandom > /opt/large
+    mkdir /small; touch /small/{1..399}
     for folder in /srv/{a,b,c}/{a,b,c}/{a,b}; do
         mkdir -p $folder; echo $folder > $folder/a.b; ln -s a.b $folder/link; chown 7:8 $folder/a.b
     done
@@ -67,6 +69,12 @@ async fn copies_share_a_layer_and_are_exact() {
     }
 
     let session = fork(client, &original).await;
+    let rename = "python3 -c \"import os; os.rename('/small', '/moved')\"";
+    let renamed = command(client, &session, rename).await;
+    assert_eq!(renamed["exit_code"], 0, "{renamed}");
+    assert_eq!(renamed["restored"]["state"], "partial");
+    let changed = renamed["restored"]["changed"].to_string();
+    assert!(changed.contains("/srv/a, /srv/b, /srv/c"), "{changed}");
     let removed = command(
         client,
         &session,
@@ -85,6 +93,14 @@ async fn copies_share_a_layer_and_are_exact() {
         .expect(200);
     assert_eq!(describe(&session).await, first);
     assert_eq!(written(client, &session).await, shared);
+
+    let take = client.request(reqwest::Method::PUT, "/v1/environments/large");
+    let take = take.json(&json!({ "session": original.rsplit('/').next() }));
+    client.send(take).await.expect(200);
+    let session = create(client, &json!({ "environment": "large" })).await;
+    let first = command(client, &session, "stat -c %z /opt/large").await;
+    assert_eq!(first["stdout"], shared);
+    assert_eq!(first["restored"]["state"], "full", "{first}");
 
     let name = cluster.id().await;
     assert_eq!(layer_count(&name).await, 1);

@@ -289,6 +289,24 @@ async fn sessions_are_used_throughout_a_rolling_upgrade() {
     sessions.check_records(&cluster).await;
 }
 
+/// Checks that environments with `ready` and MCP work without the fields that old members lack.
+async fn check_beside_old_nodes(client: &Client) {
+    let build = client.request(Method::PUT, "/v1/environments/server");
+    let build = build.json(&json!({ "ready": "echo up > state" }));
+    client.send(build).await.expect(200);
+    let session = create(client, &json!({ "environment": "server" })).await;
+
+    let id = session.rsplit('/').next();
+    let arguments = json!({ "session_id": id, "command": "cat state", "timeout_ms": 60_000 });
+    let params = json!({ "name": "run_command", "arguments": arguments });
+    let call = json!({ "jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params });
+    let response = client.post_json("/mcp", &call).await.expect(200);
+    assert_eq!(
+        response["result"]["structuredContent"]["stdout"], "up\n",
+        "{response}"
+    );
+}
+
 #[test(needs = program::last_release())]
 async fn database_runs_throughout_a_rolling_upgrade() {
     let old = program::last_release().expect("the last release");
@@ -304,6 +322,9 @@ async fn database_runs_throughout_a_rolling_upgrade() {
         cluster.node(id).restart().await;
         for client in cluster.clients() {
             assert!(transfers(client, &session).await >= before);
+        }
+        if id == 1 {
+            check_beside_old_nodes(cluster.client(1)).await;
         }
     }
     cluster.last_rules().await;

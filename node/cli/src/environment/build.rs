@@ -47,6 +47,9 @@ pub struct BuildArgs {
     /// Command that a new session repeats until it succeeds
     #[arg(long, value_name = "COMMAND")]
     ready: Option<String>,
+    /// Time for which the ready command is repeated [default: 120]
+    #[arg(long, value_name = "SECONDS")]
+    ready_timeout_s: Option<u32>,
     #[command(flatten)]
     target: Target,
 }
@@ -76,6 +79,7 @@ pub async fn build(args: &BuildArgs) -> anyhow::Result<ExitCode> {
         "dockerfile": text, "context": context, "args": values,
         "target": args.stage, "cache": !args.no_cache, "network": args.network,
         "limits": limits, "start": args.start, "ready": args.ready,
+        "ready_timeout_s": args.ready_timeout_s,
     });
     if let Some(fields) = request.as_object_mut() {
         fields.retain(|_, value| !value.is_null());

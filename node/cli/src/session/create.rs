@@ -47,6 +47,12 @@ pub struct CreateArgs {
     /// Command to start in the background, also after each restore; repeatable
     #[arg(long, value_name = "COMMAND")]
     start: Option<Vec<String>>,
+    /// Command that succeeds once the servers are ready; runs wait for it after each restore
+    #[arg(long, value_name = "COMMAND")]
+    ready: Option<String>,
+    /// Time for which the ready command is repeated [default: 120]
+    #[arg(long, value_name = "SECONDS")]
+    ready_timeout_s: Option<u32>,
     /// Host that the code can reach; repeatable
     #[arg(long, value_name = "HOST")]
     network: Option<Vec<String>>,
@@ -69,6 +75,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<ExitCode> {
     let mut request = json!({
         "language": args.lang, "image": args.image, "environment": args.environment,
         "user": args.user, "cwd": args.cwd, "start": args.start, "network": args.network,
+        "ready": args.ready, "ready_timeout_s": args.ready_timeout_s,
         "entrypoint": args.entrypoint.then_some(true), "permissions": args.permissions,
         "ttl_s": args.ttl_s, "idle_s": args.idle_s, "sudo": args.no_sudo.then_some(false),
         "env": job::variables(&args.env)?, "limits": job::limits(&args.limit)?,

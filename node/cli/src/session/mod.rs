@@ -5,6 +5,7 @@ mod create;
 mod exec;
 mod files;
 mod forward;
+mod update;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -41,6 +42,8 @@ const IMAGES: [(&str, &str); 3] = [
 pub enum SessionCommand {
     /// Create a session, and print its id
     Create(Box<create::CreateArgs>),
+    /// Set the servers that come back after a fork, a rewind or a restore
+    Update(update::UpdateArgs),
     /// Run code, and print its output and results
     Run(RunArgs),
     /// Run a command, and exit with its code
@@ -134,6 +137,7 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
     Box::pin(async move {
         match command {
             SessionCommand::Create(args) => create::create(&args).await,
+            SessionCommand::Update(args) => update::update(&args).await,
             SessionCommand::Exec(args) => exec::exec(&args).await,
             SessionCommand::Shell(args) => exec::shell(&args).await,
             SessionCommand::Cp(args) => copy::copy(&args).await,

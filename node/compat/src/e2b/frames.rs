@@ -85,7 +85,10 @@ fn end(details: &Details) -> Bytes {
     };
     let message = ended.outcome.message.as_deref();
     if ended.verdict == Verdict::TimeLimit {
-        let text = format!("the command was ended: {}", message.unwrap_or("time limit"));
+        let text = format!(
+            "the command was ended with the processes that it has started: {}; for a server, pass timeout=0 (timeoutMs: 0 in JavaScript)",
+            message.unwrap_or("time limit")
+        );
         return connect::end(Some((StatusCode::GATEWAY_TIMEOUT, &text)));
     }
     if ended.verdict == Verdict::InternalError {

@@ -6,11 +6,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::extract::FromRef;
+use quorun_api::bounded::BoundedVec;
 use quorun_api::submission::LimitsRequest;
 use quorun_engine::jobs::{Details, Jobs};
 use quorun_engine::languages::registry::LanguageRegistry;
 use quorun_engine::submission::{Data, Draft, DraftFile, Submissions};
-use quorun_ledger::action::{Action, Code, Command, Context, Mode};
+use quorun_ledger::action::{Action, Code, Command, Context, Mode, RunSpec};
+use quorun_ledger::session::SessionSettings;
 use quorun_ledger::{IdempotencyKey, JobId};
 use quorun_sessions::{LANGUAGES, Sessions, Step};
 use serde::Deserialize;
@@ -61,6 +63,7 @@ pub enum Tool {
     ProcessOutput,
     ListProcesses,
     StopProcess,
+    SetStartCommands,
     ReadFile,
     WriteFile,
     EditFile,
@@ -68,7 +71,7 @@ pub enum Tool {
     ListLanguages,
 }
 
-const TOOLS: [(Tool, &str, &str); 13] = [
+const TOOLS: [(Tool, &str, &str); 14] = [
     (
         Tool::RunCode,
         "run_code",
@@ -108,6 +111,11 @@ const TOOLS: [(Tool, &str, &str); 13] = [
         Tool::StopProcess,
         "stop_process",
         "End a process of a session, with those that it has started.",
+    ),
+    (
+        Tool::SetStartCommands,
+        "set_start_commands",
+        "Register the servers of a session, so that they start again whenever it is restored or copied. This replaces the earlier list, and starts nothing now; use start_process for that.",
     ),
     (
         Tool::ReadFile,
@@ -193,6 +201,14 @@ impl Tool {
             Self::StopProcess => (
                 json!({ "session_id": session(), "pid": { "type": "integer", "minimum": 1, "description": "A pid from start_process or list_processes" } }),
                 &["session_id", "pid"],
+            ),
+            Self::SetStartCommands => (
+                json!({
+                    "session_id": session(),
+                    "start": { "type": "array", "items": { "type": "string" }, "maxItems": 16, "description": "Command lines that start the servers; an empty list for none" },
+                    "ready": text("A command line that succeeds once the servers answer. After a restore, commands and code wait for it"),
+                }),
+                &["session_id", "start"],
             ),
             Self::EditFile => (
                 json!({
@@ -282,6 +298,8 @@ struct InSession {
     path: String,
     content: String,
     command: String,
+    start: BoundedVec<String, 16>,
+    ready: Option<String>,
     offset: usize,
     limit: Option<NonZeroUsize>,
     old_text: String,
@@ -428,6 +446,20 @@ impl Call {
         }
     }
 
+    async fn set_start_commands(&self, arguments: &InSession) -> Result<Value, ApiError> {
+        let SessionClient { sessions, user, .. } = &self.client;
+        let edit = |settings: &mut SessionSettings| {
+            settings.start.clone_from(&arguments.start.0);
+            settings.ready.clone_from(&arguments.ready);
+        };
+        sessions.change(user, &arguments.session_id, &edit).await?;
+        let count = arguments.start.0.len();
+        Ok(text(
+            &format!("commands that start after each restore: {count}"),
+            false,
+        ))
+    }
+
     async fn in_session(&self, tool: Tool, arguments: InSession) -> Result<Value, ApiError> {
         let path = home::absolute(&arguments.path);
         let SessionClient { sessions, user, .. } = &self.client;
@@ -436,6 +468,7 @@ impl Call {
             Tool::StartProcess | Tool::ProcessOutput | Tool::ListProcesses | Tool::StopProcess => {
                 Box::pin(self.in_background(tool, arguments)).await
             }
+            Tool::SetStartCommands => self.set_start_commands(&arguments).await,
             Tool::CreateSession => {
                 let mut settings = sessions.default_settings();
                 settings.language = arguments.language.unwrap_or(settings.language);
@@ -462,10 +495,14 @@ impl Call {
                         ..Code::default()
                     }),
                 };
+                let run = RunSpec {
+                    truncates_output: sessions.can_truncate_output().await?,
+                    ..action.into()
+                };
                 let step = Step {
                     limits: self.limits(arguments.timeout_ms),
                     key: self.key.clone(),
-                    ..action.into()
+                    ..run.into()
                 };
                 let deadline = Instant::now() + TIMEOUT;
                 let run = sessions.run(user, id, step, deadline).await?;

@@ -20,6 +20,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::cells::WaitingKernel;
 use super::layers::Layer;
 use super::notice::Notice;
+use super::ready::Readiness;
 use crate::backend::Backend;
 use crate::backend_types::MachineSize;
 use crate::deadline::Step;
@@ -77,6 +78,7 @@ pub struct Machine {
     pub(super) kernel: tokio::sync::Mutex<Option<WaitingKernel>>,
     /// Set once the session's `start` commands have begun.
     pub(super) started: tokio::sync::OnceCell<()>,
+    pub(super) readiness: Readiness,
     /// Processes of the commands that are under way.
     pub(super) pids: watch::Sender<BTreeMap<JobId, i32>>,
 }
@@ -161,6 +163,7 @@ impl Machine {
             configured: tokio::sync::Mutex::default(),
             kernel: tokio::sync::Mutex::default(),
             started: tokio::sync::OnceCell::new(),
+            readiness: Readiness::default(),
             pids: watch::Sender::default(),
         });
         let weak = Arc::downgrade(&machine);
@@ -258,6 +261,7 @@ impl Machine {
             return Ok(());
         }
         configured.0 = version;
+        self.readiness.configure(settings);
         // If the caller gives up, it is unknown what the warden has.
         if configured.1.take().as_ref() != Some(&new) {
             let call = Call::Configure(new.clone());

@@ -1,8 +1,10 @@
 //! Machines of sessions: containers with a writable root, each of which serves one session.
 //!
 //! `supply` makes them ahead, also of `layers`. A [`Machine`] begins with a checkpoint and makes further ones (`machine`).
-//! It carries out any number of runs at once (`run`), whose processes it holds to their limits
-//! (`process`). Code runs in the kernel, a process that stays (`cells`). Each run has a `report`, which can
+//! Once its servers are `ready`, it carries out any number of runs at once (`run`), whose processes it
+//! holds to their limits (`process`).
+//!
+//! Code runs in the kernel, a process that stays (`cells`). Each run has a `report`, which can
 //! include the `notice` of the restore. The caller decides which session has a machine, when it has to
 //! `stop`, and commits the checkpoints.
 
@@ -13,6 +15,7 @@ mod machine;
 mod notice;
 mod printed;
 mod process;
+mod ready;
 mod report;
 mod run;
 mod stop;

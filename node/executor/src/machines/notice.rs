@@ -12,6 +12,8 @@ pub(super) struct Notice {
     pub(super) base: Checkpoint,
     /// True once a client has got it. Until then, checkpoints pass it on.
     pub(super) is_shown: bool,
+    /// List of the session's own folders that are in the machine's layer.
+    pub(super) layered_folders: Option<String>,
 }
 
 impl Notice {
@@ -23,6 +25,7 @@ impl Notice {
                 ..base.clone()
             },
             is_shown: false,
+            layered_folders: None,
         })
     }
 
@@ -44,6 +47,9 @@ impl Notice {
                 .then(|| "the image, which is another build".to_owned()),
             base.stopped
                 .map(|reason| format!("files that were written in the background: {reason}")),
+            self.layered_folders.map(|folders| {
+                format!("folders in a layer, whose rename can fail with EXDEV although `mv` works: {folders}")
+            }),
             own_run.filter(|run| *run <= base.run).map(|_| {
                 "what an earlier attempt of this run has done, which was saved beside it".to_owned()
             }),

@@ -77,6 +77,13 @@ pub(super) fn exited(code: i32) -> Outcome {
     }
 }
 
+/// Pauses after a piece of surplus output, because endless output must not keep the node busy.
+pub(super) async fn slow_down(piece: &[u8]) {
+    if piece.len() > 4096 {
+        sleep(Duration::from_millis(1)).await;
+    }
+}
+
 /// Times of a run, and the limits that they have reached.
 struct Clock {
     allowed: Times,
@@ -247,9 +254,8 @@ impl Process {
             };
             match event {
                 Output::Data(stream, bytes) => {
-                    // Endless output in the background must not keep the node busy.
-                    if !run.printed.push(stream.into(), &bytes) && bytes.len() > 4096 {
-                        sleep(Duration::from_millis(1)).await;
+                    if !run.printed.push(stream.into(), &bytes) {
+                        slow_down(&bytes).await;
                     }
                 }
                 Output::Used(used) => {

@@ -30,6 +30,9 @@ pub struct RunReport {
     /// Error of a call about a file that has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub errno: Option<i32>,
+    /// Bytes that are left out in the middle of its stdout and of its stderr.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gaps: Option<[u64; 2]>,
 }
 
 /// Uncaught error of code.

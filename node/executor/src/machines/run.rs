@@ -21,8 +21,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::cells::{Variables, WaitingKernel, changed_variables};
 use super::machine::{DISK_TIMEOUT, Machine, cause};
-use super::printed::Printed;
+use super::printed::{Excess, Printed};
 use super::process::{Process, Supervision, exited};
+use super::ready::Waited;
 use super::report::RunReport;
 use crate::backend_types::MachineSize;
 use crate::deadline::Step;
@@ -38,6 +39,7 @@ const VARIABLES: [(&str, &str); 4] = [
     ("MPLBACKEND", "Agg"),
 ];
 
+const NOT_READY_ADVICE: &str = ". This run has not started. Until the next restore, further runs do not wait: read /tmp/start-*.log, and repair the server or change `start` and `ready`";
 const WITHOUT_VARIABLES: &str =
     "the run was ended before it could save its variables; its files are saved";
 
@@ -110,14 +112,20 @@ impl Machine {
                 .map(|all| (all.signals, (all.stdin, all.sizes)))
                 .unzip();
             let is_awaited = work.spec.mode() == Mode::Foreground;
-            let room = (!is_awaited).then_some(&*self.output_room);
+            let excess = if work.spec.truncates_output {
+                Excess::Truncate
+            } else if is_awaited {
+                Excess::Kill
+            } else {
+                Excess::Keep(&self.output_room)
+            };
             let mut run = Run {
                 machine: self,
                 work,
                 supervision: Supervision {
                     limits,
                     millicpus: work.settings.limits.given_millicpus(),
-                    printed: Printed::new(log, limits.output_kb, room),
+                    printed: Printed::new(log, limits.output_kb, excess),
                     signals,
                     cancel,
                 },
@@ -150,7 +158,8 @@ impl Machine {
                 }
                 (Err(error), None) => return Err(cause(error, &self.container.closing)),
             };
-            let output = run.supervision.printed.finish(&work.task.files).await;
+            let (output, gaps) = run.supervision.printed.finish(&work.task.files).await;
+            run.report.gaps = (gaps != [0; 2]).then_some(gaps);
             Ok(RunOutcome {
                 result: JobResult { outcome, output },
                 report: run.report,
@@ -219,6 +228,11 @@ impl Run<'_> {
                 false => Ok(exited(0)),
             };
         }
+        if !matches!(spec.action, Action::Reset(_))
+            && let Some(failure) = self.wait_until_ready().await?
+        {
+            return Ok(failure);
+        }
         let outcome = self.act().await?;
         if let Some(notice) = notice {
             let own_run = self.work.is_partly_saved.then_some(number);
@@ -238,6 +252,26 @@ impl Run<'_> {
             }
         }
         Ok(outcome)
+    }
+
+    /// Waits for the session's servers. Returns the outcome of the run if it cannot begin.
+    async fn wait_until_ready(&mut self) -> io::Result<Option<Outcome>> {
+        let cancel = self.supervision.cancel;
+        let waited = cancel.run_until_cancelled(self.machine.ready_for_run());
+        let reason = match waited.await.transpose()? {
+            None => return Ok(Some(Outcome::without_run(Verdict::Cancelled, "cancelled"))),
+            Some(Waited::Ready) => return Ok(None),
+            Some(Waited::NotReady(reason)) => reason,
+        };
+
+        // A session whose creation fails is removed.
+        let advice = if self.work.number == 0 {
+            ""
+        } else {
+            NOT_READY_ADVICE
+        };
+        let message = format!("the session is not ready: {reason}{advice}");
+        Ok(Some(self.refused(&message)))
     }
 
     /// Runs the command or the code.
@@ -324,12 +358,16 @@ impl Run<'_> {
 
     /// Starts the session's own commands. Each writes its output to a file.
     async fn start_session(&self, refusals: &mut Vec<String>) -> io::Result<()> {
+        let shell = self.launch(Program::Shell(String::new()));
+        self.machine.readiness.begin(self.work.settings, shell);
+
         for (n, command) in self.work.settings.start.iter().enumerate() {
             // The log may be another user's, from an environment. With `fs.protected_regular`, root
-            // can remove it, but not overwrite it.
+            // can remove it, but not overwrite it. A link there must not be followed.
             let log = format!("\"${{TMPDIR:-/tmp}}/start-{n}.log\"");
-            let command =
-                format!("[ -O {log} ] || rm -f {log}; exec < /dev/null > {log} 2>&1; {command}");
+            let command = format!(
+                "[ -O {log} ] && [ ! -L {log} ] || {{ rm -f {log}; set -C; }}; exec < /dev/null > {log} 2>&1; set +C; {command}"
+            );
             let started = self.start(self.launch(Program::Shell(command))).await?;
             let Ok(process) =
                 started.map_err(|reason| refusals.push(format!("start[{n}]: {reason}")))

@@ -1,5 +1,5 @@
 //! Unused machines. Starting a container takes half a second, so a few of the kinds that sessions
-//! have asked for wait.
+//! have asked for wait. Further ones stand by for the sessions of a node that dies.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
@@ -32,6 +32,12 @@ use crate::pool::Pool;
 /// Maximum number of machines that wait, and the time for which each does.
 const SPARES: usize = 4;
 const SPARE_FOR: Duration = Duration::from_mins(10);
+/// Maximum number of further ones that stand by, and the time for which each does after it was last
+/// wanted. The sessions of a dead node come when the ledger no longer counts them.
+const STANDBY: usize = 16;
+const STANDBY_FOR: Duration = Duration::from_mins(1);
+/// Time after the start of a machine in which none is made to stand by, because more may follow.
+const QUIET_FOR: Duration = Duration::from_secs(1);
 /// Number of images whose listings are kept beyond their machines.
 const LISTINGS: usize = 8;
 /// Maximum size of a listing, in bytes.
@@ -70,6 +76,8 @@ pub struct MachineSpec {
     pub checkpoint: Checkpoint,
     /// True if further machines are likely to begin with it, as with that of an environment or a fork.
     pub is_starting_point: bool,
+    /// Stored files of its session's environment.
+    pub environment_files: BTreeSet<FileHash>,
     /// Owner of its session. Owners share no layer.
     pub owner: Option<String>,
     /// Source of its segments, and place for new ones.
@@ -116,6 +124,8 @@ struct Inner {
     /// not name them yet.
     recent_builds: tokio::sync::Mutex<BTreeSet<String>>,
     spares: Mutex<VecDeque<Spare>>,
+    /// Machines that have a session, the oldest first.
+    started: Mutex<Vec<Started>>,
     listings: Mutex<VecDeque<(String, SharedListing)>>,
     makers: Semaphore,
     output_room: Arc<Semaphore>,
@@ -152,7 +162,22 @@ impl Kind {
 struct Spare {
     kind: Kind,
     since: Instant,
+    /// Time until which it does not count towards [`SPARES`].
+    standby_until: Instant,
     container: JoinHandle<io::Result<Container>>,
+}
+
+impl Spare {
+    fn stands_by(&self) -> bool {
+        Instant::now() < self.standby_until
+    }
+}
+
+#[derive(Debug)]
+struct Started {
+    kind: Kind,
+    at: Instant,
+    ended: CancellationToken,
 }
 
 impl MachineSupply {
@@ -167,6 +192,7 @@ impl MachineSupply {
             layers: Layers::new(options.session_layer_bytes),
             recent_builds: tokio::sync::Mutex::default(),
             spares: Mutex::default(),
+            started: Mutex::default(),
             listings: Mutex::default(),
             makers: Semaphore::new(Options::MAKERS),
             output_room: Arc::new(Semaphore::new(OUTPUT_BYTES)),
@@ -269,6 +295,7 @@ impl MachineSupply {
 
     /// Removes the unused machines of the image with this ID.
     pub(crate) fn retire(&self, image: &str) {
+        self.started().retain(|one| !one.kind.image.is(image));
         self.spares().retain(|spare| !spare.kind.image.is(image));
     }
 
@@ -401,6 +428,16 @@ impl MachineSupply {
         machine
             .restore(spec.may_be_root, spec.has_image_permissions)
             .await?;
+        if let Some(layer) = &kind.layer
+            && let Some(notice) = &mut machine.state().notice
+        {
+            notice.layered_folders = layer.own_folders(spec);
+        }
+        self.started().push(Started {
+            kind: kind.clone(),
+            at: Instant::now(),
+            ended: machine.ended().clone(),
+        });
 
         // Until the container existed, another node on this engine could remove the hold.
         if let Backend::Docker(docker) = self.0.pool.backend() {
@@ -414,14 +451,72 @@ impl MachineSupply {
     fn stock(&self, kind: &Kind, wanted: usize) {
         let mut spares = self.spares();
         for _ in spares.iter().filter(|spare| spare.kind.is(kind)).count()..wanted {
+            spares.push_back(self.spare(kind));
+        }
+        remove_surplus(&mut spares);
+    }
+
+    fn spare(&self, kind: &Kind) -> Spare {
+        Spare {
+            kind: kind.clone(),
+            since: Instant::now(),
+            standby_until: Instant::now(),
+            container: self.make(kind.clone()),
+        }
+    }
+
+    /// Returns whether machines are slow to make, and enough of them are here to show which are common.
+    #[must_use]
+    pub fn can_stand_by(&self) -> bool {
+        self.started().len() > 1 && matches!(self.0.pool.backend(), Backend::Docker(_))
+    }
+
+    /// Keeps up to `most` spares for sessions with this much memory in all. They are like the machines
+    /// here, because the ledger spreads sessions evenly. Each call makes at most one.
+    pub fn stand_by(&self, memory_mb: u64, most: usize) {
+        let started = self.started();
+        let is_common = |kind: &&Kind| started.iter().filter(|one| one.kind.is(kind)).count() > 1;
+        let kinds = started.iter().rev().map(|one| &one.kind).filter(is_common);
+
+        let mut spares = self.spares();
+        let mut unclaimed = Vec::from_iter(spares.iter_mut());
+        let standby_until = Instant::now() + STANDBY_FOR;
+        let mut missing = None;
+        let mut covered_mb = 0;
+        for kind in kinds.cycle().take(most.min(STANDBY)) {
+            if covered_mb >= memory_mb {
+                break;
+            }
+            covered_mb += kind.size.memory_kb >> 10;
+            match unclaimed.iter().position(|spare| spare.kind.is(kind)) {
+                Some(index) => unclaimed.remove(index).standby_until = standby_until,
+                None => missing = Some(kind),
+            }
+        }
+
+        let is_quiet = self.0.makers.available_permits() == Options::MAKERS
+            && started
+                .last()
+                .is_some_and(|last| last.at.elapsed() >= QUIET_FOR);
+        if let Some(kind) = missing
+            && is_quiet
+            && spares.len() < SPARES + STANDBY
+        {
             spares.push_back(Spare {
-                kind: kind.clone(),
-                since: Instant::now(),
-                container: self.make(kind.clone()),
+                standby_until,
+                ..self.spare(kind)
             });
         }
-        let surplus = spares.len().saturating_sub(SPARES);
-        spares.drain(..surplus);
+    }
+
+    fn started(&self) -> std::sync::MutexGuard<'_, Vec<Started>> {
+        let mut started = self
+            .0
+            .started
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        started.retain(|one| !one.ended.is_cancelled());
+        started
     }
 
     fn spares(&self) -> std::sync::MutexGuard<'_, VecDeque<Spare>> {
@@ -440,9 +535,11 @@ impl MachineSupply {
             tokio::time::sleep(Duration::from_secs(5)).await;
             self.spares()
                 .retain(|spare| spare.since.elapsed() < SPARE_FOR);
+            remove_surplus(&mut self.spares());
             if let Backend::Docker(docker) = self.0.pool.backend() {
                 self.0.images.trim(docker).await;
                 let give_up = |layer: &str| {
+                    self.started().retain(|one| one.kind.source() != layer);
                     self.spares().retain(|one| one.kind.source() != layer);
                     self.0.pool.retire(layer);
                 };
@@ -536,6 +633,17 @@ impl Inner {
         listings.truncate(LISTINGS);
         listing
     }
+}
+
+/// Removes the oldest spares beyond their bounds.
+fn remove_surplus(spares: &mut VecDeque<Spare>) {
+    let ordinary = spares.iter().filter(|spare| !spare.stands_by()).count();
+    for _ in SPARES..ordinary {
+        if let Some(oldest) = spares.iter().position(|spare| !spare.stands_by()) {
+            spares.remove(oldest);
+        }
+    }
+    spares.drain(..spares.len().saturating_sub(SPARES + STANDBY));
 }
 
 /// Returns whether a session may stay with an earlier build of its image. Of Quorun's own images, that

@@ -1,21 +1,22 @@
 //! The gate for the runs of sessions and their checkpoints.
 
-use super::{Gated, newest};
+use super::{Gated, if_used, newest};
 use crate::checkpoint::{Checkpoint, Segment};
 use crate::job::action::{
     Action, Code, Command, Context, FileAction, FileCall, Input, Mode, Program, Provider, Repeat,
     RunSpec,
 };
 use crate::session::InMachine;
-use crate::versions::{RULES_KEEPING, RULES_RECORDS};
+use crate::versions::{RULES_HEALTH, RULES_KEEPING, RULES_RECORDS};
 
 impl Gated for RunSpec {
     #[rustfmt::skip] // lists of fields
     fn rules(&self) -> u32 {
-        let Self { calls, action, user: _, cwd: _, env: _, repeat, provider } = self;
+        let Self { calls, action, user: _, cwd: _, env: _, repeat, truncates_output, provider } = self;
         let Provider { language: _, is_named: _ } = provider;
         let (Repeat::Never | Repeat::IfUnsaved | Repeat::Always) = repeat;
-        newest([calls.rules(), action.rules(), RULES_RECORDS])
+        let output = if_used(*truncates_output, RULES_HEALTH);
+        newest([calls.rules(), action.rules(), output, RULES_RECORDS])
     }
 }
 
@@ -103,5 +104,22 @@ impl Gated for Segment {
     fn rules(&self) -> u32 {
         let Self { id: _, records_at: _, content } = self;
         content.rules().max(RULES_KEEPING)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::session::SessionSettings;
+
+    #[test]
+    fn truncation_and_ready_wait_for_their_rules() {
+        let mut run = RunSpec::default();
+        let mut settings = SessionSettings::default();
+        assert!(run.rules().max(settings.rules()) < RULES_HEALTH);
+
+        run.truncates_output = true;
+        settings.ready = Some("true".to_owned());
+        assert_eq!([run.rules(), settings.rules()], [RULES_HEALTH; 2]);
     }
 }

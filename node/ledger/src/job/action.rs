@@ -30,6 +30,9 @@ pub struct RunSpec {
     /// Rule for a further attempt after the loss of its machine.
     #[serde(skip_serializing_if = "is_default")]
     pub repeat: Repeat,
+    /// True if long output loses its middle, and does not end the run.
+    #[serde(skip_serializing_if = "is_default")]
+    pub truncates_output: bool,
     /// Source of the session's image. The accepting node fills it in.
     pub provider: Provider,
 }

@@ -179,6 +179,7 @@ fn typed_runs() -> [RunSpec; 5] {
         cwd: Some("/".to_owned()),
         env: [("A".to_owned(), "b".to_owned())].into(),
         repeat: Repeat::Always,
+        truncates_output: false,
         provider: Provider {
             language: "python".to_owned(),
             is_named: true,
@@ -199,6 +200,15 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
         "run-of-chain" => encode(&link()),
         "session" => encode(&session()),
         "live-session" => encode(&live_session()),
+        "settings-with-ready" => encode(&SessionSettings {
+            ready: Some("true".to_owned()),
+            ready_timeout_s: Some(5),
+            ..SessionSettings::default()
+        }),
+        "truncating-run" => encode(&RunSpec {
+            truncates_output: true,
+            ..RunSpec::default()
+        }),
         "run-in-machine" => encode(&InSession {
             machine: Some(InMachine {
                 ordered: true,

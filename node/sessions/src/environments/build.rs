@@ -111,6 +111,11 @@ impl Environments {
             point.ready.clone_from(&recipe.ready);
         }
         point.settings.start = recipe.start.clone().unwrap_or(point.settings.start);
+        point.settings.ready_timeout_s = recipe.ready_timeout_s.or(point.settings.ready_timeout_s);
+        let rules = sessions.read(View::counters).await?.rules;
+        if recipe.ready_timeout_s.is_some() && rules < RULES_HEALTH {
+            return Err(jobs::Error::OlderNodes.into());
+        }
         sessions.check_settings(&point.settings, usize::MAX)?;
 
         let settings = SessionSettings {
@@ -122,7 +127,7 @@ impl Environments {
                 .unwrap_or_else(|| sessions.policy().network.clone()),
             labels: vec![BUILD_LABEL.to_owned()],
             // Older nodes lack this field, and builds must go on during an upgrade.
-            is_build: sessions.read(View::counters).await?.rules >= RULES_HEALTH,
+            is_build: rules >= RULES_HEALTH,
             retention_ms: RETENTION_MS.min(sessions.longest_retention_s() * 1000),
             ..sessions.default_settings()
         };

@@ -37,6 +37,8 @@ pub struct Recipe {
     pub start: Option<Vec<String>>,
     /// Command that a new session repeats until it succeeds.
     pub ready: Option<String>,
+    /// Time for that in seconds, if it is not that of the base.
+    pub ready_timeout_s: Option<u32>,
     /// Parts of the request that have no effect, for the log.
     pub warnings: Vec<String>,
 }

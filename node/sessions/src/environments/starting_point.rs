@@ -3,24 +3,21 @@
 use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
-use quorun_api::submission::LimitsRequest;
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::Invalid;
-use quorun_ledger::StoredContent;
-use quorun_ledger::action::{Action, Command};
+use quorun_ledger::action::Action;
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::environment::{Build, BuildState};
 use quorun_ledger::session::{Session, SessionSettings};
+use quorun_ledger::{RULES_HEALTH, StoredContent, View};
 use serde::{Deserialize, Serialize};
 
 use super::records::{BuildId, Target, build_of, split_tag};
 use super::store::Environments;
 use crate::error::Error;
+use crate::released;
 use crate::service::User;
 use crate::step::Step;
-
-/// Time in which the `ready` command of an environment must succeed, in milliseconds.
-const READY_WITHIN_MS: u64 = 120_000;
 
 /// Initial state and settings of the sessions of an environment. Jobs read the same file as a
 /// [`BuildResult`](quorun_engine::environments::BuildResult).
@@ -74,7 +71,7 @@ impl Environments {
     }
 
     /// Creates a session that begins at `point`. It takes the image from there, and also variables, user,
-    /// folder, `start` commands, memory and disk size unless `settings` has its own.
+    /// folder, `start` with `ready`, memory and disk size unless `settings` has its own.
     ///
     /// # Errors
     /// Like [`Sessions::create`].
@@ -100,15 +97,13 @@ impl Environments {
             first.from = Some(point.checkpoint);
             if settings.start.is_empty() {
                 settings.start = defaults.start;
-                if let Some(ready) = point.ready {
-                    first.run.action = Action::Command(Command::shell(format!(
-                        "ready() (\n{ready}\n)\n{}",
-                        include_str!("ready.sh")
-                    )));
-                    first.limits = LimitsRequest {
-                        wall_ms: Some(READY_WITHIN_MS),
-                        ..first.limits
-                    };
+                settings.ready_timeout_s = settings.ready_timeout_s.or(defaults.ready_timeout_s);
+                if let (None, Some(ready)) = (&settings.ready, point.ready) {
+                    if self.sessions.read(View::counters).await?.rules >= RULES_HEALTH {
+                        settings.ready = Some(ready);
+                    } else {
+                        released::ready::wait_in(&mut first, &ready, &settings);
+                    }
                 }
             }
 
@@ -134,7 +129,7 @@ impl Environments {
         &'a self,
         principal: &'a Principal,
         target: Target,
-        session: Session,
+        mut session: Session,
         state: Checkpoint,
     ) -> BoxFuture<'a, Result<BuildId, Error>> {
         Box::pin(async move {
@@ -151,8 +146,8 @@ impl Environments {
                 .await?;
 
             let point = StartingPoint {
+                ready: session.settings.ready.take(),
                 settings: session.settings,
-                ready: None,
                 entrypoint: None,
                 checkpoint,
             };

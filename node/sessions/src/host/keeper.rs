@@ -158,7 +158,7 @@ impl Host {
         Ok(session)
     }
 
-    async fn is_draining(&self) -> bool {
+    pub(super) async fn is_draining(&self) -> bool {
         let node = &self.0.node;
         let id = node.node;
         let node_record = ledger::read_few(&node.consensus, move |view| view.node(id)).await;
@@ -380,6 +380,7 @@ impl Host {
 
     /// Keeps the machines within the node's bounds, and tells the ledger what the node offers.
     pub fn run(self) -> BoxFuture<'static, ()> {
+        let standing_by = self.clone().stand_by();
         let guard = self.clone();
         let guarding = async move {
             loop {
@@ -409,7 +410,7 @@ impl Host {
             }
         };
         Box::pin(async move {
-            tokio::join!(guarding, offering);
+            tokio::join!(guarding, offering, standing_by);
         })
     }
 

@@ -13,7 +13,7 @@ use quorun_executor::{JobFiles, Task, own_images};
 use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::node::Hosting;
 use quorun_ledger::session::Session;
-use quorun_ledger::{RULES_HEALTH, View};
+use quorun_ledger::{FileHash, RULES_HEALTH, View};
 use tokio::sync::{Notify, RwLock, Semaphore};
 use tokio::time::Instant;
 
@@ -71,6 +71,27 @@ impl Host {
             && is_rewound.await.unwrap_or(false)
     }
 
+    /// Returns the stored files of all builds of a session's environment, if that still exists.
+    async fn environment_files(&self, session: &Session) -> BTreeSet<FileHash> {
+        let Some(reference) = session.settings.environment.clone() else {
+            return BTreeSet::new();
+        };
+        let owner = session.owner.clone().unwrap_or_default();
+        let found = ledger::read_few(&self.0.node.consensus, move |view| {
+            let name = reference.split(':').next().unwrap_or_default();
+            let (owner, name) = name.rsplit_once('/').unwrap_or((&owner, name));
+            Ok(view
+                .environment(owner, name)?
+                .or(view.environment("", name)?))
+        });
+
+        let Ok(Some(environment)) = found.await else {
+            return BTreeSet::new();
+        };
+        let builds = environment.builds.into_values();
+        builds.flat_map(|build| build.files).collect()
+    }
+
     /// Gives a session a new machine.
     async fn start(
         &self,
@@ -121,6 +142,7 @@ impl Host {
             allows_set_id: wants_set_id && rules >= RULES_HEALTH,
             has_image_permissions: settings.image_permissions,
             is_starting_point: self.is_starting_point(session, &checkpoint).await,
+            environment_files: self.environment_files(session).await,
             owner: session.owner.clone(),
             checkpoint,
             files: JobFiles::new(

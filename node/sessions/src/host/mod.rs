@@ -2,8 +2,9 @@
 //!
 //! The ledger says which session is live here, and in which epoch. The `attempt` at a run finds the
 //! machine of its epoch or restores one (`machines`). `keeper` saves, parks and ends machines between
-//! runs, `room` shares the node among the owners, `sickness` moves sessions away, and `requests` serves
-//! the calls that need no entry in the log. `job_layers` gives jobs the files of their environments.
+//! runs, `room` shares the node among the owners, `sickness` moves sessions away, `standby` prepares for
+//! those of other nodes, and `requests` serves the calls that need no entry in the log.
+//! `job_layers` gives jobs the files of their environments.
 
 mod attempt;
 mod hosted;
@@ -13,6 +14,7 @@ mod machines;
 pub(crate) mod requests;
 mod room;
 mod sickness;
+mod standby;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex};

@@ -178,6 +178,9 @@ impl Host {
                 // Watching a session does not keep it live.
                 let _in_use =
                     (!matches!(call, Call::Status)).then(|| InUse::new(Arc::clone(&hosted)));
+                if matches!(call, Call::Connect(_)) {
+                    hosted.machine.ready_for_connection().await?;
+                }
                 hosted.machine.call(&call).await?.join(channel).await;
                 return Ok(());
             }

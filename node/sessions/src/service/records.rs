@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
 use quorun_engine::limits::RUNS_REMOVED_AT_ONCE;
 use quorun_engine::{jobs, ledger};
+use quorun_ledger::action::{self, Action};
 use quorun_ledger::session::{Session, SessionSettings};
 use quorun_ledger::{
     Command, IdempotencyKey, Job, JobId, JobState, RULES_HEALTH, Rejection, Reply, View,
@@ -30,14 +31,19 @@ impl Sessions {
         &'a self,
         user: &'a User,
         settings: SessionSettings,
-        first: Step,
+        mut first: Step,
     ) -> BoxFuture<'a, Result<Session, Error>> {
         Box::pin(async move {
             let settings = SessionSettings {
                 root: self.may_be_root(user),
+                ready: settings.ready.filter(|ready| !ready.is_empty()),
                 ..settings
             };
             self.check_settings(&settings, 0)?;
+            if settings.ready.is_some() {
+                // Every command waits for it.
+                first.run.action = Action::Command(action::Command::shell(":"));
+            }
             let run = self.first_run(user, &settings, &first).await?;
             self.created(&user.principal, run).await
         })
@@ -261,6 +267,7 @@ impl Sessions {
                 let mut session = self.get(&user.principal, id).await?;
                 let before = session.settings.clone();
                 edit(&mut session.settings);
+                session.settings.ready.take_if(|ready| ready.is_empty());
                 self.check_changeable(&session.settings, data_size(&before))?;
 
                 let pauses = session.settings.paused && !before.paused;
@@ -274,7 +281,14 @@ impl Sessions {
                 }
 
                 if self.change_record(&session).await? {
-                    if pauses || has_new_hosts || session.settings.no_sudo != before.no_sudo {
+                    let has_other_servers = session.settings.start != before.start
+                        || session.settings.ready != before.ready
+                        || session.settings.ready_timeout_s != before.ready_timeout_s;
+                    if pauses
+                        || has_new_hosts
+                        || has_other_servers
+                        || session.settings.no_sudo != before.no_sudo
+                    {
                         self.refresh(&session).await;
                     }
                     return Ok(session);

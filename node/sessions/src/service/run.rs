@@ -16,7 +16,9 @@ use quorun_ledger::checkpoint::Checkpoint;
 use quorun_ledger::session::{
     InMachine, InSession, MAX_ACTIVE, Recorded, RunId, Session, SessionSettings,
 };
-use quorun_ledger::{IdempotencyKey, JobId, JobSpec, JobState, Verdict, requirement};
+use quorun_ledger::{
+    IdempotencyKey, JobId, JobSpec, JobState, RULES_HEALTH, Verdict, View, requirement,
+};
 use uuid::Uuid;
 
 use super::{Sessions, User, deadline};
@@ -100,6 +102,15 @@ impl Sessions {
                 }
             }
         })
+    }
+
+    /// Returns whether all nodes know [`RunSpec::truncates_output`]. APIs whose clients cannot ask for it
+    /// go without it until then.
+    ///
+    /// # Errors
+    /// Returns an error if the ledger cannot be read.
+    pub async fn can_truncate_output(&self) -> Result<bool, Error> {
+        Ok(self.read(View::counters).await?.rules >= RULES_HEALTH)
     }
 
     /// Carries out a step that only changes files or variables.
@@ -523,7 +534,10 @@ impl Sessions {
         let is_untried = position.session.is_none()
             && step.from.is_none()
             && (settings.image.is_some() || settings.user.is_some() || settings.cwd.is_some());
-        let longest_ms = spec.limits.wall_ms.min(self.longest_retention_s() * 1000);
+        let mut longest_ms = spec.limits.wall_ms.min(self.longest_retention_s() * 1000);
+        if settings.ready.is_some() {
+            longest_ms += settings.ready_timeout().as_secs() * 1000;
+        }
         // The `start` commands begin with a session, and again after a rewind.
         let starts = step.from.is_some() || position.session.is_none();
         Ok(InMachine {

@@ -17,6 +17,8 @@ use crate::step::{LANGUAGES, Step, check_language};
 
 /// Time for which a machine without processes can stay, in seconds.
 const MAX_IDLE_S: u32 = 3600;
+/// Longest wait for `ready`, in seconds. A request that waits for a run outlasts it.
+const MAX_READY_TIMEOUT_S: u32 = 240;
 /// Maximum length of a context's name, in bytes.
 const MAX_CONTEXT: usize = 128;
 
@@ -98,6 +100,8 @@ impl Sessions {
         if texts > MAX_TEXTS {
             return Err(Invalid::too_long("start", texts, MAX_TEXTS, "bytes"));
         }
+
+        check_servers(settings)?;
 
         let data = settings.data.as_ref().map_or(0, String::len);
         let max_data = self
@@ -198,4 +202,31 @@ impl Sessions {
         );
         Err(Invalid::no_such("image", image, &should))
     }
+}
+
+/// Checks `start` and `ready`, which may not run until long after they were set.
+fn check_servers(settings: &SessionSettings) -> Result<(), Invalid> {
+    for (field, commands) in [
+        ("start", &settings.start[..]),
+        ("ready", settings.ready.as_slice()),
+    ] {
+        if commands.iter().any(|command| command.contains('\0')) {
+            return Err(Invalid::new(
+                field,
+                format!("{field} must not have a null byte"),
+            ));
+        }
+    }
+
+    let length = settings.ready.as_ref().map_or(0, String::len);
+    if length > MAX_TEXTS {
+        return Err(Invalid::too_long("ready", length, MAX_TEXTS, "bytes"));
+    }
+    if let Some(seconds) = settings.ready_timeout_s
+        && !(1..=MAX_READY_TIMEOUT_S).contains(&seconds)
+    {
+        let text = format!("ready_timeout_s must be from 1 to {MAX_READY_TIMEOUT_S}");
+        return Err(Invalid::new("ready_timeout_s", text).with_value(seconds));
+    }
+    Ok(())
 }

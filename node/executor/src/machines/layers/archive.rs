@@ -14,6 +14,7 @@ use quorun_warden::checkpoint::{
 };
 use tar::{EntryType, Header};
 
+use super::renames;
 use crate::docker::layers::{END_OF_TAR, padding};
 use crate::files::{JobFiles, Pieces};
 use crate::machines::machine::Listing;
@@ -35,6 +36,8 @@ pub(super) struct Plan {
     end: Vec<u8>,
     /// Size of the archive, in bytes.
     pub(super) size: u64,
+    /// List of its topmost folders, for users.
+    pub(super) folders: Option<String>,
 }
 
 /// Returns the records of some segments, one after the other.
@@ -82,6 +85,11 @@ impl Plan {
                 chosen.insert(path, inode);
             }
         }
+
+        renames::remove_small_folders(&mut chosen);
+        list.retain(|path, _| chosen.contains_key(path));
+        let folders = renames::describe_folders(&chosen);
+
         // Otherwise the engine would give the image's folders other owners and modes.
         while let Some(path) = parents.pop_last().filter(|path| !path.is_empty()) {
             let folder = image.get(&path).ok_or(io::ErrorKind::NotFound)?;
@@ -94,7 +102,8 @@ impl Plan {
             };
             chosen.insert(path, inode);
         }
-        Self::of_entries(chosen, end(&checkpoint::encode_layer_list(&list)?)?)
+        let plan = Self::of_entries(chosen, end(&checkpoint::encode_layer_list(&list)?)?)?;
+        Ok(Self { folders, ..plan })
     }
 
     /// Orders the entries of an archive. The extents of each must be in order, and within its size.
@@ -112,7 +121,12 @@ impl Plan {
                 .saturating_add(header(path, inode)?.len() as u64)
                 .saturating_add(content);
         }
-        Ok(Self { entries, end, size })
+        Ok(Self {
+            entries,
+            end,
+            size,
+            folders: None,
+        })
     }
 
     /// Returns the archive in pieces.
@@ -325,6 +339,8 @@ mod tests {
         }));
         let mut records = Vec::new();
         for (path, mode, size, links) in [
+            ("/.session/new", FOLDER, 0, 0),
+            ("/.session/new/file", REGULAR, 0, 0),
             ("/usr/new", FOLDER, 0, 0),
             ("/usr/new/file", REGULAR, 0, 0),
             ("/usr/link", LINK, 0, 0),
@@ -361,10 +377,10 @@ mod tests {
             Vec::from_iter(paths),
             [
                 "/.session",
+                "/.session/new",
+                "/.session/new/file",
                 "/usr",
-                "/usr/link",
-                "/usr/new",
-                "/usr/new/file"
+                "/usr/link"
             ]
         );
         Ok(())

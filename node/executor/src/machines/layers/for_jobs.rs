@@ -236,6 +236,7 @@ async fn make(
         listing,
         owner: Some(spec.owner.clone()),
         costs: Costs::new(),
+        folders: None,
         bytes,
         used: Instant::now().into(),
         has_failed: false.into(),

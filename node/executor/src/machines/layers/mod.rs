@@ -7,6 +7,7 @@
 
 mod archive;
 pub(super) mod for_jobs;
+mod renames;
 mod tree;
 
 use std::collections::BTreeMap;
@@ -47,6 +48,8 @@ pub(super) struct Layer {
     pub(super) listing: Arc<Listing>,
     owner: Option<String>,
     costs: Costs,
+    /// List of its topmost folders.
+    folders: Option<String>,
     bytes: u64,
     used: Mutex<Instant>,
     has_failed: AtomicBool,
@@ -72,6 +75,23 @@ fn costs(checkpoint: &Checkpoint) -> Costs {
 }
 
 impl Layer {
+    /// Returns the list of its folders, unless they are those of the session's environment, which is
+    /// like an image anyway.
+    pub(super) fn own_folders(&self, spec: &MachineSpec) -> Option<String> {
+        let is_own = |hash: &FileHash| {
+            self.costs.contains_key(hash) && !spec.environment_files.contains(hash)
+        };
+        if spec
+            .checkpoint
+            .stored_files()
+            .any(|file| is_own(&file.hash))
+        {
+            self.folders.clone()
+        } else {
+            None
+        }
+    }
+
     /// Keeps further machines from using it.
     pub(super) fn fail(&self, error: &io::Error) {
         tracing::warn!(%error, "sessions begin without a layer, and so write all their files");
@@ -166,6 +186,7 @@ impl Layers {
             listing: Arc::clone(&listing),
             owner: spec.owner.clone(),
             costs: costs(&spec.checkpoint),
+            folders: None,
             bytes: 0,
             used: Instant::now().into(),
             has_failed: AtomicBool::new(false),
@@ -181,6 +202,7 @@ impl Layers {
                     "it would exceed --session-layer-cache-mb or the session's disk",
                 ));
             }
+            layer.folders.clone_from(&plan.folders);
             let pieces = plan.pieces(&spec.files, segments);
             layer.name = docker.add_layer(image, plan.size, pieces).await?;
             layer.bytes = plan

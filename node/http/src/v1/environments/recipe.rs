@@ -23,6 +23,7 @@ pub(super) fn check(request: &EnvironmentRequest) -> Result<(), ApiError> {
         context,
         start,
         ready,
+        ready_timeout_s,
         network,
         limits,
         cache,
@@ -40,6 +41,7 @@ pub(super) fn check(request: &EnvironmentRequest) -> Result<(), ApiError> {
             ("context", context.is_some()),
             ("start", start.is_some()),
             ("ready", ready.is_some()),
+            ("ready_timeout_s", ready_timeout_s.is_some()),
             ("network", network.is_some()),
             ("limits", *limits != LimitsRequest::default()),
             ("cache", cache.is_some()),
@@ -102,6 +104,7 @@ pub(super) fn read(request: EnvironmentRequest) -> Result<Recipe, ApiError> {
         limits: session_limits(&request.limits),
         start: request.start.map(|start| start.0),
         ready: request.ready,
+        ready_timeout_s: request.ready_timeout_s,
         ..recipe
     })
 }

@@ -55,6 +55,7 @@ async fn render_session(
     session: record::Session,
 ) -> Result<Session, ApiError> {
     let node = sessions.home(&session).await?;
+    let ready_timeout_s = session.settings.ready_timeout().as_secs();
     Ok(Session {
         cpus: f64::from(session.settings.limits.given_millicpus()) / 1000.0,
         created_at: values::time(session.created_ms()),
@@ -73,8 +74,11 @@ async fn render_session(
             .settings
             .image_permissions
             .then_some(Permissions::Image),
+        ready: session.settings.ready,
+        ready_timeout_s,
         root: session.settings.root,
         run: session.last_run,
+        start: session.settings.start,
         state: node.map_or(SessionState::Parked, |_| SessionState::Live),
         sudo: session.settings.root
             && !session.settings.no_sudo
@@ -104,6 +108,9 @@ fn example() -> Session {
         network: Vec::new(),
         node: Some(2),
         permissions: None,
+        start: Vec::new(),
+        ready: None,
+        ready_timeout_s: 120,
         root: false,
         sudo: false,
         cpus: 1.0,
@@ -146,6 +153,8 @@ pub async fn create(
         image_permissions: request.permissions == Some(Permissions::Image),
         cwd: request.cwd,
         start: request.start.map(|start| start.0).unwrap_or_default(),
+        ready: request.ready,
+        ready_timeout_s: request.ready_timeout_s,
         limits: session_limits(&request.limits),
         env: request.env.0,
         network: request.network.0,
@@ -276,6 +285,17 @@ pub async fn change(
         check_sudo(request.sudo, &client.session(&id).await?.settings)?;
     }
     let edit = |settings: &mut SessionSettings| {
+        if let Some(start) = &request.start {
+            settings.start.clone_from(&start.0);
+            if start.0.is_empty() {
+                settings.ready = None;
+            }
+        }
+        if request.ready.is_some() {
+            settings.ready.clone_from(&request.ready);
+        }
+        settings.ready_timeout_s = request.ready_timeout_s.or(settings.ready_timeout_s);
+
         if let Some(hosts) = &request.network {
             settings.network.clone_from(&hosts.0);
         }

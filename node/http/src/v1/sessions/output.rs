@@ -27,7 +27,7 @@ const PIECE: usize = 64 << 10;
 /// Get the stdout of a run
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/runs/{run}/stdout", operation_id = "get_session_stdout", tag = "sessions",
-    description = "All bytes that are kept so far: up to `output_kb`, or 32 MiB of a command in the background. It does not wait for the end of the run.",
+    description = "All bytes that are kept so far: up to `output_kb`, or the first 32 MiB and the end of a command in the background. It does not wait for the end of the run.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("run" = u32, Path, description = "Number of the run"),

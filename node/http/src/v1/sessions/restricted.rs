@@ -28,6 +28,7 @@ pub(super) async fn restrict_session(
     let SessionRequest {
         image, environment, files, limits, ttl_s, idle_s, network,
         language: _, entrypoint: _, user: _, sudo: _, cwd: _, start: _, env: _, labels: _, end_user: _,
+        permissions: _, ready: _, ready_timeout_s: _,
     } = request;
 
     for (field, is_set) in [("image", image.is_some()), ("network", !network.is_empty())] {
@@ -89,7 +90,7 @@ pub(super) fn check_run(caller: &Principal, request: &RunRequest) -> Result<(), 
     let RunRequest {
         files, limits,
         code: _, language: _, context: _, command: _, background: _, user: _, interactive: _,
-        terminal: _, stdin: _, cwd: _, env: _, repeat: _,
+        terminal: _, stdin: _, cwd: _, env: _, repeat: _, on_output_limit: _,
     } = request;
     check_files(files.as_ref())?;
 

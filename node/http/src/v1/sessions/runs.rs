@@ -7,7 +7,7 @@ use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
-use quorun_api::session::{CodeError, RunRequest, SessionRun};
+use quorun_api::session::{CodeError, OnOutputLimit, RunRequest, SessionRun};
 use quorun_engine::jobs::Details;
 use quorun_engine::submission::terminal_size;
 use quorun_ledger::JobState;
@@ -111,11 +111,16 @@ fn translate(request: RunRequest) -> Result<RunSpec, ApiError> {
             format!("{field} applies only to a command"),
         ));
     }
+    if request.background && request.on_output_limit == Some(OnOutputLimit::Kill) {
+        let text = "on_output_limit: `kill` does not apply to a command in the background";
+        return Err(ApiError::invalid("on_output_limit", text));
+    }
     Ok(RunSpec {
         calls: draft::added_files(request.files)?,
         user: request.user,
         cwd: request.cwd,
         env: request.env.0,
+        truncates_output: request.on_output_limit == Some(OnOutputLimit::Truncate),
         repeat: match request.repeat {
             Some(true) => Repeat::Always,
             None if !request.background => Repeat::IfUnsaved,
