@@ -311,6 +311,10 @@ impl Results {
         let has_outdated = self.owners.iter().any(|row| !outdated(row).is_empty());
         let timed = if with_times { &self.problems[..] } else { &[] };
         let mut head = vec!["owner".to_owned()];
+        let has_end_users = self.owners.iter().any(|row| row.end_user.is_some());
+        if has_end_users {
+            head.push("end_user".to_owned());
+        }
         head.extend_from_slice(&self.problems);
         head.push("total".to_owned());
         head.extend(has_outdated.then(|| "by an older version".to_owned()));
@@ -321,6 +325,9 @@ impl Results {
                 row.problems.get(name).map(text).unwrap_or_default()
             };
             let mut cells = vec![row.owner.clone()];
+            if has_end_users {
+                cells.push(row.end_user.clone().unwrap_or_default());
+            }
             cells.extend(
                 self.problems
                     .iter()

@@ -7,7 +7,8 @@ use futures::future::LocalBoxFuture;
 
 use crate::session::SessionCommand;
 use crate::{
-    NOT_RUN, cluster, environment, eval, files, health, jobs, mcp, problem, rejudge, run, session,
+    NOT_RUN, cluster, end_users, environment, eval, files, health, jobs, mcp, problem, rejudge,
+    run, session,
 };
 
 /// A command that only talks to a cluster.
@@ -40,6 +41,11 @@ pub enum ClientCommand {
     /// Judge finished jobs again, and compare the verdicts before they count
     #[command(subcommand)]
     Rejudge(rejudge::RejudgeCommand),
+    /// Show jobs, CPU time and session time by owner, end user and day
+    Usage(end_users::UsageArgs),
+    /// Remove the data of your application's users
+    #[command(subcommand)]
+    EndUser(end_users::EndUserCommand),
     /// Score a model's samples against the problems of a benchmark, and print pass@k
     Eval(eval::EvalArgs),
     /// Show and change the nodes and settings of a cluster
@@ -77,6 +83,8 @@ impl ClientCommand {
             Self::Env(command) => environment::environment(command),
             Self::Problem(command) => problem::problem(command),
             Self::Rejudge(command) => rejudge::rejudge(command),
+            Self::Usage(args) => end_users::usage(args),
+            Self::EndUser(command) => end_users::end_user(command),
             Self::Eval(args) => eval::eval(args),
             Self::Cluster(command) => cluster::cluster(command),
             Self::Health(args) => health::health(args),

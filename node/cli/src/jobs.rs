@@ -48,6 +48,9 @@ pub struct JobsArgs {
     /// Filter by label
     #[arg(long, value_name = "TEXT")]
     label: Option<String>,
+    /// Filter by end user
+    #[arg(long, value_name = "NAME")]
+    end_user: Option<String>,
     /// Maximum number of jobs
     #[arg(long, value_name = "N", default_value_t = 20)]
     limit: usize,
@@ -80,6 +83,7 @@ pub fn jobs(args: JobsArgs) -> LocalBoxFuture<'static, anyhow::Result<ExitCode>>
                 ("verdict", verdict.as_ref()),
                 ("language", args.lang.as_ref()),
                 ("label", args.label.as_ref()),
+                ("end_user", args.end_user.as_ref()),
                 ("cursor", cursor.as_ref()),
             ];
             let path = format!("/v1/jobs?{}", encoded(&query));
@@ -118,6 +122,10 @@ fn listed(jobs: &[Job]) -> String {
     if judged {
         head.insert(4, "score");
     }
+    let has_end_users = jobs.iter().any(|job| job.end_user.is_some());
+    if has_end_users {
+        head.push("end user");
+    }
     let mut rows = vec![head.into_iter().map(str::to_owned).collect()];
     for job in jobs {
         let mut row = vec![
@@ -143,13 +151,16 @@ fn listed(jobs: &[Job]) -> String {
                 },
             );
         }
+        if has_end_users {
+            row.push(cell(job.end_user.as_ref()));
+        }
         rows.push(row);
     }
     table(&rows)
 }
 
 /// Encodes the parameters that have a value as a query string.
-fn encoded(query: &[(&str, Option<&String>)]) -> String {
+pub(crate) fn encoded(query: &[(&str, Option<&String>)]) -> String {
     let mut text = String::new();
     for (name, value) in query {
         let Some(value) = value else { continue };

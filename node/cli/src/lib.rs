@@ -11,6 +11,7 @@ mod cluster_wait;
 mod cluster_watch;
 mod command;
 pub mod completions;
+pub mod end_users;
 pub mod environment;
 pub mod eval;
 pub mod files;

@@ -43,7 +43,7 @@ use crate::streams::output_log::OutputLogs;
 use details::failed_to_compile;
 use follow::{FollowUntil, StreamEvent};
 
-pub use bulk::{WaitUntil, key_of_item, wait_estimate};
+pub use bulk::{WaitUntil, key_of_end_user, key_of_item, wait_estimate};
 pub use details::{Details, QueueWait, Submitted, stream_of};
 pub use error::{Error, OwnerBusy};
 pub use submit::NewSession;

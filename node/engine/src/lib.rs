@@ -40,6 +40,7 @@ pub mod clock;
 pub mod cluster;
 pub mod compilations;
 pub mod dispatch;
+pub mod end_users;
 pub mod environments;
 pub mod files;
 pub mod hosts;

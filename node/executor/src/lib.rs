@@ -15,6 +15,7 @@ mod artefacts;
 mod backend;
 mod backend_types;
 mod compiling;
+pub mod cpu_meter;
 pub mod deadline;
 mod docker;
 mod executor;

@@ -84,6 +84,7 @@ pub(crate) fn result(
             network: Vec::new(),
             saved: None,
             framework: None,
+            total_cpu_us: None,
         },
     }
 }

@@ -301,6 +301,21 @@ pub enum Command {
         /// The job.
         job: JobId,
     },
+    /// Removes jobs in any state, sessions and grades of an end user. This command and the next need
+    /// the rules [`RULES_HEALTH`](crate::RULES_HEALTH).
+    RemoveEndUser {
+        /// Name of the owner; empty for jobs without one.
+        owner: String,
+        /// Name of the end user.
+        name: String,
+        /// Maximum number of jobs and records of grades.
+        limit: u32,
+    },
+    /// Adds the time of live sessions to the usage, and removes usage whose retention has ended.
+    SettleUsage {
+        /// Maximum number of records to remove.
+        limit: u32,
+    },
     /// Removes the oldest finished jobs, regardless of their retention, while all finished jobs
     /// together exceed `keep_bytes`. Jobs with a pending callback are removed last, unless they
     /// alone exceed half of `keep_bytes`. Has no effect until the index by age is complete.
@@ -562,6 +577,8 @@ impl Command {
             Self::Reweigh { .. } => "reweigh",
             Self::Begin { .. } => "begin",
             Self::Purge { .. } => "purge",
+            Self::RemoveEndUser { .. } => "remove_end_user",
+            Self::SettleUsage { .. } => "settle_usage",
             Self::ExpireOldest { .. } => "expire_oldest",
             Self::StoreFile { .. } => "store_file",
             Self::KeepFile { .. } => "keep_file",

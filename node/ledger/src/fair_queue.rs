@@ -15,6 +15,8 @@
 //!
 //! Jobs that return to the queue are served before all rounds. So are the jobs that were already
 //! queued when rounds began. Their queue keys are unique and lower than those of the rounds.
+//!
+//! The end users of an owner share its turns by the same method, see `rules::turns`.
 
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +46,11 @@ pub struct OwnerQueue {
 }
 
 impl OwnerQueue {
+    /// Returns the highest queue key that a job can have if `later` jobs of the owner follow it.
+    pub(crate) const fn key_before(self, later: u64) -> u64 {
+        (self.last | 1).saturating_sub(2 * later)
+    }
+
     /// Used by serde to skip the field.
     pub(crate) fn are_unused(levels: &[Self; 3]) -> bool {
         *levels == [Self::default(); 3]
@@ -52,7 +59,7 @@ impl OwnerQueue {
 
 /// Returns the round of a queue key. Each round has two keys: an even one for owners that had
 /// nothing queued, then an odd one for all others.
-const fn round(key: u64) -> u64 {
+pub(crate) const fn round(key: u64) -> u64 {
     key >> 1
 }
 
@@ -100,6 +107,11 @@ impl FairQueue {
         } else {
             (self.now.max(owner.last) | 1) + 2
         }
+    }
+
+    /// Returns the number of rounds that have yet to begin, up to that of a queue key.
+    pub(crate) const fn rounds_until(&self, key: u64) -> u64 {
+        round(key).saturating_sub(round(self.now))
     }
 
     /// Adds a job of an owner, and returns its queue key.

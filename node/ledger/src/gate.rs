@@ -203,6 +203,8 @@ impl Command {
             } => if_used(!labels.is_empty(), RULES_FILES),
 
             Self::Purge { job: _ } => RULES_FAIR_QUEUE,
+            Self::RemoveEndUser { owner: _, name: _, limit: _ }
+            | Self::SettleUsage { limit: _ } => RULES_HEALTH,
 
             Self::CompleteWithFiles { job: _, attempt: _, node: _, result: _, max_bytes: _ }
             | Self::ContinueRejudging { id: _, limit: _ }
@@ -670,8 +672,9 @@ impl JobResult {
         let Self { outcome, output } = self;
         let Output {
             stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,
-            groups, files, attempt_us: _, order: _, network, saved: _, framework,
+            groups, files, attempt_us: _, order: _, network, saved: _, framework, total_cpu_us,
         } = output;
+        *total_cpu_us = None;
         if rules < RULES_HEALTH {
             *framework = None;
         }

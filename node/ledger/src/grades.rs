@@ -1,4 +1,5 @@
-//! Grades: what remains of the submissions to a shared problem when their jobs have expired.
+//! Grades: what remains of the submissions to a shared problem, and of those of end users, when
+//! their jobs have expired.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,6 +8,8 @@ use crate::job::{JobId, Judgement, Score, Verdict};
 
 /// Maximum number of grades of one owner for one problem.
 pub const MAX_GRADES: usize = 100;
+/// Maximum number of pairs of an end user and a problem that have grades, for each submitting owner.
+pub const MAX_END_USER_RECORDS: u64 = 1_000_000;
 
 /// The result of a submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +43,9 @@ pub struct Grades {
     pub problem: String,
     /// The owner who has submitted.
     pub owner: String,
+    /// The end user of that owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_user: Option<String>,
     /// Their grades, the oldest first.
     pub grades: Vec<Grade>,
     /// Number of further submissions, for which there was no room.

@@ -150,6 +150,9 @@ pub struct Job {
     /// Queue key of the job while it is queued. In each level, the lowest key is served first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<u64>,
+    /// Key of the job in the rounds between its owner's end users, while it is queued in them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turn: Option<u64>,
     /// Cluster time when the job was accepted, in Unix milliseconds.
     pub submitted_ms: u64,
     /// Cluster time when the current or last attempt was assigned, in Unix milliseconds.
@@ -173,7 +176,7 @@ pub struct Job {
     /// Owner of the job, if it was submitted with a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// End user of that owner.
+    /// End user of that owner. A job that judges another one again is the owner's work, and has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_user: Option<String>,
     /// Time for which the job is kept after it has finished, in milliseconds.
@@ -231,6 +234,12 @@ const fn is_never(times: &u32) -> bool {
 }
 
 impl Job {
+    /// Returns the name of the owner. It is empty if there is none.
+    #[must_use]
+    pub fn owner_name(&self) -> &str {
+        self.owner.as_deref().unwrap_or_default()
+    }
+
     /// Returns the number of attempts that count towards `max_attempts`.
     #[must_use]
     pub const fn used_attempts(&self) -> u32 {

@@ -42,6 +42,9 @@
 //! | `x` | job | empty; markers of recently purged jobs |
 //! | `y` | owner | [`FileTotals`] of an owner with files |
 //! | `y` | 0 | [`FileTotals`] of all owners, with each file counted once |
+//! | `D` | owner, 0, end user, 0, job | empty; jobs by end user |
+//! | `E` | owner, 0, level, requirement, 0, turn, job | job ID; queued jobs by their turns within the owner |
+//! | `F` | owner, 0, end user, 0 | [`EndUserLoad`](crate::owner::EndUserLoad) of an end user with unfinished jobs |
 //! | `G` | file hash | time; files that are gone, whose content an object storage may still have |
 //! | `H` | owner | [`FileTotals`] of the owner's history |
 //! | `H` | owner, 0, time, file hash | file hash; history: segments that sessions have replaced |
@@ -50,8 +53,15 @@
 //! | `K` | – | [`TokenTotals`](crate::token::TokenTotals) |
 //! | `K` | 0, token hash | [`StoredToken`](crate::token::StoredToken) |
 //! | `K` | 1, token hash | [`TokenKey`](crate::token::TokenKey) of a token in the nodes' files |
+//! | `L` | owner | number of the records in `N` of the owner's end users |
+//! | `L` | owner, 0, end user, 0, key in `N` | empty; grades by end user |
+//! | `M` | node, session | [`Meter`](crate::usage::Meter) of a live session |
 //! | `N` | owner, 0, problem, 0, other owner | [`Grades`](crate::grades::Grades) of that owner's expired submissions |
+//! | `N` | the same, 0, end user | those of an end user of that owner |
+//! | `O` | owner, 0, level | [`FairQueue`] between the owner's end users |
 //! | `P` | other owner, 0, key of a problem | empty; problems that are shared with that owner |
+//! | `Q` | day, owner, 0 | [`OwnerUsage`](crate::usage::OwnerUsage) |
+//! | `Q` | day, owner, 0, end user | [`Usage`](crate::usage::Usage) of an end user |
 //! | `R` | rejudging | [`Rejudging`] |
 //! | `S` | rejudging, job | [`RejudgedJob`] |
 //! | `T` | session | [`Session`] |
@@ -89,6 +99,9 @@
 //! [`Session`]: crate::session::Session
 //! [`Settings`]: crate::settings::Settings
 //! [`StoredFile`]: crate::file::StoredFile
+
+pub mod end_users;
+pub mod usage;
 
 use uuid::Uuid;
 
@@ -131,6 +144,11 @@ fn table(letter: u8) -> Range {
     (vec![letter], vec![letter + 1])
 }
 
+/// Range of the keys that begin with `start` and the byte 0.
+fn below(start: &[u8]) -> Range {
+    ([start, &[0]].concat(), [start, &[1]].concat())
+}
+
 /// Key of a job's record.
 #[must_use]
 pub fn job(id: JobId) -> Vec<u8> {
@@ -143,15 +161,8 @@ pub fn jobs() -> Range {
     table(b'j')
 }
 
-/// Lowest possible key of a job whose ID was generated at `time_ms` (Unix milliseconds) or later.
-/// Job IDs start with a 48-bit timestamp.
-#[must_use]
-pub fn jobs_from(time_ms: u64) -> Vec<u8> {
-    key(b'j', &[&time_of_id(time_ms)])
-}
-
 /// The 48-bit timestamp at the start of job IDs generated at `time_ms`.
-fn time_of_id(time_ms: u64) -> [u8; 6] {
+pub(crate) fn time_of_id(time_ms: u64) -> [u8; 6] {
     let [_, _, time @ ..] = time_ms.min((1 << 48) - 1).to_be_bytes();
     time
 }
@@ -306,13 +317,6 @@ pub fn owned(owner: &str, job: JobId) -> Vec<u8> {
 pub fn owned_by(owner: &str) -> Range {
     let name = owner.as_bytes();
     (key(b'u', &[name, &[0]]), key(b'u', &[name, &[1]]))
-}
-
-/// Lowest possible key of an owner's job whose ID was generated at `time_ms` (Unix milliseconds) or
-/// later.
-#[must_use]
-pub fn owned_from(owner: &str, time_ms: u64) -> Vec<u8> {
-    key(b'u', &[owner.as_bytes(), &[0], &time_of_id(time_ms)])
 }
 
 /// Returns the job of an [`owned`] key.
@@ -678,9 +682,10 @@ pub fn shared_problems(other: &str) -> Range {
     )
 }
 
-/// Key of the grades that `other` has got for an owner's problem.
+/// Key of the grades that `other`, or one of its end users, has got for an owner's problem.
 #[must_use]
-pub fn grades(owner: &str, problem: &str, other: &str) -> Vec<u8> {
+pub fn grades(owner: &str, problem: &str, other: &str, end_user: Option<&str>) -> Vec<u8> {
+    let other = end_user.map_or_else(|| other.to_owned(), |name| format!("{other}\0{name}"));
     key(
         b'N',
         &[

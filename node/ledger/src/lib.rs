@@ -32,6 +32,7 @@
 //! - [`environment`] defines named starting points for sessions.
 //! - [`token`] defines API tokens and their rights.
 //! - [`rejudging`] defines what is known of jobs that are judged again.
+//! - [`usage`] defines the sums of what owners and their end users have used.
 //! - [`requirement`] defines the labels of nodes, and what jobs require of them.
 //! - [`priority`] and [`fair_queue`] define the order of the queue. [`counters`] holds their state.
 //! - [`command`] defines the commands and their replies, [`event`] the events that applying them
@@ -83,6 +84,7 @@ pub mod time;
 pub mod token;
 pub mod tombstone_cache;
 pub mod transaction;
+pub mod usage;
 mod versions;
 pub mod view;
 

@@ -37,3 +37,26 @@ pub struct OwnerLoad {
     #[serde(default, skip_serializing_if = "OwnerQueue::are_unused")]
     pub turns: [OwnerQueue; 3],
 }
+
+/// Unfinished jobs of an end user. End users without any have no record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndUserLoad {
+    /// Number of queued and running jobs.
+    pub unfinished: u64,
+    /// Its state in the rounds between its owner's end users, in the order of the levels.
+    #[serde(default, skip_serializing_if = "OwnerQueue::are_unused")]
+    pub turns: [OwnerQueue; 3],
+}
+
+/// What a [`RemoveEndUser`](crate::Command::RemoveEndUser) has removed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Removed {
+    /// Number of jobs.
+    pub jobs: u64,
+    /// Number of sessions.
+    pub sessions: u64,
+    /// Number of grades.
+    pub grades: u64,
+    /// True if the command has reached its limit, and should be repeated.
+    pub more: bool,
+}

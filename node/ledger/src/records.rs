@@ -8,17 +8,19 @@ use crate::codec::{DecodeError, Record, decode, encode};
 use crate::command::{Batch, Command, Reply};
 use crate::environment::Environment;
 use crate::event::Event;
+use crate::fair_queue::FairQueue;
 use crate::file::{FileHash, FileTotals, StoredFile};
 use crate::grades::Grades;
 use crate::job::{Job, JobId, JobSpec, Output};
 use crate::language::LanguageEntry;
 use crate::node::{Admission, Node};
-use crate::owner::OwnerLoad;
+use crate::owner::{EndUserLoad, OwnerLoad};
 use crate::problem::{Manifest, Problem};
 use crate::rejudging::{RejudgedJob, Rejudging};
 use crate::session::Session;
 use crate::settings::Settings;
 use crate::token::{StoredToken, TokenKey, TokenTotals};
+use crate::usage::{Meter, OwnerUsage, Usage};
 use crate::view::KeyRecord;
 
 macro_rules! records {
@@ -47,8 +49,10 @@ records! {
     Checkpoint,
     Command,
     Delivery,
+    EndUserLoad,
     Environment,
     Event,
+    FairQueue,
     FileHash,
     FileTotals,
     Grades,
@@ -57,9 +61,12 @@ records! {
     JobSpec,
     KeyRecord,
     Manifest,
+    Meter,
     Node,
     Output,
     OwnerLoad,
+    OwnerUsage,
+    Usage,
     Problem,
     RejudgedJob,
     Rejudging,

@@ -118,6 +118,12 @@ impl Session {
         }
     }
 
+    /// Returns whether a filter by this end user has the session. `None` has all sessions.
+    #[must_use]
+    pub fn is_for(&self, end_user: Option<&str>) -> bool {
+        end_user.is_none() || end_user == self.settings.end_user.as_deref()
+    }
+
     /// Returns whether a node has its machine, and is not lost.
     #[must_use]
     pub fn is_live_on(&self, node: &Node) -> bool {

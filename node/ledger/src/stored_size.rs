@@ -99,7 +99,12 @@ pub fn of_submission(spec: &JobSpec, key: Option<&str>) -> u64 {
     });
     let owned = owner.map_or(0, |owner| RECORD + JOB_KEY + text(owner) + TEXT);
     let delivery = spec.callback.as_ref().map_or(0, of_delivery);
-    submitted + job + index_entries + of_key + owned + delivery
+    let of_end_user = spec.end_user.as_deref().map_or(0, |name| {
+        let entry = RECORD + TIME_KEY + owner.map_or(0, text);
+        let turn = entry + JOB_KEY + text(&spec.language) + requires;
+        text("end_user") + text(name) + (entry + text(name)) + turn
+    });
+    submitted + job + index_entries + of_key + owned + delivery + of_end_user
 }
 
 /// Counts the delivery's record and its entry in the index by due time, which contains the host.

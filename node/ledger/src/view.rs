@@ -1,6 +1,7 @@
 //! Queries on the ledger.
 
 mod chains;
+mod end_users;
 mod environments;
 mod expired;
 mod file_users;
@@ -13,6 +14,7 @@ mod queue;
 mod rejudgings;
 mod sessions;
 mod tokens;
+mod usage;
 
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +25,7 @@ pub use self::list::{JobFilter, JobPage};
 pub use self::problems::{ListedProblem, ProblemPage};
 pub use self::queue::QueuePosition;
 pub use self::rejudgings::RejudgedPage;
+pub use self::usage::{UsageFilter, UsageGroup};
 use crate::callback::Delivery;
 use crate::codec::{DecodeError, Record};
 use crate::counters::Counters;

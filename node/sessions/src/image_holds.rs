@@ -64,7 +64,7 @@ impl Sessions {
         let mut next = Some(Uuid::max());
         while let Some(before) = next {
             let reading = ledger::read(&self.node.consensus, move |view| {
-                let sessions = view.newest_sessions(None, before, PAGE)?;
+                let sessions = view.newest_sessions(None, None, before, PAGE)?;
                 let mut page = Vec::new();
                 for session in &sessions {
                     page.extend(view.checkpoint(session.id)?.map(|saved| saved.image));

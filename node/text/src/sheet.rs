@@ -44,11 +44,14 @@ pub fn rows(text: &str) -> anyhow::Result<Vec<Vec<String>>> {
 #[must_use]
 pub fn csv(rows: &[Vec<String>]) -> String {
     let mut text = String::from('\u{feff}');
-    for row in rows {
-        text += &Vec::from_iter(row.iter().map(|own| cell(own))).join(",");
-        text.push('\n');
-    }
+    text.extend(rows.iter().map(|row| line(row)));
     text
+}
+
+/// Formats a further row of such a table.
+#[must_use]
+pub fn line(row: &[String]) -> String {
+    Vec::from_iter(row.iter().map(|own| cell(own))).join(",") + "\n"
 }
 
 fn cell(text: &str) -> String {

@@ -127,6 +127,9 @@ pub struct ResultsArgs {
     /// Deadline with its zone, such as 2027-01-31T23:59:00+01:00
     #[arg(long, value_name = "TIME")]
     before: Option<String>,
+    /// Only this end user
+    #[arg(long, value_name = "NAME")]
+    end_user: Option<String>,
     /// List of the class, as `token import` prints it. Everybody in it gets a row, with their columns
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
     list: Option<PathBuf>,
@@ -142,8 +145,12 @@ pub async fn results(args: &ResultsArgs) -> anyhow::Result<ExitCode> {
         .problems
         .iter()
         .map(|name| format!("problem={}", escaped(name)));
+    let end_user = args
+        .end_user
+        .iter()
+        .map(|name| format!("end_user={}", escaped(name)));
     let query = Vec::from_iter(
-        problems.chain(
+        problems.chain(end_user).chain(
             args.before
                 .iter()
                 .map(|time| format!("submitted_before={}", escaped(time))),
@@ -198,7 +205,10 @@ fn with_list(
     let mut about = vec![&head[..]];
     for person in people {
         let owner = cell(person, owners);
-        let own = submitted.iter().find(|row| row.owner == owner).cloned();
+        let own = submitted
+            .iter()
+            .find(|row| row.owner == owner && row.end_user.is_none())
+            .cloned();
         results.owners.push(own.unwrap_or(OwnerResults {
             end_user: None,
             owner,
@@ -207,9 +217,10 @@ fn with_list(
         about.push(person);
     }
     let is_listed = |row: &OwnerResults| {
-        people
-            .iter()
-            .any(|person| cell(person, owners) == row.owner)
+        row.end_user.is_none()
+            && people
+                .iter()
+                .any(|person| cell(person, owners) == row.owner)
     };
     results
         .owners

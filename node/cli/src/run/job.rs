@@ -224,6 +224,9 @@ pub fn options(args: &RunArgs) -> anyhow::Result<Value> {
     let env = variables(&args.env)?;
     let mut options =
         json!({ "args": args.args, "env": env, "limits": limits, "labels": args.label });
+    if let Some(name) = &args.end_user {
+        options["end_user"] = json!(name);
+    }
     if !args.compile_arg.is_empty() {
         options["compile_args"] = json!(args.compile_arg);
     }

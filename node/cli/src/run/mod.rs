@@ -85,6 +85,9 @@ pub struct RunArgs {
     /// Label of the job, for `quorun jobs --label`; repeatable
     #[arg(long, value_name = "TEXT")]
     label: Vec<String>,
+    /// End user on whose behalf the job runs
+    #[arg(long, value_name = "NAME")]
+    end_user: Option<String>,
     /// Label that the node must have, such as gpu or 'memory>=32g'; repeatable
     #[arg(long, value_name = "LABEL")]
     require: Vec<String>,

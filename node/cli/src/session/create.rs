@@ -65,6 +65,9 @@ pub struct CreateArgs {
     /// Idle time after which the session is parked
     #[arg(long, value_name = "SECONDS")]
     idle_s: Option<u32>,
+    /// End user to whom the session belongs
+    #[arg(long, value_name = "NAME")]
+    end_user: Option<String>,
     #[command(flatten)]
     target: Target,
 }
@@ -79,7 +82,7 @@ pub async fn create(args: &CreateArgs) -> anyhow::Result<ExitCode> {
         "entrypoint": args.entrypoint.then_some(true), "permissions": args.permissions,
         "ttl_s": args.ttl_s, "idle_s": args.idle_s, "sudo": args.no_sudo.then_some(false),
         "env": job::variables(&args.env)?, "limits": job::limits(&args.limit)?,
-        "files": stored(&client, &args.files).await?,
+        "files": stored(&client, &args.files).await?, "end_user": args.end_user,
     });
     if let Some(fields) = request.as_object_mut() {
         // An older node rejects a field that it does not know, even if it is null.

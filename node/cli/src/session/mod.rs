@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 
 use self::files::SessionFilesCommand;
 use super::files::{receive, remove};
+use super::jobs::encoded;
 use super::out;
 use super::outcome::{self, SIGNALLED, narrow};
 use super::run::{input, job, outputs, watch_from_queue};
@@ -95,6 +96,9 @@ pub enum SessionCommand {
     /// List the sessions, newest first
     #[command(visible_alias = "ls")]
     List {
+        /// Filter by end user
+        #[arg(long, value_name = "NAME")]
+        end_user: Option<String>,
         /// Cluster to talk to.
         #[command(flatten)]
         target: Target,
@@ -174,7 +178,7 @@ pub fn session(command: SessionCommand) -> LocalBoxFuture<'static, anyhow::Resul
                 to,
                 target,
             } => files::diff(&session, from, to, &target).await,
-            SessionCommand::List { target } => list(&target).await,
+            SessionCommand::List { end_user, target } => list(end_user.as_ref(), &target).await,
             SessionCommand::Delete { sessions, target } => {
                 let paths = sessions.iter().map(|id| path(id));
                 let paths = paths.collect::<anyhow::Result<Vec<_>>>()?;
@@ -360,11 +364,12 @@ fn images(run: &SessionRun) -> Vec<OutputFile> {
     shown.collect()
 }
 
-async fn list(target: &Target) -> anyhow::Result<ExitCode> {
+async fn list(end_user: Option<&String>, target: &Target) -> anyhow::Result<ExitCode> {
     let client = target.client()?;
-    let mut all: SessionList = client.ask(Method::GET, SESSIONS, None).await?;
+    let list = format!("{SESSIONS}?{}", encoded(&[("end_user", end_user)]));
+    let mut all: SessionList = client.ask(Method::GET, &list, None).await?;
     while let Some(cursor) = all.next_cursor {
-        let path = format!("{SESSIONS}?cursor={cursor}");
+        let path = format!("{list}&cursor={cursor}");
         let page: SessionList = client.ask(Method::GET, &path, None).await?;
         all.sessions.extend(page.sessions);
         all.next_cursor = page.next_cursor;

@@ -131,7 +131,7 @@ pub fn newest(
     let pages = stream::try_unfold(behind, move |behind| async move {
         let page = client
             .sessions
-            .list(&client.user.principal, behind, PAGE)
+            .list(&client.user.principal, None, behind, PAGE)
             .await?;
         let last = page.last().map(|session| session.id);
         let page = stream::iter(page.into_iter().map(Ok));

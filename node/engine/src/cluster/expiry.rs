@@ -1,4 +1,5 @@
-//! Expiry: a loop on the leader that removes the records whose retention is over.
+//! Expiry: a loop on the leader that removes the records whose retention is over. It also has the
+//! time of live sessions counted.
 
 use std::time::Duration;
 
@@ -52,6 +53,7 @@ impl Expiry {
         self.remove(|view, _| left_of_sessions(view)).await;
         self.remove(over_time).await;
         self.remove(files_over_time).await;
+        self.remove(due_usage).await;
         let keep_bytes = self.settings.current().retention_bytes;
         self.remove(move |view, now| over_size(view, keep_bytes, now))
             .await;
@@ -119,6 +121,15 @@ fn files_over_time<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>
     let until = now.max(view.counters()?.steady_ms());
     let expires = view.next_file_expiry()?.is_some_and(|at| at <= until);
     Ok(expires.then_some(Command::ExpireFiles { limit: LIMIT }))
+}
+
+/// Returns the command that counts the time of sessions and removes old usage, if either is due.
+fn due_usage<S: Store>(view: &View<S>, now: u64) -> Result<Option<Command>, StoreError> {
+    /// Maximum number of records removed by one command.
+    const LIMIT: u32 = 2000;
+    Ok(view
+        .is_usage_due(now)?
+        .then_some(Command::SettleUsage { limit: LIMIT }))
 }
 
 /// Returns the command that removes the oldest jobs if all finished jobs together exceed the size

@@ -15,6 +15,7 @@ use quorun_ledger::{
 use tracing::info;
 
 use super::{Accepted, Error, Jobs, SubmissionPermit};
+use crate::caller::Principal;
 use crate::clock::new_id;
 use crate::jobs::throughput::Rates;
 use crate::ledger;
@@ -77,6 +78,13 @@ pub type Cancelled = Vec<(JobId, Result<(), Error>)>;
 #[must_use]
 pub fn key_of_item(batch: &str, item: usize) -> String {
     format!("{batch}\0{item}")
+}
+
+/// Returns an idempotency key as the ledger has it. The end user of a temporary token has keys of its
+/// own. Neither a name nor a client's key can contain the separator.
+#[must_use]
+pub fn key_of_end_user(end_user: Option<&str>, key: &str) -> String {
+    end_user.map_or_else(|| key.to_owned(), |name| format!("\u{2}{name}\u{2}{key}"))
 }
 
 /// Returns the expected wait of a job that has `ahead` jobs before it, at the rate of the last
@@ -197,15 +205,15 @@ impl Jobs {
     /// Waits until all, or any, of several jobs have finished. The wait ends early at `deadline` or
     /// when `ending` completes.
     ///
-    /// Jobs that do not exist are not waited for. If `only` names an owner, the jobs of other
-    /// owners are treated as if they did not exist.
+    /// Jobs that do not exist are not waited for. Those that the caller does not see
+    /// are treated as if they did not exist.
     ///
     /// # Errors
     /// Returns an error if the cluster cannot be reached.
     pub fn wait_for<'a>(
         &'a self,
         ids: Vec<JobId>,
-        only: Option<&'a str>,
+        caller: &'a Principal,
         until: WaitUntil,
         deadline: Instant,
         ending: impl Future<Output = ()> + Send + 'a,
@@ -214,7 +222,7 @@ impl Jobs {
             // Register the watches before reading the jobs, so that no end is missed.
             let mut watches: Vec<_> = ids.iter().map(|id| (*id, self.watch(*id))).collect();
             self.inner.linearize().await?;
-            let mut known = self.records(&ids, only).await?;
+            let mut known = self.records(&ids, caller).await?;
             let finished =
                 |job: &Option<Job>| job.as_ref().is_none_or(|j| j.state == JobState::Finished);
             watches.retain(|(id, _)| !known.get(id).is_none_or(finished));
@@ -245,7 +253,7 @@ impl Jobs {
                     () = ending => {}
                 }
                 // Read again, to include jobs that finished while others were waited for.
-                known = self.records(&ids, only).await?;
+                known = self.records(&ids, caller).await?;
             }
             let mut ended = known
                 .values()
@@ -263,18 +271,17 @@ impl Jobs {
         })
     }
 
-    /// Reads the records of several jobs from this node's ledger. If `only` names an owner, the
-    /// jobs of other owners have no record.
+    /// Reads the records of several jobs from this node's ledger. Those that the caller does not
+    /// see have no record.
     async fn records(
         &self,
         ids: &[JobId],
-        only: Option<&str>,
+        caller: &Principal,
     ) -> Result<HashMap<JobId, Option<Job>>, Error> {
         let ids = ids.to_vec();
-        let only = only.map(ToOwned::to_owned);
+        let caller = caller.clone();
         let records = ledger::read(&self.inner.consensus, move |view| {
-            let seen =
-                |job: &Job| only.is_none() || job.owner == only || job.sharer() == only.as_deref();
+            let seen = |job: &Job| caller.sees(job);
             ids.iter()
                 .map(|id| Ok((*id, view.job(*id)?.filter(seen))))
                 .collect()
@@ -282,22 +289,22 @@ impl Jobs {
         Ok(records.await?)
     }
 
-    /// Cancels several jobs and returns the outcome of each. If `only` names an owner, the jobs of
-    /// other owners are reported as missing, and nothing is proposed for them.
+    /// Cancels several jobs and returns the outcome of each. Those that the caller does not see
+    /// are reported as missing, and nothing is proposed for them.
     ///
     /// # Errors
-    /// Returns an error if `only` is set and the owners of the jobs cannot be determined.
+    /// Returns an error if the owners of the jobs cannot be determined.
     pub fn cancel_all<'a>(
         &'a self,
         ids: Vec<JobId>,
-        only: Option<&'a str>,
+        caller: &'a Principal,
     ) -> BoxFuture<'a, Result<Cancelled, Error>> {
         Box::pin(async move {
-            let known = match only {
+            let known = match caller.only() {
                 None => None,
                 Some(_) => {
                     self.inner.linearize().await?;
-                    Some(self.records(&ids, only).await?)
+                    Some(self.records(&ids, caller).await?)
                 }
             };
             let is_there = |id: &JobId| {
@@ -339,7 +346,7 @@ impl Jobs {
             };
             let ids = page.jobs.iter().map(|job| job.id).collect();
             // The filter already selects by owner.
-            for (_, outcome) in self.cancel_all(ids, None).await? {
+            for (_, outcome) in self.cancel_all(ids, &Principal::ANYBODY).await? {
                 match outcome {
                     Ok(()) => swept.cancelled += 1,
                     // The job has finished, or was even removed.

@@ -157,6 +157,17 @@ impl Error {
             },
             Rejection::TooManyRequirements { limit } => Self::QueueVaried { limit, retry_s },
             Rejection::OwnerBusy { jobs, limit } => busy("jobs", jobs, limit),
+            Rejection::EndUserBusy {
+                ref name,
+                jobs,
+                limit,
+            } => Self::OwnerBusy(OwnerBusy {
+                owner: format!("the end user {name:?}"),
+                field: "end_user.jobs",
+                value: jobs,
+                limit,
+                retry_s,
+            }),
             Rejection::OwnerQueueFull { jobs, limit } => busy("queue.jobs", jobs, limit),
             Rejection::OwnerQueueHeavy { bytes, limit } => busy("queue.bytes", bytes, limit),
             Rejection::TooManySessions { limit } => Self::TooManySessions { limit },
@@ -193,10 +204,10 @@ impl From<Unavailable> for Error {
 #[derive(Debug, thiserror::Error)]
 #[error("{owner} has {value} {} of the {limit} that its token allows in the whole cluster", self.what())]
 pub struct OwnerBusy {
-    /// Name of the owner.
+    /// Name of the owner, or the words for one of its end users.
     pub owner: String,
-    /// The exceeded limit: `jobs` (unfinished jobs), `queue.jobs` (waiting jobs) or `queue.bytes`
-    /// (size of the waiting jobs).
+    /// The exceeded limit: `jobs` or `end_user.jobs` (unfinished jobs), `queue.jobs` (waiting jobs) or
+    /// `queue.bytes` (size of the waiting jobs).
     pub field: &'static str,
     /// Current value.
     pub value: u64,
@@ -209,7 +220,7 @@ pub struct OwnerBusy {
 impl OwnerBusy {
     fn what(&self) -> &'static str {
         match self.field {
-            "jobs" => "unfinished jobs",
+            "jobs" | "end_user.jobs" => "unfinished jobs",
             "queue.jobs" => "waiting jobs",
             _ => "bytes of waiting jobs, and with this job would have more",
         }

@@ -12,7 +12,7 @@ use quorun_ledger::{
 };
 use tracing::info;
 
-use super::{Error, Inner, Jobs, key_of_item};
+use super::{Error, Inner, Jobs, key_of_end_user, key_of_item};
 use crate::admission::Permit;
 use crate::caller::Principal;
 use crate::clock::new_id;
@@ -54,6 +54,8 @@ pub struct SubmissionPermit {
     jobs: u64,
     bytes: u64,
     pub(super) owner: Option<Owner>,
+    end_user: Option<String>,
+    end_user_max_jobs: Option<u32>,
     max_priority: Priority,
     requires: Vec<String>,
     body: Permit,
@@ -62,13 +64,26 @@ pub struct SubmissionPermit {
 }
 
 impl SubmissionPermit {
-    /// Sets the owner and the trace of a job that is submitted with this reservation, caps its
-    /// priority at the owner's maximum, and adds the requirements of the token.
+    /// Sets the owner, the end user and the trace of a job that is submitted with this reservation,
+    /// caps its priority at the owner's maximum, and adds the requirements of the token.
     ///
     /// Call it only after the fingerprint of the idempotency key was taken. Otherwise an owner
     /// could not repeat a request after its limits have changed.
-    fn set_owner(&self, spec: &mut JobSpec) {
+    fn set_owner(&self, spec: &mut JobSpec, key: Option<&mut IdempotencyKey>) {
         spec.owner.clone_from(&self.owner);
+        if self.end_user.is_some() {
+            spec.end_user.clone_from(&self.end_user);
+        }
+        if spec.end_user.is_some() {
+            spec.end_user_max_jobs = self.end_user_max_jobs;
+        }
+        // The key of a run has its scope already.
+        if let Some(key) = key
+            && spec.session.is_none()
+        {
+            key.key = key_of_end_user(self.end_user.as_deref(), &key.key);
+        }
+
         spec.trace = self.trace.map(|trace| trace.to_string());
         // A higher value is a lower priority.
         spec.priority = spec.priority.max(self.max_priority);
@@ -93,8 +108,8 @@ impl SubmissionPermit {
     }
 
     pub(super) fn set_owners(&self, jobs: &mut [(JobSpec, Option<IdempotencyKey>)]) {
-        for (spec, _) in jobs {
-            self.set_owner(spec);
+        for (spec, key) in jobs {
+            self.set_owner(spec, key.as_mut());
         }
     }
 }
@@ -128,11 +143,11 @@ impl Jobs {
         &self,
         permit: SubmissionPermit,
         mut spec: JobSpec,
-        key: Option<IdempotencyKey>,
+        mut key: Option<IdempotencyKey>,
         session: Option<NewSession>,
     ) -> BoxFuture<'_, Result<Accepted, Error>> {
         Box::pin(async move {
-            permit.set_owner(&mut spec);
+            permit.set_owner(&mut spec, key.as_mut());
             let inner = Arc::clone(&self.inner);
             inner.metrics.http.since(permit.began);
             let task = tokio::spawn(async move {
@@ -167,7 +182,11 @@ impl Jobs {
     ) -> BoxFuture<'a, Result<SubmissionPermit, Error>> {
         Box::pin(async move {
             let (owner, max_priority) = (caller.owner(), caller.max_priority());
-            let granted = self.inner.admit(owner.as_ref(), key, bytes).await;
+            let key = key.map(|key| key_of_end_user(caller.end_user(), key));
+            let granted = self
+                .inner
+                .admit(owner.as_ref(), key.as_deref(), bytes)
+                .await;
             if let Err(error) = granted {
                 self.inner.count_failure(&error);
                 return Err(error);
@@ -180,6 +199,8 @@ impl Jobs {
                 jobs: 1,
                 bytes,
                 owner,
+                end_user: caller.end_user().map(str::to_owned),
+                end_user_max_jobs: caller.end_user_max_jobs(),
                 max_priority,
                 requires: caller.requires().to_vec(),
                 body,
@@ -189,16 +210,20 @@ impl Jobs {
         })
     }
 
-    /// Returns whether a job of this owner was accepted with this idempotency key.
+    /// Returns whether a job of this caller was accepted with this idempotency key.
     ///
     /// # Errors
     /// Returns an error if the ledger cannot be read.
     pub fn has_key<'a>(
         &'a self,
-        owner: Option<&'a str>,
+        caller: &'a Principal,
         key: Option<&'a IdempotencyKey>,
     ) -> BoxFuture<'a, Result<bool, Error>> {
-        Box::pin(self.inner.has_key(owner, key))
+        Box::pin(async move {
+            let owner = caller.owner().map(|owner| owner.name);
+            let key = key.map(|key| key_of_end_user(caller.end_user(), &key.key));
+            self.inner.has_key(owner.as_deref(), key).await
+        })
     }
 }
 
@@ -300,12 +325,8 @@ impl Inner {
     }
 
     /// Returns whether a job was accepted with this idempotency key.
-    async fn has_key(
-        &self,
-        owner: Option<&str>,
-        key: Option<&IdempotencyKey>,
-    ) -> Result<bool, Error> {
-        let Some(key) = key.map(|key| key.key.clone()) else {
+    async fn has_key(&self, owner: Option<&str>, key: Option<String>) -> Result<bool, Error> {
+        let Some(key) = key else {
             return Ok(false);
         };
         let owner = owner.map(ToOwned::to_owned);
@@ -325,6 +346,7 @@ impl Inner {
         let Some(refused) = self.registry.current().refuses(spec) else {
             return Ok(());
         };
+        let key = key.map(|key| key.key.clone());
         if self.has_key(spec.owner_name(), key).await? {
             return Ok(());
         }

@@ -1,11 +1,11 @@
-//! The best submission of each owner to each problem, from the jobs that are kept and the grades of
-//! those that have expired.
+//! The best submission of each owner and end user to each problem, from the jobs that are kept and the
+//! grades of those that have expired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorun_ledger::grades::{Grade, Grades};
 use quorun_ledger::rejudging::Judgement;
-use quorun_ledger::{Job, JobFilter, Score, Verdict};
+use quorun_ledger::{Job, JobFilter, JobId, Score, Store, StoreError, Verdict, View};
 
 use crate::caller::Principal;
 use crate::jobs::{Error, Jobs};
@@ -14,6 +14,8 @@ use crate::ledger;
 /// Number of records that are read at once, and the maximum number of such reads of jobs.
 const PAGE: usize = 1000;
 const PAGES: usize = 200;
+/// Maximum number of end users' records of grades in one table.
+const MAX_RECORDS: usize = PAGE * PAGES;
 
 /// The submissions of an owner to a problem.
 #[derive(Clone, Debug)]
@@ -28,8 +30,11 @@ pub struct Best {
     job: Option<Box<Job>>,
 }
 
-/// Best submissions by owner and problem.
-pub type Table = BTreeMap<String, BTreeMap<String, Best>>;
+/// An owner, or one of its end users.
+pub type Submitter = (String, Option<String>);
+
+/// Best submissions by submitter and problem.
+pub type Table = BTreeMap<Submitter, BTreeMap<String, Best>>;
 
 /// Returns whether a verdict is about the program, and so has a score.
 ///
@@ -52,7 +57,7 @@ fn rank(grade: &Grade) -> Option<(Option<Score>, bool)> {
 /// Counts a submission, and returns its cell.
 fn add<'a>(
     table: &'a mut Table,
-    owner: &str,
+    submitter: Submitter,
     problem: &str,
     grade: Grade,
     job: Option<&Job>,
@@ -63,7 +68,7 @@ fn add<'a>(
         submissions,
         job: job.cloned().map(Box::new),
     };
-    let row = table.entry(owner.to_owned()).or_default();
+    let row = table.entry(submitter).or_default();
     let best = row.entry(problem.to_owned()).or_insert_with(|| new(0));
     best.submissions = best.submissions.saturating_add(1);
     if (rank(&grade), grade.job) > (rank(&best.grade), best.grade.job) {
@@ -73,7 +78,7 @@ fn add<'a>(
 }
 
 /// Returns the best submissions to the caller's problems and of the caller itself. Returns nothing
-/// if there are too many jobs to read.
+/// if there are too many jobs or grades to read.
 ///
 /// # Errors
 /// Returns an error if the cluster cannot be reached.
@@ -106,10 +111,9 @@ pub async fn best(
                 result: Judgement::that_counts(job),
                 manifest: None,
             };
-            let owner = job.owner.as_deref().unwrap_or_default();
             add(
                 &mut table,
-                owner,
+                (job.owner_name().to_owned(), job.end_user.clone()),
                 problem.trim_start_matches(&own),
                 grade,
                 Some(job),
@@ -125,45 +129,72 @@ pub async fn best(
         return Ok(None);
     }
     // Grades are read last, so that a job that expires meanwhile is not missed.
-    let mut behind: Option<Grades> = None;
-    loop {
-        let sharer = caller.owner_name().to_owned();
-        let page = ledger::read(jobs.consensus(), move |view| {
-            view.grades(&sharer, behind.as_ref(), PAGE)
-        });
-        let mut page: Vec<Grades> = page.await?;
-        for record in page
+    let graded = ledger::read(jobs.consensus(), move |view| {
+        with_grades(view, &filter, &counted, table)
+    });
+    match graded.await? {
+        Some(table) => Ok(Some(mark_outdated(jobs, caller, table).await?)),
+        None => Ok(None),
+    }
+}
+
+/// Adds the grades of the jobs that are not `counted`. Returns nothing if there are too many.
+fn with_grades<S: Store>(
+    view: &View<S>,
+    filter: &JobFilter,
+    counted: &BTreeSet<JobId>,
+    mut table: Table,
+) -> Result<Option<Table>, StoreError> {
+    let owner = filter.owner.as_deref().unwrap_or_default();
+    let own = format!("{owner}/");
+    let period = filter.from_ms.unwrap_or(0)..filter.until_ms.unwrap_or(u64::MAX);
+
+    let mut records: Box<dyn Iterator<Item = _>> =
+        Box::new(view.grades_of_end_users(owner, filter.end_user.as_deref()));
+    if filter.end_user.is_none() || filter.submitters.iter().any(|other| other != owner) {
+        let is_read = |record: &Grades| record.owner == owner && record.end_user.is_some();
+        let others = view
+            .grades(owner)
+            .filter(move |record| !record.as_ref().is_ok_and(is_read));
+        records = Box::new(records.chain(others));
+    }
+
+    let mut of_end_users = 0;
+    for record in records {
+        let record = record?;
+        let grades = record
+            .grades
             .iter()
-            .filter(|record| is_wanted(&filter, &own, record))
-        {
-            let mut dropped = record.dropped;
-            let is_in_time = |grade: &&Grade| {
-                (filter.from_ms.unwrap_or(0)..filter.until_ms.unwrap_or(u64::MAX))
-                    .contains(&grade.submitted_ms)
-            };
-            for grade in record
-                .grades
-                .iter()
-                .filter(is_in_time)
-                .filter(|grade| !counted.contains(&grade.job))
-            {
-                let best = add(&mut table, &record.owner, &record.problem, *grade, None);
-                best.submissions = best
-                    .submissions
-                    .saturating_add(std::mem::take(&mut dropped));
-            }
+            .filter(|grade| period.contains(&grade.submitted_ms) && !counted.contains(&grade.job));
+        let mut grades = grades.peekable();
+        if grades.peek().is_none() || !is_wanted(filter, &own, &record) {
+            continue;
         }
-        behind = page.pop();
-        if behind.is_none() {
-            return Ok(Some(mark_outdated(jobs, caller, table).await?));
+        of_end_users += usize::from(record.end_user.is_some());
+        if of_end_users > MAX_RECORDS {
+            return Ok(None);
+        }
+
+        let mut dropped = record.dropped;
+        for grade in grades {
+            let submitter = (record.owner.clone(), record.end_user.clone());
+            let best = add(&mut table, submitter, &record.problem, *grade, None);
+            best.submissions = best
+                .submissions
+                .saturating_add(std::mem::take(&mut dropped));
         }
     }
+    Ok(Some(table))
 }
 
 /// Returns whether a filter asks for this submitter and problem. `own` is what the problem's full name begins with.
 fn is_wanted(filter: &JobFilter, own: &str, record: &Grades) -> bool {
-    let names = [record.problem.clone(), format!("{own}{}", record.problem)];
+    let names = match record.problem.split_once('/') {
+        Some((_, name)) => [name.to_owned(), record.problem.clone()],
+        None => [record.problem.clone(), format!("{own}{}", record.problem)],
+    };
     (filter.submitters.is_empty() || filter.submitters.contains(&record.owner))
+        && (filter.end_user.is_none() || filter.end_user == record.end_user)
         && (filter.problems.is_empty() || names.iter().any(|name| filter.problems.contains(name)))
 }
 

@@ -78,6 +78,7 @@ impl Rules<'_> {
             },
             requires: self.requirements(&[], provider, [None, None])?,
             network: self.network(&settings.network, provider, false)?,
+            end_user: settings.end_user.clone(),
             labels: draft.labels,
             run: Some(Box::new(draft.run)),
             ..JobSpec::default()

@@ -9,6 +9,7 @@ use quorun_consensus::Handle;
 use quorun_ledger::{Content, FileHash, IdempotencyKey, JobSpec, StoredContent};
 
 use super::draft::{Data, Draft};
+use super::end_user::end_user_of;
 use super::error::{Error, Invalid, InvalidKind};
 use super::released;
 use super::rules::{NamedProblems, Rules, SOURCE_SETTING};
@@ -272,6 +273,7 @@ impl Submissions {
         key: Option<&'a IdempotencyKey>,
     ) -> BoxFuture<'a, Result<(), Error>> {
         Box::pin(async move {
+            spec.end_user = end_user_of(caller, spec.end_user.as_deref())?;
             let mut found = self.find_files(caller, spec.stored_files_mut()).await;
             if found.is_ok() {
                 found = self.pin_environment(caller, spec).await;
@@ -281,12 +283,10 @@ impl Submissions {
                     invalid.kind,
                     InvalidKind::UnknownFile { .. } | InvalidKind::UnknownEnvironment { .. }
                 )
+                && self.inner.jobs.has_key(caller, key).await?
             {
-                let owner = caller.owner().map(|owner| owner.name);
-                if self.inner.jobs.has_key(owner.as_deref(), key).await? {
-                    // The request is repeated, and its job was accepted when nothing was missing.
-                    return Ok(());
-                }
+                // The request is repeated, and its job was accepted when nothing was missing.
+                return Ok(());
             }
             found?;
             self.check_stored_cases(spec).await?;

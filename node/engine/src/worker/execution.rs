@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use futures::FutureExt;
 use quorun_executor::deadline::{self, Aborted};
-use quorun_executor::{JobFiles, JobStreams, Task};
+use quorun_executor::{JobFiles, JobStreams, Task, cpu_meter};
 use quorun_ledger::{JobResult, JobSpec, Language, Outcome, Output, Verdict, language::needed};
 use tracing::warn;
 
@@ -46,7 +46,7 @@ impl Inner {
         });
         let execution = deadline::supervise(execution, &cancel);
         let execution = execution.map(|ended| ended.unwrap_or_else(|why| self.aborted(why)));
-        let report = AssertUnwindSafe(execution).catch_unwind().await;
+        let (report, cpu_us) = cpu_meter::measure(AssertUnwindSafe(execution).catch_unwind()).await;
         // Without a report, the job would stay assigned and occupy the slot for as long as this
         // node lives.
         let mut report = report.unwrap_or_else(|_| {
@@ -56,6 +56,7 @@ impl Inner {
         });
         if let Report::Result(result) = &mut report {
             result.output.attempt_us = u64::try_from(began.elapsed().as_micros()).ok();
+            result.output.total_cpu_us = cpu_us;
             if let Some(saved) = &result.output.saved {
                 self.metrics.session_run(saved.failure.is_none());
             }

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::artefacts::Artefact;
+use crate::cpu_meter;
 use crate::files::JobFiles;
 use crate::input::Input;
 use crate::output_log::{LogChunk, OutputLog, OutputReader, Stream};
@@ -87,6 +88,7 @@ impl Servers {
             .ok()?
             .ok()??;
         let (took, limits) = (&artefact.compile, task.language.compile_limits);
+        cpu_meter::add(took.cpu_us);
         (took.cpu_us / 1000 < limits.cpu_ms && took.wall_us / 1000 < limits.wall_ms)
             .then_some(artefact)
     }

@@ -5,6 +5,7 @@ use quorun_warden::protocol::{self, End, Event, Report, StepKind};
 
 use super::output_files::OutputFiles;
 use super::{SandboxError, unexpected};
+use crate::cpu_meter;
 use crate::output_log::{OutputLog, Stream};
 
 /// Events that a warden reported for a run.
@@ -82,6 +83,7 @@ impl RunProgress {
                 output.push(stream, &data);
             }
             Event::CompileDone(report) => {
+                cpu_meter::add(report.cpu_us);
                 self.compile.report = report;
                 self.compiled = true;
             }
@@ -94,6 +96,7 @@ impl RunProgress {
             Event::Held { refused } => self.held = Some(refused.map_or(Ok(()), Err)),
             Event::Done(end) => {
                 if let End::Ran(report) = &end {
+                    cpu_meter::add(report.cpu_us);
                     let truncated = [
                         (report.stdout_truncated, Stream::Stdout),
                         (report.stderr_truncated, Stream::Stderr),

@@ -353,10 +353,10 @@ error_types! {
         example r#"{"detail": "this token may make 5 requests a second at each node, and 10 at once after a pause; the next one in 1 s", "field": "requests", "limit": 5}"#
 
     OwnerBusy "owner-busy" TOO_MANY_REQUESTS "The owner of this token has too much under way"
-        means "The owner has reached its limit of unfinished work."
+        means "The owner, or one of its end users, has reached its limit of unfinished work."
         remedy "Retry after `Retry-After`, when some of its jobs have finished."
         retry true
-        member "field" "`jobs` (without a result), `queue.jobs` or `queue.bytes` (of those that wait)"
+        member "field" "`jobs` or `end_user.jobs` (without a result), `queue.jobs` or `queue.bytes` (of those that wait)"
         member "value" "how much there is"
         member "limit" "how much there may be"
         example r#"{"detail": "team-7 has 4 unfinished jobs of the 4 that its token allows in the whole cluster", "field": "jobs", "limit": 4, "value": 4}"#

@@ -98,6 +98,9 @@ fn requirement(method: &Method, route: Option<&str>, open_metrics: bool) -> Requ
         // The handlers look only for problems that the caller reaches.
         Some("/v1/problems" | "/v1/problems/{name}" | "/v1/results") if reads => Role::Read,
         Some("/v1/problems/{name}") => Role::Submit,
+        // The handlers look only at owners that the caller reaches.
+        Some("/v1/usage") if reads => Role::Read,
+        Some("/v1/end-users/{name}") => Role::Submit,
         // It stores and runs nothing.
         Some("/v1/starters") => Role::Read,
         // The handlers look only for rejudgings and jobs of the caller's owner.

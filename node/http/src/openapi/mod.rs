@@ -40,7 +40,7 @@ const OWN_PROBLEMS: &str = "x-problems";
 const BEARER: &str = "bearer";
 
 /// Groups of calls, in the order of the document.
-const TAGS: [(&str, &str); 12] = [
+const TAGS: [(&str, &str); 13] = [
     ("run", "Run a program in one request."),
     ("jobs", "Submit, look at, list and cancel jobs."),
     ("many", "Several jobs in one request."),
@@ -54,6 +54,10 @@ const TAGS: [(&str, &str); 12] = [
         "Machines that keep their disk and their variables between runs.",
     ),
     ("problems", "Test cases and checkers that submissions name."),
+    (
+        "usage",
+        "Usage by owner and end user, and the removal of an end user's data.",
+    ),
     ("rejudgings", "Jobs that are judged again."),
     ("languages", "What can be run. Changes are for admins."),
     ("cluster", "How the nodes stand. Changes are for admins."),
@@ -415,7 +419,7 @@ mod tests {
                 }
             }
         }
-        assert_eq!(ids.len(), 90);
+        assert_eq!(ids.len(), 92);
     }
 
     /// Checks the limits that the attributes repeat as literals, because attributes take no

@@ -9,3 +9,11 @@ pub(crate) mod resubmission;
 pub(crate) mod results;
 pub(crate) mod token;
 pub mod values;
+
+use http::{HeaderName, header};
+
+/// Headers of a response that is a table for a spreadsheet.
+pub(crate) const CSV_HEADERS: [(HeaderName, &str); 2] = [
+    (header::CONTENT_TYPE, "text/csv; charset=utf-8"),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+];

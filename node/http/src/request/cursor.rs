@@ -39,7 +39,8 @@ pub fn read(text: &str, filter: &JobFilter) -> Result<JobId, ApiError> {
     JobId::from_slice(&position).ok_or_else(|| malformed(text))
 }
 
-fn malformed(text: &str) -> ApiError {
+/// Returns the error for a text that is no cursor.
+pub(crate) fn malformed(text: &str) -> ApiError {
     ApiError::invalid(
         "cursor",
         "cursor is not one of this version; it should be the next_cursor of an earlier answer, as it was",

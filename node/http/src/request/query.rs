@@ -212,6 +212,15 @@ pub fn wait_time(text: Option<&str>) -> Result<Option<Duration>, ApiError> {
     )))
 }
 
+/// Returns whether the client asks for CSV instead of JSON.
+pub fn wants_csv(parameters: &Parameters) -> Result<bool, ApiError> {
+    match parameters.word("format")?.as_deref() {
+        None | Some("json") => Ok(false),
+        Some("csv") => Ok(true),
+        Some(other) => Err(ApiError::no_such("format", other, "json or csv")),
+    }
+}
+
 /// Returns whether the client accepts this node's own, possibly stale, copy of the ledger.
 pub fn allows_stale(parameters: &Parameters) -> Result<bool, ApiError> {
     match parameters.word("consistency")?.as_deref() {

@@ -1,6 +1,7 @@
 //! Handlers of Quorun's own API. Each parses a request, calls the engine, and renders the result.
 
 pub(crate) mod cluster;
+pub(crate) mod end_users;
 pub(crate) mod environments;
 pub mod files;
 pub mod jobs;
@@ -9,3 +10,4 @@ pub(crate) mod problems;
 pub(crate) mod rejudgings;
 pub mod sessions;
 pub(crate) mod tokens;
+pub(crate) mod usage;

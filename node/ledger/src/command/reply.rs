@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::file::StoredFile;
 use crate::job::JobId;
 use crate::node::NodeId;
+use crate::owner::Removed;
 
 /// Result of a command. It is the same on every node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,6 +81,8 @@ pub enum Reply {
     },
     /// The job does not exist any more.
     Purged,
+    /// Records of the end user were removed.
+    EndUserRemoved(Removed),
     /// The owner has the file.
     FileStored {
         /// The record.
@@ -172,6 +175,16 @@ pub enum Rejection {
     #[error("the owner has {jobs} jobs that are not finished, and may have {limit}")]
     OwnerBusy {
         /// Number of the owner's unfinished jobs.
+        jobs: u64,
+        /// Maximum number of unfinished jobs.
+        limit: u64,
+    },
+    /// The end user has the maximum number of unfinished jobs.
+    #[error("the end user has {jobs} jobs that are not finished, and may have {limit}")]
+    EndUserBusy {
+        /// Name of the end user.
+        name: String,
+        /// Number of its unfinished jobs.
         jobs: u64,
         /// Maximum number of unfinished jobs.
         limit: u64,

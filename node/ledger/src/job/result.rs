@@ -246,6 +246,10 @@ pub struct Output {
     /// Name of the framework that has run the unit tests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub framework: Option<Box<str>>,
+    /// CPU time of all programs that the attempt has run, in microseconds. The ledger adds it to the
+    /// [usage](crate::usage), and does not store it with the job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total_cpu_us: Option<u64>,
 }
 
 impl Output {
@@ -299,6 +303,12 @@ pub struct JobResult {
 }
 
 impl JobResult {
+    /// Returns the CPU time that counts as usage, in microseconds. A run of a session is one program,
+    /// and has no total.
+    pub(crate) fn used_cpu_us(&self) -> u64 {
+        self.output.total_cpu_us.unwrap_or(self.outcome.cpu_us)
+    }
+
     /// Creates the result of an attempt that Quorun could not run.
     #[must_use]
     pub fn internal_error(message: impl Into<String>) -> Self {

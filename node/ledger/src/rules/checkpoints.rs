@@ -19,7 +19,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::versions::RULES_RECORDS;
 
-use super::{files, history, identity};
+use super::{files, history, identity, usage};
 
 /// Retention of a segment that is saved between runs, in milliseconds. It is short, because a process that
 /// keeps writing replaces such segments every few seconds. Those in use stay.
@@ -41,16 +41,22 @@ pub(super) fn session_of<S: Store>(
 }
 
 /// Gives up the machine of a session. The caller must write the record.
-pub(super) fn park<S: Store>(tx: &mut Transaction<S>, session: &mut Session) {
-    if let Some(live) = session.live.take()
-        && let Some(node) = tx
-            .node_mut(live.node)
-            .filter(|node| node.hosting.generation == live.generation)
+pub(super) fn park<S: Store>(
+    tx: &mut Transaction<S>,
+    session: &mut Session,
+) -> Result<(), StoreError> {
+    let Some(live) = session.live.take() else {
+        return Ok(());
+    };
+    if let Some(node) = tx
+        .node_mut(live.node)
+        .filter(|node| node.hosting.generation == live.generation)
     {
         let hosting = &mut node.hosting;
         hosting.reserved_mb = hosting.reserved_mb.saturating_sub(live.memory_mb);
         hosting.reserved_millicpus = hosting.reserved_millicpus.saturating_sub(live.millicpus);
     }
+    usage::stop_meter(tx, live.node, session.id)
 }
 
 /// Returns whether an owner has all files of a checkpoint.
@@ -127,7 +133,7 @@ pub(super) fn begin<S: Store>(
         session.last_ordered = Some(job);
     }
     if run.from.is_some() && (run.rewinds || tx.view().checkpoint(session.id)?.is_none()) {
-        park(tx, session);
+        park(tx, session)?;
         replace(tx, session, run.from.as_ref())?;
     }
     Ok(())
@@ -173,7 +179,7 @@ fn take_over<S: Store>(
         replace(tx, session, Some(new))?;
     }
     if saved.failure.is_some() || saved.parks && !is_in_use(tx, session) {
-        park(tx, session);
+        park(tx, session)?;
     }
     Ok(())
 }
@@ -301,7 +307,7 @@ pub(super) fn attempt_failed<S: Store>(
         return Ok(());
     };
     session.failed_on.extend(job.node);
-    park(tx, &mut session);
+    park(tx, &mut session)?;
     tx.put(keys::session(session.id), &session)
 }
 

@@ -7,7 +7,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::versions::RULES_HEALTH;
 
-use super::{checkpoints, files, identity, jobs, runs};
+use super::{checkpoints, files, identity, jobs, runs, usage};
 
 /// Number of declined attempts after which a job ends, once all suitable nodes have failed.
 const MIN_DECLINES: u32 = 3;
@@ -27,7 +27,14 @@ pub(super) fn complete<S: Store>(
     max_bytes: Option<u64>,
 ) -> Result<Reply, StoreError> {
     let job = tx.view().job(id)?;
-    settle_slot(tx, id, attempt, node)?;
+    let had_slot = settle_slot(tx, id, attempt, node)?;
+    // The job was cancelled while it ran. Only the first report finds the slot.
+    if had_slot
+        && let Some(job) = &job
+        && job.state == JobState::Finished
+    {
+        usage::count_cpu(tx, job, result.used_cpu_us())?;
+    }
     let files = result.output.files.iter();
     let uploaded: Vec<_> = files.filter_map(|file| file.stored).collect();
     let completion = match job {
@@ -142,15 +149,16 @@ fn is_repeated(job: &Job, attempt: u32, node: NodeId, result: &JobResult) -> boo
 }
 
 /// Frees the slot of an attempt that its worker has reported, even if the job was cancelled
-/// meanwhile.
+/// meanwhile. Returns whether the attempt had one.
 fn settle_slot<S: Store>(
     tx: &mut Transaction<S>,
     id: JobId,
     attempt: u32,
     node: NodeId,
-) -> Result<(), StoreError> {
-    if tx.view().attempt(node, id)? == Some(attempt) {
+) -> Result<bool, StoreError> {
+    let has_slot = tx.view().attempt(node, id)? == Some(attempt);
+    if has_slot {
         jobs::free_slot(tx, node, id)?;
     }
-    Ok(())
+    Ok(has_slot)
 }

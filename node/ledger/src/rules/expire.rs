@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{callback, files, grades, owners, purge, released, runs};
+use super::{callback, end_users, files, grades, owners, purge, released, runs};
 
 /// Removes finished jobs in the order of their expiry, while they have expired or all finished jobs
 /// together exceed `keep_bytes`.
@@ -123,6 +123,7 @@ pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(),
     runs::removed(tx, job)?;
     files::forget_finished(tx, job)?;
     owners::expired(tx, job)?;
+    end_users::expired(tx, job)?;
     callback::remove(tx, job)?;
     if let Some(expires) = job.expires_ms() {
         tx.remove(keys::expiry(expires, id))?;

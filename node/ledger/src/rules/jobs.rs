@@ -10,7 +10,9 @@ use crate::stored_size;
 use crate::transaction::Transaction;
 use crate::versions::RULES_RECORDS;
 
-use super::{callback, checkpoints, expire, files, owners, rejudge, released};
+use super::{
+    callback, checkpoints, end_users, expire, files, owners, rejudge, released, turns, usage,
+};
 
 /// Queues a new job after all other jobs of its owner in its level.
 pub(super) fn enqueue_back<S: Store>(tx: &mut Transaction<S>, job: Job) -> Result<(), StoreError> {
@@ -19,7 +21,8 @@ pub(super) fn enqueue_back<S: Store>(tx: &mut Transaction<S>, job: Job) -> Resul
     } else {
         None
     };
-    let job = enqueue(tx, job, queue_key)?;
+    let mut job = enqueue(tx, job, queue_key)?;
+    turns::queued(tx, &mut job)?;
     tx.put_new(keys::job(job.id), &job);
     Ok(())
 }
@@ -55,6 +58,7 @@ pub(super) fn dequeue<S: Store>(tx: &mut Transaction<S>, job: &mut Job) -> Resul
     })?;
     tx.counters
         .remove_queued(&job.language, job.priority, job.weight);
+    turns::leave(tx, job)?;
     owners::dequeued(tx, job, queue_key)?;
     tx.remove(tx.counters.queued(job, queue_key))?;
     if let Some(run) = job.run.as_mut().and_then(|run| run.machine.as_mut()) {
@@ -147,9 +151,16 @@ pub(super) fn finish<S: Store>(
     mut job: Job,
     mut result: JobResult,
 ) -> Result<(), StoreError> {
+    usage::count_job(tx, &job, result.used_cpu_us())?;
     result.restrict_to(tx.counters.rules);
     match job.state {
-        JobState::Queued => dequeue(tx, &mut job).map(drop)?,
+        JobState::Queued => {
+            let had_turn = job.turn.is_some();
+            let queue_key = dequeue(tx, &mut job)?;
+            if had_turn {
+                turns::close_gap(tx, &job, queue_key)?;
+            }
+        }
         JobState::Running => tx.counters.running -= 1,
         JobState::Finished => {
             return Err(StoreError::Inconsistent(format!(
@@ -159,6 +170,7 @@ pub(super) fn finish<S: Store>(
         }
     }
     owners::finished(tx, &job)?;
+    end_users::finished(tx, &job)?;
     checkpoints::finish(tx, &job, &mut result.output)?;
     if job.run.is_none() {
         files::release_for_job(tx, &job)?;

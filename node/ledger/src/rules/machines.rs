@@ -20,7 +20,7 @@ use crate::transaction::Transaction;
 use crate::versions::RULES_RECORDS;
 use crate::view;
 
-use super::{checkpoints, expire, jobs, nodes};
+use super::{checkpoints, expire, jobs, nodes, usage};
 
 /// Maximum number of queued runs that one batch looks at.
 const PLACED_AT_ONCE: usize = 2000;
@@ -98,6 +98,7 @@ fn place_one<S: Store>(
     if let Some(run) = job.run.as_mut().and_then(|run| run.machine.as_mut()) {
         run.epoch = session.epoch;
     }
+    usage::start_meter(tx, node, &session)?;
     jobs::start(tx, job, node).map(drop)
 }
 
@@ -218,7 +219,7 @@ fn wake<S: Store>(
     let Some(node) = best.map(|node| node.id) else {
         return Ok(None);
     };
-    checkpoints::park(tx, session);
+    checkpoints::park(tx, session)?;
     if let Some(record) = tx.node_mut(node) {
         record.hosting.reserved_mb += memory_mb;
         record.hosting.reserved_millicpus += millicpus;

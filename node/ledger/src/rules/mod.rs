@@ -8,6 +8,7 @@ mod cancel;
 mod chains;
 mod checkpoints;
 mod complete;
+mod end_users;
 mod environments;
 mod expire;
 mod files;
@@ -32,6 +33,8 @@ mod storage_wait;
 mod submit;
 mod time;
 mod tokens;
+mod turns;
+mod usage;
 
 use crate::command::{Batch, Command, QueueBound, Reply};
 use crate::event::Event;
@@ -188,6 +191,10 @@ fn apply<S: Store>(
         Command::Reweigh { limit } => begin::stored_size(tx, limit),
         Command::Begin { rules } => begin::begin(tx, rules),
         Command::Purge { job } => purge::purge(tx, job),
+        Command::RemoveEndUser { owner, name, limit } => {
+            end_users::remove(tx, &owner, &name, limit)
+        }
+        Command::SettleUsage { limit } => usage::settle(tx, limit),
         Command::ExpireOldest {
             limit,
             finished_ms,

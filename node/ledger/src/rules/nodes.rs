@@ -12,7 +12,7 @@ use crate::session::Session;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 
-use super::{checkpoints, jobs};
+use super::{checkpoints, jobs, usage};
 
 const LOST: &str = "its node was lost";
 
@@ -92,6 +92,7 @@ pub(super) fn lost<S: Store>(
         Some(known) if known.lost && !known.hosting.held => return Ok(Reply::Node { requeued: 0 }),
         Some(_) => {}
     }
+    usage::read_meters(tx, id)?;
     if let Some(node) = tx.node_mut(id) {
         node.lost = true;
         node.hosting.held = false;
@@ -114,6 +115,7 @@ pub(super) fn silent<S: Store>(
         Some(known) if known.incarnation == incarnation && known.hosting.reserved_mb > 0 => {}
         _ => return lost(tx, id, incarnation),
     }
+    usage::read_meters(tx, id)?;
     if let Some(node) = tx.node_mut(id) {
         node.lost = true;
         node.hosting.held = true;
@@ -234,6 +236,7 @@ fn requeue_all<S: Store>(
     node: NodeId,
     why: &str,
 ) -> Result<u32, StoreError> {
+    usage::stop_meters(tx, node)?;
     if tx
         .nodes
         .get(&node)

@@ -3,7 +3,8 @@
 //! The level scheduler chooses the level of the queue ([`crate::priority`]). Within the level, the
 //! first job that any free node can run is next. If two owners have jobs with the same queue key in
 //! a round, the job with the smaller ID wins. So a job, or a whole level of jobs, that no free node
-//! can run does not delay the others.
+//! can run does not delay the others. The job may leave its place to another one of its owner, see
+//! [`turns`].
 //!
 //! The job goes to the least busy node that can run it, measured as attempts divided by slots. Ties
 //! are broken round-robin, starting after the node that was assigned a job last. Runs of sessions
@@ -27,7 +28,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{jobs, runs};
+use super::{jobs, runs, turns};
 
 /// Maximum number of jobs that one batch passes over because they wait for another node.
 const MAX_PASSED: usize = 256;
@@ -37,12 +38,11 @@ pub(super) fn place<S: Store>(
     eligible: &BTreeSet<NodeId>,
 ) -> Result<(), StoreError> {
     let mut heads: Option<Vec<Head>> = None;
-    // The head whose job was assigned or passed over last.
-    let mut served = None;
+    // The jobs that have just been assigned, moved or passed over.
+    let mut served = Vec::new();
     let mut passed = 0;
     while tx.counters.queued > 0 && passed < MAX_PASSED {
-        let is_free = |node: &&Node| eligible.contains(&node.id) && node.has_room();
-        let free: Vec<&Node> = tx.nodes.values().filter(is_free).collect();
+        let free: Vec<&Node> = free_nodes(tx, eligible).collect();
         if free.is_empty() {
             return Ok(());
         }
@@ -50,9 +50,11 @@ pub(super) fn place<S: Store>(
             Some(heads) => heads,
             None => heads.insert(read_heads(tx, eligible)?),
         };
-        if let Some(n) = served.take() {
-            let head: Head = heads.swap_remove(n);
-            heads.extend(head.next(tx)?);
+        for id in served.drain(..) {
+            if let Some(n) = heads.iter().position(|head| head.job == id) {
+                let head: Head = heads.swap_remove(n);
+                heads.extend(head.next(tx)?);
+            }
         }
         let Some(Next { head, node, first }) = next(tx, heads, &free) else {
             return Ok(());
@@ -68,13 +70,32 @@ pub(super) fn place<S: Store>(
         } else {
             Some(node)
         };
-        match home.or(node) {
-            Some(node) => drop(jobs::serve(tx, job, node, first)?),
-            None => passed += 1,
+        served.push(id);
+        let Some(node) = home.or(node) else {
+            passed += 1;
+            continue;
+        };
+
+        let (job, node) = turns::take_place(tx, job, node, |tx, needs| {
+            let able = free_nodes(tx, eligible).filter(|node| node.can_run(needs));
+            able.min_by(|a, b| compare(a, b, tx.counters.turn))
+                .map(|node| node.id)
+        })?;
+        if job.id != id {
+            served.push(job.id);
         }
-        served = Some(head);
+        jobs::serve(tx, job, node, first)?;
     }
     Ok(())
+}
+
+fn free_nodes<'a, S>(
+    tx: &'a Transaction<S>,
+    eligible: &'a BTreeSet<NodeId>,
+) -> impl Iterator<Item = &'a Node> {
+    tx.nodes
+        .values()
+        .filter(|node| eligible.contains(&node.id) && node.has_room())
 }
 
 /// Returns the runners that have not given a job back, or all of them if none is left.

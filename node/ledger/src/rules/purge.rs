@@ -2,7 +2,7 @@
 
 use crate::callback::DeliveryState;
 use crate::command::{Rejection, Reply};
-use crate::job::{JobId, JobState};
+use crate::job::{Job, JobId, JobState};
 use crate::keys;
 use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
@@ -33,14 +33,20 @@ pub(super) fn purge<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Repl
     if delivery.is_some_and(|delivery| delivery.state == DeliveryState::Pending) {
         return Ok(Reply::Rejected(Rejection::Undelivered));
     }
-    let left = runs::files_left_by(tx, &job)?;
-    expire::remove(tx, &job)?;
+    remove(tx, &job)?;
+    Ok(Reply::Purged)
+}
+
+/// Purges a finished job, even if its callback is pending.
+pub(super) fn remove<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    let id = job.id;
+    let left = runs::files_left_by(tx, job)?;
+    expire::remove(tx, job)?;
     files::discard(tx, job.owner.as_deref().unwrap_or_default(), left)?;
     tx.counters.purged += 1;
     tx.put(keys::purged(id), &())?;
     let until = tx.counters.steady_ms().saturating_add(PURGED_MS);
-    tx.put(keys::expiry(until, id), &())?;
-    Ok(Reply::Purged)
+    tx.put(keys::expiry(until, id), &())
 }
 
 /// Removes the marker of a purged job.

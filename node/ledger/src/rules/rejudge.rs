@@ -142,8 +142,13 @@ fn add_job<S: Store>(
     spec.labels = Vec::new();
     spec.callback = None;
     spec.trace = None;
+    spec.end_user_max_jobs = None;
     // Otherwise the submitter could cancel it, and keep the old result.
     if let Some(name) = old.as_ref().and_then(Job::sharer) {
+        if spec.owner_name() != Some(name) {
+            // Among the end users of the new owner, the name is somebody else's.
+            spec.end_user = None;
+        }
         spec.owner = Some(Owner {
             name: name.to_owned(),
             max_jobs: None,

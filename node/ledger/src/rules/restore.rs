@@ -8,7 +8,7 @@ use crate::store::{Store, StoreError};
 use crate::transaction::Transaction;
 use crate::view;
 
-use super::{checkpoints, expire, files, jobs, machines, purge};
+use super::{checkpoints, expire, files, jobs, machines, purge, usage};
 
 impl<S: Store> Transaction<S> {
     /// Removes all nodes, including the markers of removed ones, and returns the jobs that they
@@ -50,6 +50,7 @@ impl<S: Store> Transaction<S> {
             }
         }
         for node in nodes {
+            usage::stop_meters(self, node)?;
             self.forget_node(node)?;
         }
         machines::park_all(self)?;

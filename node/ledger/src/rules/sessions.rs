@@ -81,7 +81,7 @@ pub(super) fn forget<S: Store>(tx: &mut Transaction<S>, id: Uuid) -> Result<(), 
     let Some(mut session) = tx.view().session(id)? else {
         return Ok(());
     };
-    checkpoints::park(tx, &mut session);
+    checkpoints::park(tx, &mut session)?;
     checkpoints::replace(tx, &session, None)?;
     let owner = session.owner.as_deref();
     change_bytes(tx, owner, stored_size::of_session(&session.settings), 0)?;
@@ -156,7 +156,7 @@ pub(super) fn change<S: Store>(
         tx.put(keys::job(last.id), &last)?;
     }
     if settings.paused && !session.settings.paused {
-        checkpoints::park(tx, &mut session);
+        checkpoints::park(tx, &mut session)?;
     }
     session.used_ms = tx.counters.steady_ms();
     session.settings = settings;

@@ -10,7 +10,7 @@ use crate::stored_size;
 use crate::transaction::Transaction;
 use crate::view::KeyRecord;
 
-use super::{callback, files, jobs, owners, released, requirements, runs};
+use super::{callback, end_users, files, jobs, owners, released, requirements, runs};
 
 /// Accepts a job, unless it was accepted before.
 ///
@@ -55,6 +55,9 @@ pub(super) fn refuses<S: Store>(
     if let Some(owner) = &spec.owner
         && let Some(rejection) = owners::refuses_all(tx, owner, 1, size, queue)?
     {
+        return Ok(Some(rejection));
+    }
+    if let Some(rejection) = end_users::refuses(tx, [spec])? {
         return Ok(Some(rejection));
     }
     requirements::refuses(tx, [spec])
@@ -115,6 +118,9 @@ pub(super) fn submit_all<S: Store>(
         && let Some(rejection) =
             queue.and_then(|bound| bound.refuses_all(queued, bytes, more, size))
     {
+        return Ok(Reply::Rejected(rejection));
+    }
+    if let Some(rejection) = end_users::refuses(tx, specs.iter().copied())? {
         return Ok(Reply::Rejected(rejection));
     }
     if let Some(rejection) = requirements::refuses(tx, specs)? {
@@ -233,6 +239,7 @@ fn accept<S: Store>(
         node: None,
         run: None,
         order: None,
+        turn: None,
         submitted_ms: tx.counters.time_ms,
         started_ms: None,
         finished_ms: None,
@@ -241,7 +248,7 @@ fn accept<S: Store>(
         labels: spec.labels.clone(),
         key: key.map(|k| k.key),
         owner: spec.owner_name().map(ToOwned::to_owned),
-        end_user: spec.end_user.clone(),
+        end_user: spec.end_user.clone().filter(|_| spec.rejudge.is_none()),
         retention_ms: spec.retention_ms,
         weight: size,
         priority: spec.priority,
@@ -268,6 +275,7 @@ fn accept<S: Store>(
     if let Some(sharer) = job.sharer() {
         tx.put(keys::owned(sharer, id), &())?;
     }
+    end_users::accepted(tx, &job, spec)?;
     files::hold_for_job(tx, &job, spec)?;
     jobs::enqueue_back(tx, job)
 }

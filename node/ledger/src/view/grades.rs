@@ -1,6 +1,6 @@
 //! Queries on grades.
 
-use super::{View, decode};
+use super::{View, decode, malformed};
 use crate::file::FileHash;
 use crate::grades::Grades;
 use crate::job::Job;
@@ -8,25 +8,36 @@ use crate::keys;
 use crate::store::{Store, StoreError};
 
 impl<S: Store> View<S> {
-    /// Returns up to `limit` records of the problems that an owner shares, by problem and submitter.
-    /// They begin behind the record `behind`.
-    ///
-    /// # Errors
-    /// Returns an error if the store cannot be read.
-    pub fn grades(
-        &self,
-        sharer: &str,
-        behind: Option<&Grades>,
-        limit: usize,
-    ) -> Result<Vec<Grades>, StoreError> {
-        let (from, to) = keys::grades_of(sharer, None);
-        let from = behind.map_or(from, |own| {
-            [keys::grades(sharer, &own.problem, &own.owner), vec![0]].concat()
-        });
-        self.pairs((from, to))
-            .take(limit)
+    /// Returns the records of an owner's problems, by problem and submitter.
+    pub fn grades(&self, sharer: &str) -> impl Iterator<Item = Result<Grades, StoreError>> {
+        self.pairs(keys::grades_of(sharer, None))
             .map(|pair| pair.and_then(|(key, value)| decode(&key, &value)))
-            .collect()
+    }
+
+    /// Returns the records of an owner's end users, or of one of them. Problems of other owners are
+    /// named `OWNER/NAME`.
+    pub fn grades_of_end_users(
+        &self,
+        owner: &str,
+        name: Option<&str>,
+    ) -> impl Iterator<Item = Result<Grades, StoreError>> {
+        self.pairs(keys::end_users::grades(owner, name))
+            .filter_map(|pair| {
+                pair.and_then(|(key, _)| self.indexed_grades(&key))
+                    .transpose()
+            })
+    }
+
+    fn indexed_grades(&self, key: &[u8]) -> Result<Option<Grades>, StoreError> {
+        let (record, sharer) =
+            keys::end_users::parts_of_grade(key).ok_or_else(|| malformed(key))?;
+        let mut grades: Option<Grades> = self.read(record)?;
+        if let Some(grades) = &mut grades
+            && grades.owner != sharer
+        {
+            grades.problem = format!("{sharer}/{}", grades.problem);
+        }
+        Ok(grades)
     }
 
     /// Returns the manifest by which a job has got the result that counts, unless the job of that

@@ -53,6 +53,9 @@ pub struct JobFilter {
     /// Only submissions to one of these problems.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub problems: BTreeSet<String>,
+    /// Only jobs of this end user. With `owner` and without `submitters`, it is one of that owner.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_user: Option<String>,
 }
 
 impl JobFilter {
@@ -63,6 +66,7 @@ impl JobFilter {
         let verdict = job.outcome.as_ref().map(|outcome| outcome.verdict);
         one_of(&self.states, Some(&job.state))
             && one_of(&self.submitters, job.owner.as_ref())
+            && (self.end_user.is_none() || self.end_user == job.end_user)
             && job.is_for(&self.problems)
             && one_of(&self.languages, Some(&job.language))
             && self.labels.iter().all(|label| job.labels.contains(label))
@@ -73,17 +77,30 @@ impl JobFilter {
             && self.until_ms.is_none_or(|until| job.submitted_ms < until)
     }
 
-    /// Returns the range of keys that can contain matching jobs. Keys have the time in a job's ID, but
+    /// Returns the only owner whose end user the filter names, if all of its jobs can match.
+    #[must_use]
+    pub fn owner_of_end_user(&self) -> Option<&str> {
+        self.end_user.as_ref()?;
+        let owner = self.owner.as_ref().or(self.submitters.first())?;
+        self.submitters
+            .iter()
+            .all(|other| other == owner)
+            .then_some(owner)
+    }
+
+    /// Returns the smallest index that has all matching jobs. Each key is its start and a job's ID.
+    fn index(&self) -> Option<keys::Range> {
+        match (self.owner_of_end_user(), &self.end_user) {
+            (Some(owner), Some(name)) => Some(keys::end_users::jobs(owner, name)),
+            _ => self.owner.as_deref().map(keys::owned_by),
+        }
+    }
+
+    /// Returns the part of `all` that can contain matching jobs. Keys have the time in a job's ID, but
     /// the filter compares its date. They differ by less than `margin_ms`.
-    fn range(&self, margin_ms: u64) -> keys::Range {
-        let owner = self.owner.as_deref();
-        let (mut from, mut to) = owner.map_or_else(keys::jobs, keys::owned_by);
-        let key_at = |time_ms| {
-            owner.map_or_else(
-                || keys::jobs_from(time_ms),
-                |owner| keys::owned_from(owner, time_ms),
-            )
-        };
+    fn range(&self, all: &keys::Range, margin_ms: u64) -> keys::Range {
+        let (mut from, mut to) = all.clone();
+        let key_at = |time_ms| [&all.0[..], &keys::time_of_id(time_ms)].concat();
         if let Some(wanted) = self.from_ms {
             from = key_at(wanted.saturating_sub(margin_ms));
         }
@@ -117,12 +134,12 @@ impl<S: Store> View<S> {
         limit: usize,
         scan: usize,
     ) -> Result<JobPage, StoreError> {
-        let owner = filter.owner.as_deref();
-        let key_of = |job| owner.map_or_else(|| keys::job(job), |owner| keys::owned(owner, job));
+        let index = filter.index();
+        let all = index.clone().unwrap_or_else(keys::jobs);
         let margin_ms = (self.counters()?.id_skew_hours + 1).saturating_mul(HOUR_MS);
-        let (mut from, mut to) = filter.range(margin_ms);
+        let (mut from, mut to) = filter.range(&all, margin_ms);
         if let Some(behind) = behind {
-            let mut key = key_of(behind);
+            let mut key = [&all.0[..], behind.as_bytes()].concat();
             if filter.oldest_first {
                 key.push(0);
                 from = from.max(key);
@@ -144,7 +161,7 @@ impl<S: Store> View<S> {
                 page.next = None;
                 return Ok(page);
             };
-            let (id, job): (JobId, Option<Job>) = match owner {
+            let (id, job): (JobId, Option<Job>) = match index {
                 None => {
                     let job: Job = decode(&key, &value)?;
                     (job.id, Some(job))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{View, decode, malformed};
 use crate::counters::Counters;
-use crate::fair_queue::OwnerQueue;
+use crate::fair_queue::{OwnerQueue, round};
 use crate::job::{Job, JobId};
 use crate::keys;
 use crate::priority::Priority;
@@ -31,6 +31,7 @@ impl<S: Store> View<S> {
     ///   queue key and the lowest one in the level. Keys that have become free count as jobs.
     /// - In rounds, each other owner is counted with as many jobs as can be served first, see
     ///   [`FairQueue::ahead`](crate::FairQueue::ahead).
+    /// - If its owner has end users, the job counts with the place that its turn will give it.
     /// - Jobs of other levels are counted with the turns that their levels get.
     ///
     /// # Errors
@@ -48,9 +49,18 @@ impl<S: Store> View<S> {
             let first = self
                 .first_queue_key(level, fair_queue.first_key())?
                 .unwrap_or(queue_key);
-            let own = owner_queue.jobs.saturating_sub(1);
+            let mut own = owner_queue.jobs.saturating_sub(1);
+            let mut place = queue_key;
+            if let Some(rounds) = self.end_user_rounds(job)? {
+                let before = match job.turn {
+                    Some(turn) => self.ahead_of_turn(job, turn, &rounds, owner_queue.jobs)?,
+                    None => round(queue_key).saturating_sub(round(first)) + rounds.jobs(),
+                };
+                place = owner_queue.key_before(own.saturating_sub(before));
+                own = own.min(before);
+            }
             waiting.saturating_sub(fair_queue.jobs())
-                + fair_queue.ahead(queue_key, first, owner_queue, own)
+                + fair_queue.ahead(place, first, owner_queue, own)
         } else {
             let first = self.first_queue_key(level, level.first_key())?;
             queue_key - first.unwrap_or(queue_key).min(queue_key)
@@ -88,7 +98,7 @@ impl<S: Store> View<S> {
     }
 
     /// Returns the fair queueing state of an owner in a level.
-    fn owner_queue(
+    pub(crate) fn owner_queue(
         &self,
         counters: &Counters,
         owner: Option<&str>,
@@ -98,6 +108,28 @@ impl<S: Store> View<S> {
             None => counters.fair_queue(level).nobody,
             Some(owner) => self.owner_load(owner)?.turns[level as usize],
         })
+    }
+
+    /// Returns an owner's job in the round of a queue key.
+    pub(crate) fn job_in_round(
+        &self,
+        owner: Option<&str>,
+        queue_key: u64,
+    ) -> Result<Option<Job>, StoreError> {
+        let first = round(queue_key) * 2;
+        let mut found = None;
+        self.each_language(|view, needs| {
+            for pair in view.pairs((keys::queued(needs, first), keys::queued(needs, first + 2))) {
+                let (key, id) = pair?;
+                if found.is_none() {
+                    found = view
+                        .job(decode(&key, &id)?)?
+                        .filter(|job| job.owner.as_deref() == owner);
+                }
+            }
+            Ok(())
+        })?;
+        Ok(found)
     }
 
     /// Returns the lowest queue key of a level that is not below `from`.
@@ -117,9 +149,9 @@ impl<S: Store> View<S> {
 
     /// Returns for each level when the oldest queued job was submitted, in Unix milliseconds.
     ///
-    /// Within rounds, the jobs of an owner are queued in the order of submission. So the search ends
-    /// at the first job of the last owner. It also ends after a thousand jobs, and can then miss an
-    /// older one.
+    /// Within rounds, the jobs of an owner without end users are queued in the order of submission.
+    /// So the search ends at the first job of the last owner, if all are such. It also ends after a
+    /// thousand jobs, and can then miss an older one.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read.
@@ -130,19 +162,19 @@ impl<S: Store> View<S> {
             let fair_queue = counters.fair_queue(level);
             let mut owners = BTreeSet::new();
             for job in self.in_order(level)?.take(MAX_SCAN) {
-                let Some(Job {
-                    order: Some(queue_key),
-                    owner,
-                    submitted_ms,
-                    ..
-                }) = self.job(job?)?
+                let Some(
+                    job @ Job {
+                        order: Some(queue_key),
+                        ..
+                    },
+                ) = self.job(job?)?
                 else {
                     continue; // It has left the queue since its entry was read.
                 };
                 let oldest = &mut oldest[level as usize];
-                *oldest = Some(oldest.unwrap_or(u64::MAX).min(submitted_ms));
-                if fair_queue.contains(queue_key) {
-                    owners.insert(owner);
+                *oldest = Some(oldest.unwrap_or(u64::MAX).min(job.submitted_ms));
+                if fair_queue.contains(queue_key) && self.end_user_rounds(&job)?.is_none() {
+                    owners.insert(job.owner);
                     if owners.len() as u64 >= fair_queue.owners() {
                         break;
                     }

@@ -75,13 +75,14 @@ impl<S: Store> View<S> {
     }
 
     /// Returns the newest `limit` sessions whose IDs precede `before`, newest first. `owners` restricts
-    /// them to these owners, of which the empty name stands for none.
+    /// them to these owners, of which the empty name stands for none, and `end_user` to one end user.
     ///
     /// # Errors
     /// Returns an error if the store cannot be read.
     pub fn newest_sessions(
         &self,
         owners: Option<&[String]>,
+        end_user: Option<&str>,
         before: Uuid,
         limit: usize,
     ) -> Result<Vec<Session>, StoreError> {
@@ -99,7 +100,7 @@ impl<S: Store> View<S> {
                 && let Some((key, _)) = self.store.last(&from, &to)?
             {
                 let id = keys::id_of_session(&key).ok_or_else(|| malformed(&key))?;
-                sessions.extend(self.session(id)?);
+                sessions.extend(self.session(id)?.filter(|session| session.is_for(end_user)));
                 to = key.to_vec();
             }
         }

@@ -179,7 +179,7 @@ fn all_keys() -> String {
         ),
         ("owned-file", keys::owned_file("o", file(7))),
         ("gone-file", keys::gone_file(file(7))),
-        ("grades", keys::grades("o", "sum", "s")),
+        ("grades", keys::grades("o", "sum", "s", None)),
         ("identity", keys::IDENTITY.to_vec()),
         ("idempotency", keys::idempotency(None, "k")),
         ("idempotency-of-owner", keys::idempotency(Some("o"), "k")),

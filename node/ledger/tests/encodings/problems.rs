@@ -52,6 +52,7 @@ pub fn sample(name: &str) -> Option<Vec<u8>> {
         }),
         "grades" => encode(&Grades {
             problem: own_name,
+            end_user: None,
             owner,
             grades: vec![Grade {
                 job: id(3),

@@ -75,20 +75,16 @@ fn grades_outlive_their_jobs_until_the_problem_is_removed() {
         keep_bytes: u64::MAX,
     });
     assert_eq!(ledger.view().counters().unwrap().finished, 0);
-    let records = ledger.view().grades("teacher", None, 9).unwrap();
+    let records = Vec::from_iter(ledger.view().grades("teacher").map(Result::unwrap));
     let kept = records
         .iter()
         .flat_map(|own| &own.grades)
         .map(|grade| (grade.job, grade.manifest));
     assert_eq!(Vec::from_iter(kept), [1, 3].map(|n| (id(n), Some(file(1)))));
-    assert_eq!(
-        ledger.view().grades("teacher", records.last(), 9).unwrap(),
-        []
-    );
-    assert_eq!(ledger.view().grades("teach", None, 9).unwrap(), []);
+    assert_eq!(ledger.view().grades("teach").count(), 0);
     ledger.run(Command::RemoveProblem {
         owner: owner(),
         name: name(),
     });
-    assert_eq!(ledger.view().grades("teacher", None, 9).unwrap(), []);
+    assert_eq!(ledger.view().grades("teacher").count(), 0);
 }

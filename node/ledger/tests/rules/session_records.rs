@@ -122,7 +122,10 @@ fn assert_gone(ledger: &Ledger) {
         None
     );
     for owners in [None, Some(&[String::new()][..])] {
-        assert_eq!(view.newest_sessions(owners, Uuid::max(), 9).unwrap(), []);
+        assert_eq!(
+            view.newest_sessions(owners, None, Uuid::max(), 9).unwrap(),
+            []
+        );
     }
     assert_eq!(view.chain_start(None, Uuid::from_u128(1)).unwrap(), None);
     assert_eq!(view.key(None, "1").unwrap(), None);
@@ -152,7 +155,7 @@ fn concurrent_creations_stay_within_the_quota() {
     assert!(view.job(id(3)).unwrap().is_none());
     let listed = |before, limit| {
         let sessions = view
-            .newest_sessions(None, Uuid::from_u128(before), limit)
+            .newest_sessions(None, None, Uuid::from_u128(before), limit)
             .unwrap();
         Vec::from_iter(sessions.iter().map(|session| session.id.as_u128()))
     };

@@ -6,6 +6,7 @@ use std::time::Instant;
 use futures::future::BoxFuture;
 use quorun_engine::caller::Principal;
 use quorun_engine::limits::RUNS_REMOVED_AT_ONCE;
+use quorun_engine::submission::end_user_of;
 use quorun_engine::{jobs, ledger};
 use quorun_ledger::action::{self, Action};
 use quorun_ledger::session::{Session, SessionSettings};
@@ -37,6 +38,7 @@ impl Sessions {
             let settings = SessionSettings {
                 root: self.may_be_root(user),
                 ready: settings.ready.filter(|ready| !ready.is_empty()),
+                end_user: end_user_of(&user.principal, settings.end_user.as_deref())?,
                 ..settings
             };
             self.check_settings(&settings, 0)?;
@@ -101,6 +103,10 @@ impl Sessions {
             });
 
             original.settings.root = self.may_be_root(user);
+            if original.owner.as_deref().unwrap_or_default() != principal.owner_name() {
+                // The copy has another owner, whose end users are other people.
+                original.settings.end_user = None;
+            }
             original.settings.is_build = false;
             let before = data_size(&original.settings);
             edit(&mut original.settings);
@@ -203,31 +209,38 @@ impl Sessions {
                 self.adopt_chain(principal, id, false).await?;
                 session = read().await?;
             }
-            let reaches =
-                |session: &Session| principal.reaches(session.owner.as_deref().unwrap_or_default());
+            let reaches = |session: &Session| {
+                principal.reaches(session.owner.as_deref().unwrap_or_default())
+                    && session.is_for(principal.end_user())
+            };
             Ok(session.filter(reaches))
         })
     }
 
-    /// Returns the newest `limit` sessions that the caller reaches, or those behind another one. The
-    /// read is linearizable.
+    /// Returns the newest `limit` sessions that the caller reaches, or those behind another one, of one
+    /// end user or of all. The read is linearizable.
     ///
     /// # Errors
     /// Returns an error if the cluster cannot be reached.
     pub fn list<'a>(
         &'a self,
         principal: &'a Principal,
+        end_user: Option<&'a str>,
         behind: Option<Uuid>,
         limit: usize,
     ) -> BoxFuture<'a, Result<Vec<Session>, Error>> {
         Box::pin(async move {
             self.node.jobs.linearize().await?;
+            let end_user = end_user_of(principal, end_user)?;
             let before = behind.unwrap_or(Uuid::max());
             // Chains come first, because one may get its record meanwhile.
-            let chains = self.list_chains(principal, before, limit).await?;
+            let chains = match end_user {
+                Some(_) => Vec::new(),
+                None => self.list_chains(principal, before, limit).await?,
+            };
             let owners = owners(principal);
             let records = ledger::read(&self.node.consensus, move |view| {
-                view.newest_sessions(owners.as_deref(), before, limit)
+                view.newest_sessions(owners.as_deref(), end_user.as_deref(), before, limit)
             });
             let mut sessions = records.await?;
             sessions.extend(chains);

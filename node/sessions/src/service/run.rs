@@ -304,7 +304,7 @@ impl Sessions {
         key: Option<&IdempotencyKey>,
     ) -> Result<Option<Run>, Error> {
         let owner = principal.owner().map(|owner| owner.name);
-        self.repeated(owner, key.map(|key| scoped(Uuid::nil(), key)))
+        self.repeated(owner, key.map(|key| of_creation(principal, key)))
             .await
     }
 
@@ -494,8 +494,10 @@ impl Sessions {
             },
             max_sessions: node.policy.per_owner,
         });
-        let scope = after.map_or(Uuid::nil(), |_| id.session);
-        let key = step.key.as_ref().map(|key| scoped(scope, key));
+        let key = step.key.as_ref().map(|key| match after {
+            Some(_) => scoped(id.session, key),
+            None => of_creation(&user.principal, key),
+        });
 
         let body = node.admission.acquire(user.client, Resource::BodyBytes, 0);
         let body = body.map_err(Error::Overloaded)?;
@@ -620,4 +622,11 @@ fn scoped(session: Uuid, key: &IdempotencyKey) -> IdempotencyKey {
         key: format!("\u{1}request:{session}:{}", key.key),
         fingerprint: key.fingerprint,
     }
+}
+
+/// Returns the key of a request that creates a session, as the ledger has it.
+fn of_creation(principal: &Principal, key: &IdempotencyKey) -> IdempotencyKey {
+    let mut key = scoped(Uuid::nil(), key);
+    key.key = jobs::key_of_end_user(principal.end_user(), &key.key);
+    key
 }

@@ -18,7 +18,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::ids::{self, MAX_BODY, MAX_IDS};
-use super::list::{filter, limit};
+use super::list::{confine, filter, limit};
 use crate::access::Caller;
 use crate::error::{ApiError, ErrorType};
 use crate::render;
@@ -150,7 +150,7 @@ pub async fn by_ids(
     let request: CancelRequest = body::json(&bytes)?;
     let ids = ids::parse(&request.ids.0)?;
     let mut items = Vec::with_capacity(ids.len());
-    for (id, outcome) in jobs.cancel_all(ids, caller.only()).await? {
+    for (id, outcome) in jobs.cancel_all(ids, &caller.principal()).await? {
         let problem = outcome.err().map(ApiError::from);
         items.push(CancelledJob {
             id: id.to_string(),
@@ -168,6 +168,7 @@ pub async fn by_ids(
     params(
         ("state" = Option<Vec<words::JobState>>, Query, style = Form, explode = false, description = "Jobs in one of these states"),
         ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs in one of these languages"),
+        ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Jobs of this end user"),
         ("label" = Option<Vec<String>>, Query, max_items = 16, description = "Jobs that have all of these labels"),
         ("node" = Option<Vec<u64>>, Query, style = Form, explode = false, description = "Jobs of one of these nodes"),
         ("priority" = Option<Vec<words::Priority>>, Query, style = Form, explode = false, description = "Jobs of one of these priorities"),
@@ -191,7 +192,7 @@ pub async fn by_filter(
     if filter == JobFilter::default() {
         return Err(ApiError::invalid(
             "query",
-            "without a filter every job would be cancelled; name a label, or another of state, language, node, priority, submitted_after and submitted_before",
+            "without a filter every job would be cancelled; name a label, or another of end_user, state, language, node, priority, submitted_after and submitted_before",
         ));
     }
     if filter.states.contains(&JobState::Finished) {
@@ -204,7 +205,7 @@ pub async fn by_filter(
     if filter.states.is_empty() {
         filter.states = [JobState::Queued, JobState::Running].into();
     }
-    filter.owner = caller.only().map(ToOwned::to_owned);
+    confine(&mut filter, &caller.principal())?;
     // With the oldest first, the next request continues where this one ends, and not with newer
     // jobs.
     filter.oldest_first = true;

@@ -3,8 +3,9 @@
 use axum::extract::State;
 use quorun_api::job::JobList;
 use quorun_api::words;
+use quorun_engine::caller::Principal;
 use quorun_engine::jobs::Jobs;
-use quorun_engine::submission::{Rules, Submissions};
+use quorun_engine::submission::{Rules, Submissions, end_user_of};
 use quorun_ledger::{JobFilter, JobState, Priority, Verdict};
 
 use super::include::{Include, JobRenderer};
@@ -34,6 +35,7 @@ pub const VERDICTS: &str = "one of accepted, wrong_answer, compile_error, runtim
         ("state" = Option<Vec<words::JobState>>, Query, style = Form, explode = false, description = "Jobs in one of these states"),
         ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs in one of these languages"),
         ("owner" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs of one of these owners"),
+        ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Jobs of this end user"),
         ("problem" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Submissions to one of these problems"),
         ("label" = Option<Vec<String>>, Query, max_items = 16, description = "Jobs that have all of these labels"),
         ("verdict" = Option<Vec<words::Verdict>>, Query, style = Form, explode = false, description = "Jobs that ended in one of these ways"),
@@ -61,7 +63,7 @@ pub async fn list(
     let parameters = Parameters::new(query)?;
     let stale = allows_stale(&parameters)?;
     let mut filter = filter(&submissions.rules(), &parameters)?;
-    filter.owner = requester.caller.only().map(ToOwned::to_owned);
+    confine(&mut filter, &requester.principal())?;
     filter.oldest_first = match parameters.word("order")?.as_deref() {
         None | Some("newest") => false,
         Some("oldest") => true,
@@ -83,6 +85,18 @@ pub async fn list(
     }))
 }
 
+/// Restricts a filter to the jobs that a caller may list.
+pub fn confine(filter: &mut JobFilter, caller: &Principal) -> Result<(), ApiError> {
+    filter.owner = caller.only().map(str::to_owned);
+    filter.end_user = end_user_of(caller, filter.end_user.as_deref())?;
+    // Other owners submit to shared problems, and their end users can have the same name.
+    if caller.end_user().is_some() && filter.owner_of_end_user() != Some(caller.owner_name()) {
+        let detail = "owner differs from that of this temporary token; leave it out";
+        return Err(ApiError::invalid("owner", detail));
+    }
+    Ok(())
+}
+
 /// Parses the filter of a query.
 pub fn filter(rules: &Rules<'_>, parameters: &Parameters) -> Result<JobFilter, ApiError> {
     let names = |name| {
@@ -95,6 +109,7 @@ pub fn filter(rules: &Rules<'_>, parameters: &Parameters) -> Result<JobFilter, A
     let mut filter = JobFilter {
         submitters: names("owner"),
         problems: names("problem"),
+        end_user: parameters.one("end_user")?.map(str::to_owned),
         states: parameters.set("state", "queued, running or finished", state)?,
         verdicts: parameters.set("verdict", VERDICTS, Verdict::named)?,
         nodes: parameters.set("node", "the number of a node", |text| text.parse().ok())?,

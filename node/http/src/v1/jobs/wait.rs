@@ -159,7 +159,7 @@ pub async fn wait(
         .jobs
         .wait_for(
             ids,
-            requester.caller.only(),
+            &requester.principal(),
             until,
             deadline,
             waiter.shutdown.begun(),

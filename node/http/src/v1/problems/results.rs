@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use http::header;
 use quorun_api::problems::{BestSubmission, OwnerResults, Results};
 use quorun_engine::jobs::Jobs;
 use quorun_engine::problems::results::{Best, best};
@@ -15,16 +14,17 @@ use crate::access::Caller;
 use crate::error::ApiError;
 use crate::render::job::judgement;
 use crate::render::json::Json;
-use crate::render::values;
-use crate::request::query::{Parameters, RawQuery};
-use crate::v1::jobs::list::filter;
+use crate::render::{CSV_HEADERS, values};
+use crate::request::query::{Parameters, RawQuery, wants_csv};
+use crate::v1::jobs::list::{confine, filter};
 
 /// Get the best submission of each owner to each problem
 #[utoipa::path(
     get, path = "/v1/results", operation_id = "get_results", tag = "problems",
-    description = "Of all submissions to the problems that you share, and of your own jobs that are still kept. Applied rejudgings count.",
+    description = "Of all submissions to the problems that you share, and of your own jobs that are still kept. Each end user has a row, which outlives its jobs. Applied rejudgings count.",
     params(
         ("problem" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Only these problems"),
+        ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Only this one of your end users"),
         ("submitted_after" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted then or later"),
         ("submitted_before" = Option<String>, Query, format = DateTime, description = "Jobs that were submitted earlier"),
         ("format" = Option<String>, Query, pattern = "^(json|csv)$", description = "`csv` gives scores, totals and times for a spreadsheet"),
@@ -41,14 +41,11 @@ pub async fn results(
     query: RawQuery,
 ) -> Result<Response, ApiError> {
     let parameters = Parameters::new(query)?;
-    let is_csv = match parameters.word("format")?.as_deref() {
-        None | Some("json") => false,
-        Some("csv") => true,
-        Some(other) => return Err(ApiError::no_such("format", other, "json or csv")),
-    };
-    let filter = filter(&submissions.rules(), &parameters)?;
+    let is_csv = wants_csv(&parameters)?;
+    let mut filter = filter(&submissions.rules(), &parameters)?;
+    confine(&mut filter, &caller.principal())?;
     let table = best(&jobs, &caller.principal(), filter).await?;
-    let detail = "there are too many jobs; choose a shorter time with submitted_after";
+    let detail = "there are too many jobs; choose a shorter time with submitted_after, a problem or an end_user";
     let table = table.ok_or_else(|| ApiError::invalid("submitted_after", detail))?;
     let problems = Vec::from_iter(BTreeSet::from_iter(
         table.values().flat_map(|row| row.keys().cloned()),
@@ -64,11 +61,13 @@ pub async fn results(
             },
         )
     };
-    let owners = table.into_iter().map(|(owner, row)| OwnerResults {
-        end_user: None,
-        owner,
-        problems: row.into_iter().map(cell).collect(),
-    });
+    let owners = table
+        .into_iter()
+        .map(|((owner, end_user), row)| OwnerResults {
+            end_user,
+            owner,
+            problems: row.into_iter().map(cell).collect(),
+        });
     let results = Results {
         owners: owners.collect(),
         problems,
@@ -76,9 +75,5 @@ pub async fn results(
     if !is_csv {
         return Ok(Json(results).into_response());
     }
-    let about = [
-        (header::CONTENT_TYPE, "text/csv; charset=utf-8"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
-    Ok((about, quorun_text::sheet::csv(&results.rows(true))).into_response())
+    Ok((CSV_HEADERS, quorun_text::sheet::csv(&results.rows(true))).into_response())
 }

@@ -220,7 +220,10 @@ async fn created(sessions: &Sessions, session: record::Session) -> Result<Respon
 /// List sessions
 #[utoipa::path(
     get, path = "/v1/sessions", operation_id = "list_sessions", tag = "sessions",
-    params(("cursor" = Option<String>, Query, format = Uuid, description = "`next_cursor` of the page before")),
+    params(
+        ("end_user" = Option<String>, Query, min_length = 1, max_length = 128, description = "Sessions of this end user"),
+        ("cursor" = Option<String>, Query, format = Uuid, description = "`next_cursor` of the page before"),
+    ),
     responses((status = 200, description = "The sessions of the caller; for an admin, those of all owners", body = SessionList, example = json!({ "sessions": [example()], "next_cursor": null }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
 )]
@@ -233,7 +236,12 @@ pub async fn list(client: SessionClient, query: RawQuery) -> Result<Json<Session
     });
     let page = client
         .sessions
-        .list(&client.user.principal, behind.transpose()?, MAX_LISTED)
+        .list(
+            &client.user.principal,
+            parameters.one("end_user")?,
+            behind.transpose()?,
+            MAX_LISTED,
+        )
         .await?;
     let next_cursor = page.get(MAX_LISTED - 1).map(|session| session.id);
     let mut sessions = Vec::new();

@@ -70,7 +70,7 @@ pub(super) async fn restrict_session(
 
     if client
         .sessions
-        .list(caller, None, MAX_SESSIONS)
+        .list(caller, None, None, MAX_SESSIONS)
         .await?
         .len()
         >= MAX_SESSIONS

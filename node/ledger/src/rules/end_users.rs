@@ -1,0 +1,123 @@
+//! Records of end users: an index of their jobs, and the load of their unfinished jobs. An end user
+//! has no record of its own, so one who is absent costs nothing.
+
+use std::collections::BTreeMap;
+
+use crate::command::{Rejection, Reply};
+use crate::job::{Job, JobId, JobSpec};
+use crate::keys;
+use crate::owner::{EndUserLoad, Removed};
+use crate::store::{Store, StoreError};
+use crate::transaction::Transaction;
+use crate::view;
+
+use super::{cancel, expire, grades, purge};
+
+/// Returns a rejection if new jobs would take one of their end users over its limit.
+pub(super) fn refuses<'a, S: Store>(
+    tx: &Transaction<S>,
+    specs: impl IntoIterator<Item = &'a JobSpec>,
+) -> Result<Option<Rejection>, StoreError> {
+    let mut new_jobs = BTreeMap::new();
+    for spec in specs {
+        let (Some(name), Some(limit)) = (&spec.end_user, spec.end_user_max_jobs) else {
+            continue;
+        };
+        let owner = spec.owner_name().unwrap_or_default();
+        let more = new_jobs.entry((owner, name)).or_insert(0);
+        *more += 1;
+
+        let jobs = tx.view().end_user_load(owner, name)?.unfinished;
+        let limit = u64::from(limit);
+        if jobs + *more > limit {
+            let name = name.clone();
+            return Ok(Some(Rejection::EndUserBusy { name, jobs, limit }));
+        }
+    }
+    Ok(None)
+}
+
+/// Records a newly accepted job. One that judges an end user's job again is in the index too,
+/// because it has a copy of the program.
+pub(super) fn accepted<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+    spec: &JobSpec,
+) -> Result<(), StoreError> {
+    if let Some(name) = &spec.end_user {
+        tx.put_new(keys::end_users::job(job.owner_name(), name, job.id), &());
+    }
+    change(tx, job, |load| load.unfinished += 1)
+}
+
+/// Records that a job has finished.
+pub(super) fn finished<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    change(tx, job, |load| {
+        load.unfinished = load.unfinished.saturating_sub(1);
+    })
+}
+
+/// Removes a job from the index. Its submission must still exist.
+pub(super) fn expired<S: Store>(tx: &mut Transaction<S>, job: &Job) -> Result<(), StoreError> {
+    let name = match job.rejudge {
+        Some(_) => tx.view().spec(job.id)?.and_then(|spec| spec.end_user),
+        None => job.end_user.clone(),
+    };
+    let Some(name) = name else { return Ok(()) };
+    tx.remove(keys::end_users::job(job.owner_name(), &name, job.id))
+}
+
+/// Changes the load of a job's end user. Has no effect without one.
+pub(super) fn change<S: Store>(
+    tx: &mut Transaction<S>,
+    job: &Job,
+    how: impl FnOnce(&mut EndUserLoad),
+) -> Result<(), StoreError> {
+    let Some(name) = &job.end_user else {
+        return Ok(());
+    };
+    let mut load = tx.view().end_user_load(job.owner_name(), name)?;
+    how(&mut load);
+    let key = keys::end_users::load(job.owner_name(), name);
+    if load == EndUserLoad::default() {
+        return tx.remove(key);
+    }
+    tx.put(key, &load)
+}
+
+/// Removes up to `limit` jobs and records of grades. A session goes with its last run. Grades go
+/// last, because a job that expires between two commands leaves one.
+pub(super) fn remove<S: Store>(
+    tx: &mut Transaction<S>,
+    owner: &str,
+    name: &str,
+    limit: u32,
+) -> Result<Reply, StoreError> {
+    let jobs = keys::end_users::jobs(owner, name);
+    let graded = keys::end_users::grades(owner, Some(name));
+    let mut removed = Removed::default();
+    for _ in 0..limit {
+        if let Some((key, _)) = tx.first(&jobs.0, &jobs.1)? {
+            let id = keys::job_of_owned(&key).ok_or_else(|| view::malformed(&key))?;
+            let job = discard(tx, id)?;
+            removed.jobs += 1;
+            removed.sessions += u64::from(job.is_last_run());
+        } else if let Some((key, _)) = tx.first(&graded.0, &graded.1)? {
+            let (record, _) =
+                keys::end_users::parts_of_grade(&key).ok_or_else(|| view::malformed(&key))?;
+            removed.grades += grades::remove_record(tx, record)?;
+        } else {
+            return Ok(Reply::EndUserRemoved(removed));
+        }
+    }
+    removed.more = true;
+    Ok(Reply::EndUserRemoved(removed))
+}
+
+/// Removes a job in any state, and returns it.
+fn discard<S: Store>(tx: &mut Transaction<S>, id: JobId) -> Result<Job, StoreError> {
+    cancel::cancel(tx, id)?;
+    let job = tx.view().job(id)?.ok_or_else(|| expire::missing(id))?;
+    purge::remove(tx, &job)?;
+    Ok(job)
+}
