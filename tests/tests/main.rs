@@ -24,6 +24,7 @@ mod divergence;
 mod docker;
 mod drop_in;
 mod e2b;
+mod end_users;
 mod engine_faults;
 mod engines;
 mod environments;

@@ -242,7 +242,7 @@ fn programs() -> Vec<Value> {
         }),
         json!({ "language": "bash", "source": "echo out; echo err >&2; printf '\\377'", "labels": ["a"],
             "callback": { "url": "https://example.com/hook" } }),
-        json!({ "language": "bash", "source": "kill -9 $$", "priority": "high", "isolation_key": "k" }),
+        json!({ "language": "bash", "source": "kill -9 $$", "priority": "high", "isolation_key": "k", "end_user": "ada" }),
         json!({ "language": "bash", "source": "echo 1,2 > a.csv; printf '\\0\\377' > b.bin",
             "outputs": ["a.csv", "b.bin", "none"] }),
         json!({ "language": "bash", "source": "read a; echo $a", "checker": "tokens", "tests": [
@@ -314,6 +314,7 @@ async fn job_answers_match_openapi_schema() {
         ("LanguageList", "/v1/languages"),
         ("Language", "/v1/languages/bash"),
         ("Queue", "/v1/queue"),
+        ("UsageList", "/v1/usage"),
         ("Cluster", "/v1/cluster"),
         ("ClusterSettings", "/v1/cluster/settings"),
         ("History", "/v1/cluster/history"),
@@ -322,8 +323,12 @@ async fn job_answers_match_openapi_schema() {
     ] {
         answers.push((schema, client.get(path).await.expect(200)));
     }
+    answers.push((
+        "RemovedEndUser",
+        client.delete("/v1/end-users/ada").await.expect(200),
+    ));
     let seen: std::collections::BTreeSet<_> = answers.iter().map(|answer| answer.0).collect();
-    assert_eq!(seen.len(), 17, "{seen:?}");
+    assert_eq!(seen.len(), 19, "{seen:?}");
     let folder = TempDir::new().expect("a folder");
     let file = folder.path().join("answers.json");
     std::fs::write(&file, json!(answers).to_string()).expect("write the answers");

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorun_ledger::callback::MAX_ATTEMPTS;
 use quorun_ledger::{
-    AgeIndex, Applied, Command, Counters, DeliveryState, Event, FileTotals, Job, JobId, JobState,
-    MemoryStore, NodeId, Output, OwnerLoad, Priority, QueueSize, RULES_FAIR_QUEUE, Reply,
+    AgeIndex, Applied, Command, Counters, DeliveryState, Event, FairQueue, FileTotals, Job, JobId,
+    JobState, MemoryStore, NodeId, Output, OwnerLoad, Priority, QueueSize, RULES_FAIR_QUEUE, Reply,
     SizeMethod, StateHash, Store, View, codec, keys, stored_size,
 };
 
@@ -102,6 +102,7 @@ impl InvariantChecker {
         self.check_ages(&now);
         self.check_sizes(&now);
         check_owners(&now);
+        check_end_users(&now);
         check_files(&now);
         check_rounds(&now);
         check_hash(store);
@@ -186,7 +187,7 @@ impl InvariantChecker {
             };
             let of_jobs = store
                 .iter()
-                .filter(|(key, _)| b"aefhijkoqsuw".contains(&key[0]) && !of_nobody(key));
+                .filter(|(key, _)| b"DEaefhijkoqsuw".contains(&key[0]) && !of_nobody(key));
             let held: usize = of_jobs.map(|(key, value)| key.len() + value.len()).sum();
             assert!(held as u64 <= all, "{held} bytes weigh {all}");
         }
@@ -436,6 +437,48 @@ fn check_owners(now: &State<'_>) {
         }
         assert_eq!(kept, *load, "{owner}");
     }
+}
+
+/// Checks that the records of end users and their turns match the jobs, and that there are no others.
+fn check_end_users(now: &State<'_>) {
+    let mut expected = BTreeSet::new();
+    let mut loads = BTreeMap::<_, (u64, [u64; 3])>::new();
+    let mut members = BTreeMap::<_, Vec<_>>::new();
+    for job in now.jobs.values() {
+        let owner = job.owner_name();
+        if let Some(turn) = job.turn {
+            assert_eq!(job.state, JobState::Queued);
+            expected.insert(keys::end_users::turn(job, turn));
+            members
+                .entry(keys::end_users::rounds(owner, job.priority))
+                .or_default()
+                .push(&job.end_user);
+        }
+        let Some(name) = &job.end_user else { continue };
+        expected.insert(keys::end_users::job(owner, name, job.id));
+        if job.state != JobState::Finished {
+            let (unfinished, turns) = loads.entry((owner, name)).or_default();
+            *unfinished += 1;
+            turns[job.priority as usize] += u64::from(job.turn.is_some());
+        }
+    }
+
+    for ((owner, name), load) in loads {
+        let kept = now.view.end_user_load(owner, name).unwrap();
+        assert_eq!((kept.unfinished, kept.turns.map(|own| own.jobs)), load);
+        expected.insert(keys::end_users::load(owner, name));
+    }
+    for (key, of_jobs) in members {
+        let rounds: FairQueue = codec::decode(&now.store.get(&key).unwrap().unwrap()).unwrap();
+        assert_eq!(rounds.jobs(), of_jobs.len() as u64);
+        assert_eq!(rounds.owners(), BTreeSet::from_iter(of_jobs).len() as u64);
+        expected.insert(key);
+    }
+    let kept = b"DEFO".iter().flat_map(|letter| now.table(*letter));
+    assert_eq!(
+        BTreeSet::from_iter(kept.map(|(key, _)| key.to_vec())),
+        expected
+    );
 }
 
 /// Checks that the state of the rounds matches the queued jobs, and that no owner has two jobs

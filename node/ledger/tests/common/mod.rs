@@ -6,11 +6,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorun_ledger::time::Stopwatch;
+use quorun_ledger::usage::Usage;
+use quorun_ledger::view::UsageFilter;
 use quorun_ledger::{
     Applied, Batch, Command, Content, Event, FileHash, JobId, JobResult, JobSpec, Labels, Language,
     Limits, MemoryStore, NodeId, Outcome, Output, Owner, Priority, QueueBound, RULES,
     RULES_FAIR_QUEUE, RULES_FILES, RULES_HEALTH, RULES_KEEPING, RULES_RECORDS, RULES_TEMPLATES,
     Reply, SourceFile, StepLimits, Transaction, Verdict, View, first_commands,
+};
+
+/// Selects all usage, as one sum.
+pub const ALL_USAGE: UsageFilter = UsageFilter {
+    days: 0..=u64::MAX,
+    owner: None,
+    end_user: None,
+    by_owner: false,
+    by_end_user: false,
+    by_day: false,
 };
 
 pub struct Ledger {
@@ -72,6 +84,22 @@ impl Ledger {
 
     pub fn view(&self) -> View<&MemoryStore> {
         View::new(&self.store)
+    }
+
+    /// Creates a ledger with the newest rules.
+    pub fn newest() -> Self {
+        let mut ledger = Self::default();
+        ledger.begin_rules();
+        ledger
+    }
+
+    /// Returns the sums of the usage that a filter selects.
+    pub fn usage(&self, filter: &UsageFilter) -> Vec<Usage> {
+        self.view()
+            .usage(filter, None, usize::MAX)
+            .unwrap()
+            .into_values()
+            .collect()
     }
 
     /// Converts a released ledger to the newest rules, step by step.
@@ -253,6 +281,19 @@ pub fn submit_of(id: JobId, owner: Option<&str>, priority: Priority) -> Command 
             ..spec("python")
         },
         key: None,
+    }
+}
+
+/// Returns a job of an end user. An empty name stands for none.
+pub fn spec_of(owner: &str, end_user: &str, language: &str) -> JobSpec {
+    let named = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
+    JobSpec {
+        owner: named(owner).map(|name| Owner {
+            name,
+            ..Owner::default()
+        }),
+        end_user: named(end_user),
+        ..spec(language)
     }
 }
 

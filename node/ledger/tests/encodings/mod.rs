@@ -9,6 +9,7 @@
 //! - Make sure that nodes with the old and the new version still compute the same ledger, because a
 //!   cluster contains both during an upgrade.
 
+mod end_users;
 mod problems;
 mod rejudgings;
 mod samples;

@@ -17,7 +17,7 @@ use super::values::{
     full_result, full_settings, full_spec, full_submit, judged_complete, judged_spec, labelled_up,
     lived, owned_submit, templated_definition, words,
 };
-use super::{problems, rejudgings, sessions, tokens};
+use super::{end_users, problems, rejudgings, sessions, tokens};
 use crate::common::{
     Ledger, complete, file, id, language, node_up, result, spec, submit, submit_of, submit_with,
 };
@@ -30,6 +30,7 @@ pub fn sample(name: &str) -> Result<Vec<u8>, Box<dyn Error>> {
         return Ok(encode(&reply));
     }
     if let Some(bytes) = problems::sample(name)
+        .or_else(|| end_users::sample(name))
         .or_else(|| rejudgings::sample(name))
         .or_else(|| tokens::sample(name))
         .or_else(|| sessions::sample(name))

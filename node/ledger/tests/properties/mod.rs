@@ -47,6 +47,7 @@ fn submission() -> impl Strategy<Value = Submission> {
             spec: JobSpec {
                 priority,
                 owner,
+                end_user: [None, Some("x"), Some("xy")][usize::from(n % 3)].map(str::to_owned),
                 callback: (n % 2 == 0).then(|| Callback {
                     url: format!("http://host{n}/"),
                     ..Callback::default()

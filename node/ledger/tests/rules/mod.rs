@@ -3,6 +3,7 @@
 mod attempts;
 mod callbacks;
 mod declines;
+mod end_users;
 mod gate;
 mod grades;
 mod identity;
@@ -23,6 +24,7 @@ mod storage_wait;
 mod submissions;
 mod time;
 mod tokens;
+mod usage;
 
 use quorun_ledger::{Command, IdempotencyKey, JobId, JobSpec, JobState, Owner, Submission};
 

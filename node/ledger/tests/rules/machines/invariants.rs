@@ -29,6 +29,8 @@ pub fn check(ledger: &Ledger) {
         let live = sessions
             .iter()
             .filter(|session| session.has_machine_on(&node));
+        let metered = view.meters(node.id).unwrap().into_iter().map(|(id, _)| id);
+        assert!(metered.eq(live.clone().map(|session| session.id)), "meters");
         let reserved_mb: u64 = live
             .clone()
             .map(|session| session.live.unwrap().memory_mb)

@@ -9,3 +9,4 @@ mod placement;
 mod random;
 mod runs;
 mod sickness;
+mod usage;
