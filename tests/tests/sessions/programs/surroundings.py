@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 
 libc = ctypes.CDLL(None, use_errno=True)
-NOBODY = "setpriv --reuid 65534 --regid 65534 --clear-groups"
+UNPRIVILEGED = "setpriv --reuid 65534 --regid 65534 --clear-groups" if os.getuid() == 0 else ""
 
 
 def shell(script: str) -> tuple[int, str]:
@@ -95,7 +95,7 @@ def attribute() -> bytes:
 def file_capability() -> object:
     shutil.copy("/usr/bin/grep", "grep")
     os.setxattr("grep", "security.capability", struct.pack("<5I", 0x2000001, 1 << 10, 0, 0, 0))
-    return shell(f"{NOBODY} ./grep CapEff /proc/self/status")
+    return shell(f"{UNPRIVILEGED} ./grep CapEff /proc/self/status")
 
 
 def shared_mapping() -> bytes:
@@ -111,8 +111,8 @@ SCRIPTS = {
     "search path of a login shell": "bash -lc 'echo $PATH'",
     "sudo": "command -v sudo",
     "su": "su -s /bin/sh daemon -c id",
-    "set-user-ID": f"install -m 4755 /usr/bin/id id; {NOBODY} ./id -u",
-    "set-group-ID": f"install -g mail -m 2755 /usr/bin/id id; {NOBODY} ./id -g",
+    "set-user-ID": f"install -m 4755 /usr/bin/id id; {UNPRIVILEGED} ./id -u",
+    "set-group-ID": f"install -g mail -m 2755 /usr/bin/id id; {UNPRIVILEGED} ./id -g",
     "file of root": "head -c 4 /etc/shadow",
     "umask": "umask",
     "limit of a child": "sleep 600 >&- & trap 'kill -9 $!' EXIT; prlimit --pid $! --nofile=100; grep files /proc/$!/limits",
