@@ -97,9 +97,6 @@ const TRACING: [libc::c_long; 3] = [
     libc::SYS_process_vm_writev,
 ];
 
-/// Fourth argument of a `connect` that is not [intercepted](intercept). It gains a program nothing.
-pub(crate) const UNINTERCEPTED: u64 = 0x7175_6f72_756e;
-
 /// Flags of clone that create a namespace.
 const NEW_NAMESPACES: &[libc::c_int] = &[
     libc::CLONE_NEWNS,
@@ -334,19 +331,13 @@ fn reserving() -> Result<SeccompRule, seccompiler::Error> {
 fn intercepted() -> Result<Rules, seccompiler::Error> {
     /// Size of the mask that the C library asks for whenever a thread looks for its stack.
     const STACK_QUERY: u64 = 32;
-    let of_program =
-        SeccompCondition::new(3, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, UNINTERCEPTED)?;
     let counting = vec![
         rule(vec![argument(0, SeccompCmpOp::Eq, 0)?])?,
         rule(vec![argument(1, SeccompCmpOp::Ne, STACK_QUERY)?])?,
     ];
-    // Programs give internet addresses a multiple of 4 as length. Others reach only the session.
-    let may_be_internet = argument(2, SeccompCmpOp::MaskedEq(3), 0)?;
-    let connecting = rule(vec![of_program, may_be_internet])?;
     let traceme = argument(0, SeccompCmpOp::Eq, libc::PTRACE_TRACEME.into())?;
     let mut rules = always(LINKS);
     rules.extend([
-        (libc::SYS_connect, vec![connecting]),
         (libc::SYS_ptrace, vec![rule(vec![traceme])?]),
         (libc::SYS_fallocate, vec![reserving()?]),
         (libc::SYS_sched_getaffinity, counting),

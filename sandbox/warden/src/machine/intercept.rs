@@ -5,7 +5,6 @@
 //! | `link` | [`links`](super::links) notes its source |
 //! | `sched_getaffinity` | [`processors`](super::processors) shows as many as the session has |
 //! | `fallocate` | [`reserve`](super::reserve) holds it to the disk's limit |
-//! | `connect` | [`network`](super::network) leads it to the node's proxy |
 //! | `PTRACE_TRACEME` | [`pause`](super::pause) keeps the warden from becoming a program's debugger |
 //!
 //! Until the warden has received a call, a signal can make it fail with `EINTR`. Linux offers nothing
@@ -45,8 +44,11 @@ pub(super) struct Intercepted {
 
 impl Listener {
     /// Installs the filter for this thread and the processes that it starts. Returns `None` if the kernel
-    /// cannot do that.
-    pub(super) fn install() -> io::Result<Option<Self>> {
+    /// cannot do that. The receiving thread itself passes calls of `link` to `note_link`, because programs
+    /// make thousands in a row.
+    pub(super) fn install(
+        note_link: impl Fn(&Intercepted) + Send + 'static,
+    ) -> io::Result<Option<Self>> {
         let is_possible = !gvisor::is_kernel() && linux_version() >= Some((5, 6));
         if is_possible {
             let (installed, descriptor) = oneshot::channel();
@@ -54,7 +56,7 @@ impl Listener {
             // It begins before the filter, because it could not answer its own calls.
             set_id::spawn_thread(move || {
                 if let Ok(listener) = descriptor.blocking_recv() {
-                    receive(&Arc::new(listener), &received);
+                    receive(&Arc::new(listener), &received, note_link);
                 }
             })?;
             if set_id::installing(filter::intercept)
@@ -76,7 +78,11 @@ impl Listener {
 }
 
 /// Passes the calls on, until that fails.
-fn receive(listener: &Arc<OwnedFd>, received: &mpsc::Sender<Intercepted>) {
+fn receive(
+    listener: &Arc<OwnedFd>,
+    received: &mpsc::Sender<Intercepted>,
+    note_link: impl Fn(&Intercepted),
+) {
     let descriptor = listener.as_raw_fd();
     // SAFETY: the request takes only a number. It fails before Linux 6.6, which does no harm.
     unsafe {
@@ -105,7 +111,9 @@ fn receive(listener: &Arc<OwnedFd>, received: &mpsc::Sender<Intercepted>) {
             call,
             result: None,
         };
-        if received.blocking_send(call).is_err() {
+        if filter::LINKS.contains(&call.number()) {
+            note_link(&call);
+        } else if received.blocking_send(call).is_err() {
             return;
         }
     }
@@ -184,7 +192,7 @@ pub(super) fn status_field(tid: u32, name: &str) -> String {
     value.unwrap_or_default().trim().to_owned()
 }
 
-fn linux_version() -> Option<(u32, u32)> {
+pub(super) fn linux_version() -> Option<(u32, u32)> {
     let release = read_kernel_file("/proc/sys/kernel/osrelease");
     let mut numbers = release.split(|sign: char| !sign.is_ascii_digit());
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))

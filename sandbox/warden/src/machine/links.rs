@@ -22,12 +22,13 @@ use super::intercept::Intercepted;
 use crate::filter;
 use crate::processes::read_kernel_file;
 
-/// Size of the paths that are kept, in bytes. Beyond it, any file counts as linked.
-const MAX_BYTES: usize = 1 << 20;
+/// Number of calls whose sources are looked up between two searches for changes. Beyond it, any file
+/// counts as linked: a lookup costs as much as ten `stat`.
+const MAX_CALLS: usize = 256;
 /// Time after which a thread that is running has surely left its call.
 const CALL_TIME: Duration = Duration::from_secs(10);
 
-/// Sources of the links since the last checkpoint. Both threads of the warden share it.
+/// Sources of the links since the last checkpoint. The threads of the warden share it.
 #[derive(Clone, Default)]
 pub(super) struct Links(Arc<OnceLock<Mutex<Sources>>>);
 
@@ -36,12 +37,12 @@ struct Sources {
     /// Last call of each thread, which may not have returned yet: its source if that is known, and its time.
     latest: HashMap<u32, (Option<Vec<u8>>, Instant)>,
     earlier: BTreeSet<Vec<u8>>,
-    bytes: usize,
+    calls: usize,
     has_unknown: bool,
 }
 
 impl Links {
-    /// Begins to observe. All further calls of `link` must be [noted](Self::note).
+    /// Begins to observe. All further calls of `link` must be [noted](Self::noter).
     pub(super) fn observe(&self) {
         self.0.get_or_init(Mutex::default);
     }
@@ -73,19 +74,24 @@ impl Links {
         Some(self.0.get()?.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Notes the source of a call.
-    pub(super) fn note(&self, call: &Intercepted) {
-        let source = source(call).ok();
-        if let Some(mut sources) = self.sources() {
-            sources.note(call.tid(), source);
+    /// Returns a function that notes the source of a call.
+    pub(super) fn noter(&self) -> impl Fn(&Intercepted) + Send + use<> {
+        let links = self.clone();
+        move |call| {
+            let is_wanted = links
+                .sources()
+                .is_some_and(|sources| sources.calls < MAX_CALLS);
+            let source = if is_wanted { source(call).ok() } else { None };
+            if let Some(mut sources) = links.sources() {
+                sources.note(call.tid(), source);
+            }
         }
     }
 }
 
 impl Sources {
     fn note(&mut self, tid: u32, source: Option<Vec<u8>>) {
-        self.bytes += source.as_ref().map_or(0, Vec::len);
-        let source = source.filter(|_| self.bytes <= MAX_BYTES);
+        self.calls += 1;
         match self.latest.insert(tid, (source, Instant::now())) {
             Some((Some(earlier), _)) => drop(self.earlier.insert(earlier)),
             Some((None, _)) => self.has_unknown = true,

@@ -13,7 +13,7 @@
 //!
 //! One thread serves the [calls](quorun_warden::protocol::machine). A second has the `disk`, and
 //! asks the first for a `pause` of the programs. The first also answers the system calls that it has to
-//! `intercept`, and so must make none of them itself. A third only receives them.
+//! `intercept`, and so must make none of them itself. A third receives them, and notes `links`.
 
 mod accounts;
 mod attributes;

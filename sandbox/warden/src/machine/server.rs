@@ -22,7 +22,7 @@ use super::disk::{DiskThread, Work};
 use super::intercept::Listener;
 use super::launch::Mode;
 use super::links::Links;
-use super::network::{Network, connect_within, proxy_variables};
+use super::network::{Network, PROXY_PORT, Wire, connect_within, proxy_variables};
 use super::pause::{self, Programs};
 use super::reserve::Reservations;
 use super::state::Machine;
@@ -31,8 +31,6 @@ use crate::cgroup::Cgroup;
 use crate::filter::Filter;
 use crate::{gvisor, processes};
 
-/// Port of the proxy in a container. It is always the same, because programs write it into their settings.
-const PROXY_PORT: u16 = 49980;
 /// Interval at which limits are checked while programs work, and while they do not.
 const CHECK_EVERY: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(1)];
 /// Time in which a server must accept a connection.
@@ -51,6 +49,7 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
         ));
     }
     rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o022));
+    let wire = (is_contained && !gvisor::is_kernel()).then(Wire::open);
     if is_contained {
         set_id::confine_admin()?;
         prepare::container()?;
@@ -74,7 +73,7 @@ pub(super) fn main(root: PathBuf) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let served = LocalSet::new().block_on(&runtime, serve(machine));
+    let served = LocalSet::new().block_on(&runtime, serve(machine, wire));
     processes::kill_all(is_contained);
     served
 }
@@ -115,7 +114,7 @@ fn protect_threads() -> io::Result<()> {
     set_id::drop_admin()
 }
 
-async fn serve(mut machine: Machine) -> io::Result<()> {
+async fn serve(mut machine: Machine, wire: Option<io::Result<Wire>>) -> io::Result<()> {
     let proxy = TcpListener::bind((
         Ipv4Addr::LOCALHOST,
         if machine.is_contained { PROXY_PORT } else { 0 },
@@ -137,7 +136,9 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
         links.clone(),
     )?;
     // After the start of that thread, whose own calls need no report.
-    let listener = machine.is_contained.then(Listener::install);
+    let listener = machine
+        .is_contained
+        .then(|| Listener::install(links.noter()));
     let listener = listener.transpose()?.flatten();
     machine.intercepts = listener.is_some();
     if machine.intercepts {
@@ -160,7 +161,7 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
         .write_all(&frame)
         .and_then(|()| io::stdout().flush())?;
     let machine = Rc::new(machine);
-    let network = Rc::new(Network::new(node));
+    let network = Rc::new(Network::new(node, wire));
     let reservations = Rc::new(Reservations::new(Rc::clone(&machine), disk.clone()));
     spawn_local(Rc::clone(&network).serve_proxy(proxy, machine.is_contained));
     let answering = async {
@@ -176,7 +177,7 @@ async fn serve(mut machine: Machine) -> io::Result<()> {
         failed = answering => failed,
         failed = guard(&machine, &disk) => failed,
         failed = size::enforce(&machine) => failed,
-        failed = intercept(listener, &machine, links, &network, reservations) => failed,
+        failed = intercept(listener, &machine, reservations) => failed,
         () = pause::serve(&machine.threads, pauses) => Err(io::Error::other("the thread of the disk has ended")),
     }
 }
@@ -251,7 +252,7 @@ async fn answer(
         }
         Call::Configure(new) => {
             let variables = proxy_variables(&machine, &new.hosts);
-            let set = configure(&machine, &network, new).map_err(|error| error.to_string());
+            let set = configure(&machine, &network, &new).map_err(|error| error.to_string());
             channel.sender.send(&set.map(|()| variables)).await
         }
         Call::Status => {
@@ -270,13 +271,12 @@ async fn answer(
     }
 }
 
-fn configure(machine: &Machine, network: &Rc<Network>, new: Configuration) -> io::Result<()> {
+fn configure(machine: &Machine, network: &Rc<Network>, new: &Configuration) -> io::Result<()> {
     let count = new.processors.max(1) as usize;
     machine.has_sudo.set(new.has_sudo);
     machine.processors.set(Some(count));
-    if machine.intercepts {
-        network.set_hosts(new.hosts);
-    } else if machine.is_contained {
+    network.set_hosts(&new.hosts)?;
+    if machine.is_contained && !machine.intercepts {
         processors::bind(count)?;
     }
     Ok(())
@@ -286,8 +286,6 @@ fn configure(machine: &Machine, network: &Rc<Network>, new: Configuration) -> io
 async fn intercept(
     listener: Option<Listener>,
     machine: &Machine,
-    links: Links,
-    network: &Rc<Network>,
     reservations: Rc<Reservations>,
 ) -> io::Result<()> {
     let Some(mut listener) = listener else {
@@ -297,16 +295,13 @@ async fn intercept(
         // The kernel carries out a call that the warden cannot make sense of.
         let call = listener.next().await?;
         match call.number() {
-            libc::SYS_connect => {
-                network.intercept(call);
-            }
             libc::SYS_fallocate => drop(spawn_local(Rc::clone(&reservations).answer(call))),
             libc::SYS_sched_getaffinity => {
                 let count = machine.processors.get().unwrap_or(usize::MAX);
                 let _ = processors::show(call, count);
             }
             libc::SYS_ptrace => pause::answer_traceme(call),
-            _ => links.note(&call),
+            _ => {}
         }
     }
 }

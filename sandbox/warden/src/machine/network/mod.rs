@@ -1,35 +1,43 @@
-//! The ways from a machine, which has only loopback, to the node's proxy.
+//! The ways from a machine, whose container has no network, to the node's proxy.
 //!
 //! - A program that obeys the proxy variables connects to a port of the warden (`proxy`).
-//! - Any other program looks a name up (`names`) and connects to the address that it gets (`direct`). The
-//!   warden then asks the proxy on its behalf.
+//! - Any other program looks a name up (`names`) and connects to the address that it gets. The
+//!   `gateway` then asks the proxy on its behalf.
 //!
 //! The node decides about each lookup and each connection, so the same rules hold for both kinds.
 
-mod direct;
+mod flows;
+mod gateway;
 mod names;
+mod packet;
 mod proxy;
+mod routes;
+mod wire;
 
-use std::cell::RefCell;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorun_warden::protocol::channels::{Connection, PIECE};
 use quorun_warden::protocol::machine::Upcall;
 use rustix::io::Errno;
-use rustix::net::{SocketAddrAny, SocketFlags, SocketType};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, spawn_local};
 
+use self::gateway::Gateway;
 use self::names::Names;
 pub(super) use self::proxy::variables as proxy_variables;
-use crate::filter::UNINTERCEPTED;
+pub(super) use self::wire::Wire;
 
+/// Port of the proxy in a container. It is always the same, because programs write it into their settings.
+pub(super) const PROXY_PORT: u16 = 49980;
+/// Pause before a failed operation on a socket is repeated.
+const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// Maximum number of lookups and connections that the warden makes for programs at one time.
 const MAX_DIRECT: usize = 256;
 /// Maximum size of the head of a request or an answer, in bytes. It is that of the node's proxy.
@@ -39,25 +47,42 @@ const END_OF_HEAD: &[u8] = b"\r\n\r\n";
 pub(super) struct Network {
     node: Connection,
     places: Arc<Semaphore>,
-    /// Hosts of the session, as patterns in their canonical form.
-    hosts: RefCell<Vec<String>>,
+    /// Sockets for the gateway, until the session first has hosts. `None` if the machine can have none.
+    wire: Cell<Option<io::Result<Wire>>>,
+    /// It stays when the hosts go, so that programs learn of the end of their connections.
+    gateway: OnceCell<Rc<Gateway>>,
     names: RefCell<Names>,
     name_server: RefCell<Option<JoinHandle<()>>>,
 }
 
 impl Network {
-    pub(super) fn new(node: Connection) -> Self {
+    pub(super) fn new(node: Connection, wire: Option<io::Result<Wire>>) -> Self {
         Self {
             node,
             places: Arc::new(Semaphore::new(MAX_DIRECT)),
-            hosts: RefCell::default(),
+            wire: Cell::new(wire),
+            gateway: OnceCell::new(),
             names: RefCell::default(),
             name_server: RefCell::default(),
         }
     }
 
     /// Sets the hosts of the session. Without any, the port of the name server is free for programs.
-    pub(super) fn set_hosts(self: &Rc<Self>, hosts: Vec<String>) {
+    pub(super) fn set_hosts(self: &Rc<Self>, hosts: &[String]) -> io::Result<()> {
+        if !hosts.is_empty()
+            && let Some(wire) = self.wire.take()
+        {
+            match wire.and_then(|wire| Gateway::start(wire, Rc::clone(self))) {
+                Ok(gateway) => drop(self.gateway.set(gateway)),
+                Err(error) => {
+                    eprintln!("a session gets no route, and needs the proxy variables: {error}")
+                }
+            }
+        }
+        let Some(gateway) = self.gateway.get() else {
+            return Ok(());
+        };
+
         let mut server = self.name_server.borrow_mut();
         if hosts.is_empty() {
             if let Some(server) = server.take() {
@@ -67,7 +92,7 @@ impl Network {
             // A program that has taken the port answers by itself.
             *server = self.start_name_server().ok();
         }
-        self.hosts.replace(hosts);
+        gateway.set_hosts(hosts)
     }
 
     /// Sends the proxy a request without headers. Returns the connection behind a successful answer.
@@ -99,36 +124,17 @@ impl Network {
     }
 }
 
-/// Begins to connect a socket that does not block. The warden would wait for itself in a plain `connect`.
-fn begin_connecting(socket: BorrowedFd<'_>, address: SocketAddr) -> io::Result<()> {
-    let address = SocketAddrAny::from(address);
-    // SAFETY: the pointer and the length are those of an address that outlives the call.
-    let result = unsafe {
-        libc::syscall(
-            libc::SYS_connect,
-            socket.as_raw_fd(),
-            address.as_ptr(),
-            address.addr_len(),
-            UNINTERCEPTED,
-        )
-    };
-    match io::Error::last_os_error() {
-        error if result < 0 && error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
-        _ => Ok(()),
-    }
-}
-
 /// Connects to a server of the session, at the first of these addresses that has one.
 pub(super) async fn connect_within(addresses: &[SocketAddr]) -> Option<TcpStream> {
     let connect = async |address: SocketAddr| {
-        let family = SocketAddrAny::from(address).address_family();
-        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
-        begin_connecting(socket.as_fd(), address)?;
-        let stream = TcpStream::from_std(socket.into())?;
-        stream.writable().await?;
-        stream.set_nodelay(true)?;
-        stream.take_error()?.map_or(Ok(stream), Err)
+        let socket = match address {
+            SocketAddr::V4(_) => TcpSocket::new_v4()?,
+            SocketAddr::V6(_) => TcpSocket::new_v6()?,
+        };
+        // A connection from loopback stays there, even if its port is diverted to the gateway.
+        socket.bind(SocketAddr::new(address.ip(), 0))?;
+        let stream = socket.connect(address).await?;
+        stream.set_nodelay(true).map(|()| stream)
     };
     for address in addresses {
         if let io::Result::Ok(stream) = connect(*address).await {

@@ -6,7 +6,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::OpenOptionsExt;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use quorun_warden::protocol::machine::Upcall;
 use quorun_warden::protocol::network::{MAX_CONNECTIONS, PROXY_VARIABLES};
@@ -15,12 +14,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_local;
 
-use super::{END_OF_HEAD, MAX_HEAD, Network, connect_within};
+use super::{END_OF_HEAD, MAX_HEAD, Network, RETRY_AFTER, connect_within};
 use crate::machine::state::Machine;
 
 const OWN_HOSTS: &str = "localhost,127.0.0.1,::1,0.0.0.0,sandbox";
-/// Pause after a connection could not be accepted.
-const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// Part of `/etc/hosts` that is read, in bytes.
 const MAX_HOSTS: u64 = 1 << 20;
 /// Maximum number of connections to the session's own servers. Each takes two of the warden's descriptors.
