@@ -79,8 +79,12 @@ inside sh -ec '
     mirror=$(apt-get indextargets --format "\$(REPO_URI) \$(CODENAME)" | awk "\$2 == \"trixie\" { print \$1; exit }")
     echo "deb $mirror trixie-backports main" > /etc/apt/sources.list.d/backports.list
     apt-get update
-    apt-get install -y --no-install-recommends gcc libc6-dev gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user binutils
+    apt-get install -y --no-install-recommends gcc libc6-dev gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user binutils \
+        qemu-system-arm cpio
     apt-get install -y --no-install-recommends -t trixie-backports cargo rustc libstd-rust-dev:arm64
+    cd /build
+    apt-get download busybox-static:arm64 \
+        $(apt-cache depends linux-image-cloud-arm64:arm64 | awk "/Depends: linux-image/ { print \$2 }")
 ' > "$WORK/install.log" 2>&1 || {
     tail -n 20 "$WORK/install.log" >&2
     die "the packages could not be installed; what apt said is above"
@@ -98,11 +102,30 @@ if inside readelf -l "$program" | grep -q INTERP; then
 fi
 say "static, $(inside stat -c %s "$program") bytes"
 
-# Without those that are about the kernel itself: an emulator of single processes installs no filter of system calls, and
-# shows the memory of its guest in words of its own.
+# Without those that are about the kernel itself: an emulator of single processes installs no filter of system calls,
+# cannot trace, and shows the memory of its guest in words of its own.
 say "its tests, in the emulator"
 inside cargo test --quiet --offline --locked --package quorun-warden --target "$TARGET" -- --nocapture \
-    --skip filter:: --skip memory::
+    --skip filter:: --skip memory:: --skip pause::
+
+say "the tests of pauses, under an emulated kernel"
+tests=$(inside cargo test --offline --locked --package quorun-warden --bin quorun-warden --target "$TARGET" --no-run \
+    --message-format json | sed -n 's/.*"executable":"\([^"]*\/deps\/[^"]*\)".*/\1/p')
+# shellcheck disable=SC2016
+inside sh -ec '
+    cd /build
+    dpkg-deb --fsys-tarfile linux-image*.deb | tar -x ./boot
+    dpkg -x busybox-static*.deb guest
+    mkdir guest/proc guest/dev
+    aarch64-linux-gnu-strip -o guest/tests "$0"
+    printf "%s\n" "#!/usr/bin/busybox sh" "busybox mount -t proc none /proc" "busybox mount -t devtmpfs none /dev" \
+        "/tests pause:: --color never" "busybox poweroff -f" > guest/init
+    chmod +x guest/init
+    (cd guest && find . | cpio --quiet -o -H newc) > initrd
+    timeout 600 qemu-system-aarch64 -M virt -cpu cortex-a57 -smp 2 -m 512 -nographic -nic none -no-reboot \
+        -kernel boot/vmlinuz-* -initrd initrd -append "quiet panic=-1" | tee guest.log
+    grep -q "test result: ok. [1-9]" guest.log
+' "$tests" || die "the tests of pauses have failed"
 
 if [[ $RESULT ]]; then
     docker cp "$CONTAINER:$program" "$RESULT"

@@ -1,4 +1,4 @@
-//! Hides a pause from the system call that it has interrupted, on x86-64.
+//! Hides a pause from the system call that it has interrupted.
 //!
 //! Linux restarts most calls by itself. But some fail with `EINTR` although no handler has run, such
 //! as `epoll_wait` and `semop`; these are restarted here. Others return after a part of their bytes;
@@ -6,67 +6,106 @@
 
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
-use super::trace::{self, Stop};
+use super::trace::{self, Registers, Stop};
+use super::{is_handled, processor};
 use crate::gvisor;
 
-/// Results that make the kernel restart a call: always, or unless a handler runs first.
-const RESTART: i64 = -513;
+/// Result that makes the kernel restart a call, unless a handler runs first.
 const RESTART_UNLESS_HANDLED: i64 = -514;
-/// Code segment of programs with 64 bits. Others have other calls.
-const CODE_64: u64 = 0x33;
 /// Longest timeout that begins anew in gVisor, in milliseconds. Every pause interrupts every thread
 /// there, so a longer one might never end.
 const GVISOR_TIMEOUT_MS: i32 = 1000;
 
-/// The rest of a `read`, `write` or `send` that a pause has cut short.
-#[derive(Debug)]
-pub(super) struct Transfer {
-    /// Number of bytes before the pause.
-    done: u64,
-    /// Address to which the call returns.
-    after: u64,
-    has_begun: bool,
+/// A call from which a thread is returning.
+pub(super) struct Call {
+    pub(super) number: libc::c_long,
+    pub(super) arguments: [u64; 4],
+    pub(super) result: i64,
 }
 
-/// Prepares a thread that has stopped for going on. If a transfer is returned, the thread runs already.
-pub(super) fn mend(tid: i32, stop: Stop) -> Option<Transfer> {
-    let mut registers = trace::registers(tid).filter(|registers| registers.cs == CODE_64)?;
-    // The number is negative unless the thread is returning from a call.
-    let call = registers.orig_rax.cast_signed();
-    let result = registers.rax.cast_signed();
-    let is_within = |wanted: u64| (1..wanted.cast_signed()).contains(&result);
-    let mut transfer = None;
-    let code = if result == -i64::from(libc::EINTR) && stop != Stop::Call {
-        let restarts = match call {
-            libc::SYS_epoll_wait | libc::SYS_epoll_pwait if gvisor::is_kernel() => {
-                registers.r10 as i32 <= GVISOR_TIMEOUT_MS
-            }
-            ..0 | libc::SYS_close => false,
-            _ => !gvisor::is_kernel(),
-        };
-        restarts.then_some(RESTART_UNLESS_HANDLED)?
-    } else if stop != Stop::Interrupt || gvisor::is_kernel() {
+/// A call that a thread makes again while the warden traces it.
+#[derive(Debug)]
+pub(super) struct Repetition {
+    /// Registers with which the first call would have returned.
+    interrupted: Registers,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// The thread is about to wait again. The warden interrupts that at once, to get a stop at which the
+    /// kernel still restarts calls.
+    BeforeWait,
+    InWait,
+    /// It is about to transfer the rest of a `read`, `write`, `send` or `getrandom`.
+    BeforeTransfer,
+    InTransfer,
+}
+
+/// Prepares a thread that has stopped for going on. If a repetition is returned, the thread runs already.
+pub(super) fn mend(tid: i32, stop: Stop) -> Option<Repetition> {
+    if stop == Stop::Call {
         return None;
-    } else if call == libc::SYS_getrandom && is_within(registers.rsi) {
-        RESTART
-    } else if is_within(registers.rdx)
-        && (matches!(call, libc::SYS_write | libc::SYS_sendto)
-            || call == libc::SYS_read && is_endless(tid, registers.rdi as i32))
+    }
+    let interrupted = trace::registers(tid)?;
+    let call = processor::call(tid, &interrupted)?;
+    if is_interrupted_wait(&call) && processor::RESTARTS_AFTER_STOP {
+        trace::set_registers(
+            tid,
+            &processor::with_result(interrupted, RESTART_UNLESS_HANDLED),
+        );
+        return None;
+    }
+
+    // A thread that is traced also stops for the signals that it ignores.
+    let is_unnoticed = match stop {
+        Stop::Signal(signal) => !is_handled(tid, signal),
+        stop => stop == Stop::Interrupt,
+    };
+    if !is_unnoticed || gvisor::is_kernel() {
+        return None;
+    }
+
+    let [first, second, third, fourth] = call.arguments;
+    let done = call.result.cast_unsigned();
+    let is_within = |wanted: u64| (1..wanted.cast_signed()).contains(&call.result);
+    let (arguments, stage) = if is_interrupted_wait(&call) {
+        (call.arguments, Stage::BeforeWait)
+    } else if call.number == libc::SYS_getrandom && is_within(second) {
+        (
+            [first.wrapping_add(done), second - done, third, fourth],
+            Stage::BeforeTransfer,
+        )
+    } else if is_within(third)
+        && (matches!(call.number, libc::SYS_write | libc::SYS_sendto)
+            || call.number == libc::SYS_read && is_endless(tid, first as i32))
     {
-        registers.rsi = registers.rsi.wrapping_add(registers.rax);
-        registers.rdx -= registers.rax;
-        transfer = Some(Transfer {
-            done: registers.rax,
-            after: registers.rip,
-            has_begun: false,
-        });
-        RESTART
+        (
+            [first, second.wrapping_add(done), third - done, fourth],
+            Stage::BeforeTransfer,
+        )
     } else {
         return None;
     };
-    registers.rax = code.cast_unsigned();
-    trace::set_registers(tid, &registers);
-    transfer.inspect(|_| trace::run_to_call(tid))
+    trace::set_registers(tid, &processor::repeating(interrupted, arguments));
+    trace::run_to_call(tid, stop);
+    Some(Repetition { interrupted, stage })
+}
+
+/// Returns whether a call has failed with `EINTR`, and can begin anew.
+fn is_interrupted_wait(call: &Call) -> bool {
+    const POLLS: &[libc::c_long] = &[
+        libc::SYS_epoll_pwait,
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_epoll_wait,
+    ];
+    if call.result != -i64::from(libc::EINTR) {
+        false
+    } else if gvisor::is_kernel() {
+        POLLS.contains(&call.number) && call.arguments[3] as i32 <= GVISOR_TIMEOUT_MS
+    } else {
+        call.number != libc::SYS_close
+    }
 }
 
 /// Returns whether a descriptor is `/dev/zero`, `/dev/full`, `/dev/random` or `/dev/urandom`.
@@ -79,28 +118,45 @@ fn is_endless(tid: i32, descriptor: i32) -> bool {
     })
 }
 
-impl Transfer {
-    /// Handles the next stop of the thread. Either the thread runs on with the transfer, or it stays
-    /// stopped as if its call had just returned.
+impl Repetition {
+    /// Handles the next stop of the thread. Either the thread runs on with its call, or it stays stopped
+    /// and needs the warden no longer.
     pub(super) fn follow(self, tid: i32, stop: Stop) -> Option<Self> {
-        if stop == Stop::Call && !self.has_begun {
-            trace::run_to_call(tid);
-            return Some(Self {
-                has_begun: true,
-                ..self
-            });
+        match (self.stage, stop) {
+            (Stage::BeforeWait, Stop::Call) => {
+                trace::interrupt(tid);
+                trace::run_to_call(tid, stop);
+                return Some(Self {
+                    stage: Stage::InWait,
+                    ..self
+                });
+            }
+            (Stage::BeforeTransfer, Stop::Call) => {
+                trace::run_to_call(tid, stop);
+                return Some(Self {
+                    stage: Stage::InTransfer,
+                    ..self
+                });
+            }
+            // A signal has come first, and would have interrupted the call as well.
+            (Stage::BeforeWait | Stage::BeforeTransfer, _) => {
+                trace::set_registers(tid, &self.interrupted);
+            }
+            (Stage::InWait, _) => {
+                let registers = trace::registers(tid)?;
+                if processor::result(&registers) == -i64::from(libc::EINTR) {
+                    trace::set_registers(
+                        tid,
+                        &processor::with_result(registers, RESTART_UNLESS_HANDLED),
+                    );
+                }
+            }
+            (Stage::InTransfer, _) => {
+                let more = processor::result(&trace::registers(tid)?).max(0);
+                let all = processor::result(&self.interrupted) + more;
+                trace::set_registers(tid, &processor::with_result(self.interrupted, all));
+            }
         }
-        let mut registers = trace::registers(tid)?;
-        // A signal that comes first would have cut the call short as well.
-        let more = match self.has_begun {
-            true => u64::try_from(registers.rax.cast_signed()).unwrap_or(0),
-            false => 0,
-        };
-        registers.rax = self.done + more;
-        registers.rsi = registers.rsi.wrapping_sub(self.done);
-        registers.rdx = registers.rdx.wrapping_add(self.done);
-        registers.rip = self.after;
-        trace::set_registers(tid, &registers);
         None
     }
 }

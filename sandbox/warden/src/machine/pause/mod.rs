@@ -11,28 +11,13 @@
 //! The warden's first thread does all this, because it never waits for the disk or the node. It ends a
 //! pause after [`MAX_PAUSE`], whatever the thread of the disk is doing.
 
-#[cfg(target_arch = "x86_64")]
 mod calls;
+#[cfg_attr(target_arch = "aarch64", path = "aarch64.rs")]
+#[cfg_attr(target_arch = "x86_64", path = "x86_64.rs")]
+mod processor;
+#[cfg(test)]
+mod tests;
 mod trace;
-
-/// Other processors hide the first argument of an interrupted call from the tracer.
-#[cfg(not(target_arch = "x86_64"))]
-mod calls {
-    use super::trace::Stop;
-
-    #[derive(Debug)]
-    pub(super) enum Transfer {}
-
-    pub(super) const fn mend(_: i32, _: Stop) -> Option<Transfer> {
-        None
-    }
-
-    impl Transfer {
-        pub(super) const fn follow(self, _: i32, _: Stop) -> Option<Self> {
-            match self {}
-        }
-    }
-}
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -42,7 +27,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use self::calls::Transfer;
+use self::calls::Repetition;
 use super::intercept::Intercepted;
 use super::table;
 use crate::gvisor;
@@ -129,7 +114,7 @@ pub(super) struct Threads {
     /// True if threads can have run that the next survey does not find.
     is_disturbed: bool,
     /// Threads that the warden traces, each with the call that it is finishing.
-    seized: HashMap<i32, Option<Transfer>>,
+    seized: HashMap<i32, Option<Repetition>>,
     /// Threads that have got `SIGSTOP` in this pause.
     signalled: BTreeSet<i32>,
     /// Latest end of the pause, if there is one.
@@ -216,7 +201,7 @@ impl Threads {
 
     fn look(&self, tid: i32) -> Look {
         let seized = self.seized.get(&tid);
-        if seized.is_some_and(|transfer| transfer.is_some() || trace::stop_of(tid).is_some()) {
+        if seized.is_some_and(|repetition| repetition.is_some() || trace::stop_of(tid).is_some()) {
             return Look::Held;
         }
         let status = status(tid);
@@ -288,16 +273,16 @@ impl Threads {
         let Some(stop) = trace::stop_of(tid) else {
             return;
         };
-        let transfer = self.seized.remove(&tid).flatten();
-        let mut transfer = transfer.and_then(|transfer| transfer.follow(tid, stop));
-        if transfer.is_none() && self.until.is_none() {
+        let repetition = self.seized.remove(&tid).flatten();
+        let mut repetition = repetition.and_then(|repetition| repetition.follow(tid, stop));
+        if repetition.is_none() && self.until.is_none() {
             self.is_disturbed = true;
-            transfer = calls::mend(tid, stop);
-            if transfer.is_none() {
+            repetition = calls::mend(tid, stop);
+            if repetition.is_none() {
                 return trace::detach(tid, stop);
             }
         }
-        self.seized.insert(tid, transfer);
+        self.seized.insert(tid, repetition);
     }
 }
 
@@ -313,6 +298,12 @@ pub(super) fn answer_traceme(call: Intercepted) {
 
 fn status(tid: i32) -> String {
     read_kernel_file(&format!("/proc/{tid}/task/{tid}/status"))
+}
+
+/// Returns whether a thread's process has a handler for a signal.
+fn is_handled(tid: i32, signal: libc::c_int) -> bool {
+    let handled = u64::from_str_radix(field(&status(tid), "SigCgt:"), 16).unwrap_or(0);
+    handled & (1 << (signal - 1)) != 0
 }
 
 fn is_traced_by_warden(status: &str) -> bool {

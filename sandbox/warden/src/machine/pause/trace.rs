@@ -6,6 +6,8 @@ use libc::{c_int, c_uint};
 /// Code of a stop at a system call, with `PTRACE_O_TRACESYSGOOD`.
 const AT_CALL: c_int = libc::SIGTRAP | 0x80;
 
+pub(super) type Registers = libc::user_regs_struct;
+
 /// Reason why a traced thread has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
@@ -19,6 +21,16 @@ pub(super) enum Stop {
     Call,
 }
 
+impl Stop {
+    /// Returns the signal that the thread is about to get, or 0.
+    const fn signal(self) -> c_int {
+        match self {
+            Self::Signal(signal) => signal,
+            Self::Interrupt | Self::Group | Self::Call => 0,
+        }
+    }
+}
+
 /// Makes a request whose argument is a number.
 fn request(request: c_uint, tid: i32, argument: c_int) -> bool {
     // SAFETY: these requests read and write no memory of this process.
@@ -27,8 +39,12 @@ fn request(request: c_uint, tid: i32, argument: c_int) -> bool {
 
 /// Becomes the tracer of a thread, and interrupts it. Returns `false` if that is not allowed.
 pub(super) fn seize(tid: i32) -> bool {
-    request(libc::PTRACE_SEIZE, tid, libc::PTRACE_O_TRACESYSGOOD)
-        && request(libc::PTRACE_INTERRUPT, tid, 0)
+    request(libc::PTRACE_SEIZE, tid, libc::PTRACE_O_TRACESYSGOOD) && interrupt(tid)
+}
+
+/// Makes a traced thread leave any wait, and stop.
+pub(super) fn interrupt(tid: i32) -> bool {
+    request(libc::PTRACE_INTERRUPT, tid, 0)
 }
 
 /// Returns why a thread has stopped, if it has and the warden is its tracer.
@@ -50,11 +66,7 @@ pub(super) fn stop_of(tid: i32) -> Option<Stop> {
 
 /// Lets go of a thread that has stopped. It gets the signal that it was about to get.
 pub(super) fn detach(tid: i32, stop: Stop) {
-    let signal = match stop {
-        Stop::Signal(signal) => signal,
-        Stop::Interrupt | Stop::Group | Stop::Call => 0,
-    };
-    request(libc::PTRACE_DETACH, tid, signal);
+    request(libc::PTRACE_DETACH, tid, stop.signal());
 }
 
 /// Sends a signal to one thread.
@@ -64,30 +76,31 @@ pub(super) fn signal(tid: i32, signal: c_int) {
 }
 
 /// Lets a thread that has stopped run until it enters or leaves a system call.
-#[cfg(target_arch = "x86_64")]
-pub(super) fn run_to_call(tid: i32) {
-    request(libc::PTRACE_SYSCALL, tid, 0);
+pub(super) fn run_to_call(tid: i32, stop: Stop) {
+    request(libc::PTRACE_SYSCALL, tid, stop.signal());
 }
 
-#[cfg(target_arch = "x86_64")]
-pub(super) fn registers(tid: i32) -> Option<libc::user_regs_struct> {
-    // SAFETY: the structure consists of integers, and is the one that this request fills.
+/// Returns the registers of a thread. A program with 32 bits has fewer, and gives `None`.
+pub(super) fn registers(tid: i32) -> Option<Registers> {
+    // SAFETY: the structure consists of integers, and the request fills at most its size.
     unsafe {
-        let mut registers: libc::user_regs_struct = std::mem::zeroed();
-        let is_read = libc::ptrace(libc::PTRACE_GETREGS, tid, 0_usize, &raw mut registers) == 0;
-        is_read.then_some(registers)
+        let mut registers: Registers = std::mem::zeroed();
+        let mut place = libc::iovec {
+            iov_base: (&raw mut registers).cast(),
+            iov_len: size_of::<Registers>(),
+        };
+        let set = libc::NT_PRSTATUS as usize;
+        let is_read = libc::ptrace(libc::PTRACE_GETREGSET, tid, set, &raw mut place) == 0;
+        (is_read && place.iov_len == size_of::<Registers>()).then_some(registers)
     }
 }
 
-#[cfg(target_arch = "x86_64")]
-pub(super) fn set_registers(tid: i32, registers: &libc::user_regs_struct) {
-    // SAFETY: the pointer is to a live value of the type that this request reads.
-    unsafe {
-        libc::ptrace(
-            libc::PTRACE_SETREGS,
-            tid,
-            0_usize,
-            std::ptr::from_ref(registers),
-        )
+pub(super) fn set_registers(tid: i32, registers: &Registers) {
+    let mut place = libc::iovec {
+        iov_base: std::ptr::from_ref(registers).cast_mut().cast(),
+        iov_len: size_of::<Registers>(),
     };
+    let set = libc::NT_PRSTATUS as usize;
+    // SAFETY: the request only reads the structure, and at most its size.
+    unsafe { libc::ptrace(libc::PTRACE_SETREGSET, tid, set, &raw mut place) };
 }
