@@ -67,6 +67,8 @@ async fn write_through_a_passing_link_is_saved() {
         "ln -L four link; mv link moved; echo d >> moved; rm moved",
         "echo e >> five; rm five",
         "link old/6 link; exec 3>> link; rm link; echo f >&3",
+        // The warden looks up only the first sources of so many links.
+        "mkdir many; touch many/{1..600}; cp -al many more; cp -al old twin; echo g >> twin/1; rm twin/1",
     ] {
         printed(client, &session, text).await;
         let copy = fork(client, &session).await;

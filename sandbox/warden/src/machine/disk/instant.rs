@@ -13,7 +13,7 @@
 //! A write that is under way at the instant can be there in part, as after a power failure. Its end
 //! causes an event, so the next checkpoint has all of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -143,14 +143,34 @@ impl<'a, 'w> Draft<'a, 'w> {
         let changed = self.tracker.take_changed();
         let count = changed.len();
         let mut measured = Instant::now();
+        // States of the files with several names, each of which is read once.
+        let mut shared: HashMap<_, State> = HashMap::new();
         for path in changed {
             // Programs may go on writing meanwhile, and must not fill the disk.
             if measured.elapsed() > MEASURE_EVERY {
                 self.tracker.refresh()?;
                 measured = Instant::now();
             }
+
+            let stamp = self
+                .tracker
+                .shared_stamp(&path)
+                .filter(|_| sent != Sent::None);
+            if let Some(state) = stamp.and_then(|stamp| shared.get(&stamp)) {
+                self.tracker
+                    .spend(path.len() + size_of_val(state.extents()))?;
+                self.states.insert(path, state.clone());
+                continue;
+            }
             match self.read(&path, sent) {
-                Ok(Some(state)) => drop(self.states.insert(path, state)),
+                Ok(Some(state)) => {
+                    if let Some(stamp) = stamp
+                        && !self.copies.contains_key(&path)
+                    {
+                        shared.insert(stamp, state.clone());
+                    }
+                    self.states.insert(path, state);
+                }
                 Ok(None) => self.tracker.postpone(path),
                 Err(error) => return Err(paths::named(&path, error)),
             }

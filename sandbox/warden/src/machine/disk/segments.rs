@@ -106,9 +106,12 @@ impl<'a> Writer<'a> {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        std::mem::take(&mut self.unsent)
-            .chunks(4 * PIECE)
-            .try_for_each(|piece| self.node.reply(self.replies, &Saving::Data(piece.to_vec())))
+        for piece in self.unsent.chunks(4 * PIECE) {
+            self.node
+                .reply(self.replies, &Saving::Data(piece.to_vec()))?;
+        }
+        self.unsent.clear();
+        Ok(())
     }
 
     fn end_segment(&mut self) -> io::Result<()> {

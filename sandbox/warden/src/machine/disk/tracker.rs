@@ -55,7 +55,7 @@ pub(super) enum Seen {
 }
 
 /// What `stat` has shown of a path.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Stamp {
     pub(super) in_image: bool,
     inode: u64,
@@ -297,6 +297,17 @@ impl Tracker {
         self.seen.get(path).copied()
     }
 
+    /// Returns the stamp of a file with several names. Paths with an equal one are the same file.
+    pub(super) fn shared_stamp(&self, path: &[u8]) -> Option<Stamp> {
+        match self.seen(path)? {
+            Seen::Present(stamp) if stamp.names > 1 => Some(Stamp {
+                is_fresh: false,
+                ..stamp
+            }),
+            _ => None,
+        }
+    }
+
     /// Returns whether a program had a file open for writing at the last refresh.
     pub(super) fn is_open(&self, path: &[u8]) -> bool {
         let path = [&self.prefix, path].concat();
@@ -356,7 +367,7 @@ impl Tracker {
         self.read_events()?;
         match self.links.take() {
             Some(sources) => self.suspects.extend(sources),
-            None => self.needs_walk = true,
+            None => self.suspect_known()?,
         }
         for path in &self.frontier {
             if self
@@ -370,10 +381,7 @@ impl Tracker {
         self.examine_suspects()?;
         self.needs_walk |= self.may_be_linked && !self.links.are_observed();
         if (self.needs_walk || self.lacks_watches) && !is_first {
-            for path in self.seen.keys() {
-                self.budget.spend(path.len(), self.watches.len())?;
-                self.suspects.insert(path.clone());
-            }
+            self.suspect_known()?;
             for path in Vec::from_iter(self.watched.keys().cloned()) {
                 self.walk(&path)?;
             }
@@ -383,6 +391,38 @@ impl Tracker {
         self.needs_walk = false;
         self.may_be_linked = false;
         Ok(())
+    }
+
+    /// Suspects all paths that the session has written, and those of the image beside them.
+    fn suspect_known(&mut self) -> io::Result<()> {
+        let of_image = self
+            .watched
+            .iter()
+            .flat_map(|(folder, watched)| watched.image.keys().map(|name| join(folder, name)));
+        let mut known = Vec::new();
+        for path in self.seen.keys().cloned().chain(of_image) {
+            self.budget.spend(path.len(), self.watches.len())?;
+            known.push(path);
+        }
+        // They are mostly in order, so this is faster than inserting each.
+        self.suspects.append(&mut known.into_iter().collect());
+        Ok(())
+    }
+
+    /// Returns whether all names of a file are known, count as changed, and show the same state.
+    fn have_names_changed(&self, inode: u64) -> bool {
+        let Some(names) = self.names.get(&inode) else {
+            return false;
+        };
+        let mut first = None;
+        names.iter().all(|path| match self.seen(path) {
+            Some(Seen::Present(stamp)) => {
+                stamp == *first.get_or_insert(stamp)
+                    && stamp.names as usize == names.len()
+                    && self.changed.contains(path)
+            }
+            _ => false,
+        })
     }
 
     /// Makes all names of a file change with one of them.
@@ -396,7 +436,7 @@ impl Tracker {
         let mut done = BTreeSet::new();
         while !self.shared.is_empty() {
             for inode in std::mem::take(&mut self.shared) {
-                if done.insert(inode) {
+                if !self.have_names_changed(inode) && done.insert(inode) {
                     for path in self.names.get(&inode).into_iter().flatten() {
                         distrust(&mut self.seen, path);
                         self.suspects.insert(path.clone());
