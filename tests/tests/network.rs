@@ -343,7 +343,7 @@ async fn session_needs_no_proxy_variables() {
         curl -s --proxytunnel http://shop.test:8000; kill $!";
     let done = run(own).await;
     assert_eq!(done["stdout"], "own".repeat(4), "{done}");
-    // There, the warden cannot intercept calls.
+    // There, a machine has no gateway.
     if quorun_harness::is_gvisor() {
         return;
     }
@@ -388,6 +388,94 @@ async fn session_needs_no_proxy_variables() {
         done["message"].to_string().contains("has no `network`"),
         "{done}"
     );
+}
+
+/// Starts a server that returns what it receives. Returns its port.
+async fn echo_server() -> u16 {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let (mut reader, mut writer) = stream.into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
+        }
+    });
+    port
+}
+
+#[test]
+async fn network_that_is_added_later_keeps_the_contract_of_connect() {
+    let _engine = Engine::find().await;
+    let [closed, silent] = [(); 2].map(|()| {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        socket
+    });
+    // A listener whose backlog is full answers no further connection.
+    let silent = silent.listen(0).unwrap();
+    let _filler = std::net::TcpStream::connect(silent.local_addr().unwrap()).unwrap();
+    let ports = [
+        echo_server().await,
+        closed.local_addr().unwrap().port(),
+        silent.local_addr().unwrap().port(),
+    ];
+    let hosts = ports.map(|port| format!("localhost:{port}"));
+    let plan = Plan::new(Executor::Docker)
+        .nodes(1)
+        .slots(1)
+        .arg(format!("--network-allow={}", hosts.join(",")))
+        .arg("--network-allow-private=127.0.0.1");
+    let cluster = Cluster::start(plan).await;
+    cluster.last_rules().await;
+    let client = cluster.any();
+    let session = client
+        .post_json("/v1/sessions", &json!({}))
+        .await
+        .expect(201);
+    let session = format!("/v1/sessions/{}", session["id"].as_str().unwrap());
+    let expect = async |mut request: Value, stdout: &str| {
+        request["limits"] = json!({ "wall_ms": 200_000 });
+        let answer = client.post_json(&format!("{session}/runs"), &request).await;
+        let done = answer.expect(200);
+        assert!(
+            done["verdict"] == "accepted" && done["stdout"] == stdout,
+            "{done}"
+        );
+    };
+    let set_hosts = async |hosts: &[String]| {
+        let change = client.request(reqwest::Method::PATCH, &session);
+        client
+            .send(change.json(&json!({ "network": hosts })))
+            .await
+            .expect(200);
+    };
+
+    let lacks_proxy = json!({ "command": "! env | grep -i _proxy" });
+    let has_proxy = json!({ "code": "import os; print('http_proxy' in os.environ)" });
+    expect(lacks_proxy.clone(), "").await;
+    expect(has_proxy.clone(), "False\n").await;
+    set_hosts(&hosts).await;
+    expect(has_proxy, "True\n").await;
+    // There, a machine has no gateway.
+    if quorun_harness::is_gvisor() {
+        return;
+    }
+
+    let escapes = include_str!("sessions/programs/gateway.py");
+    expect(json!({ "command": "sudo python3 -", "stdin": escapes }), "").await;
+    let command = format!("python3 - {} {} {}", ports[0], ports[1], ports[2]);
+    let contract = include_str!("sessions/programs/connect.py");
+    expect(json!({ "command": command, "stdin": contract }), "kept\n").await;
+
+    let open = format!(
+        "import socket; host = ('127.0.0.1', {}); old = socket.create_connection(host)",
+        ports[0]
+    );
+    expect(json!({ "code": open }), "").await;
+    set_hosts(&[]).await;
+    let ended = "print(old.recv(1), os.strerror(socket.socket().connect_ex(host)))";
+    expect(json!({ "code": ended }), "b'' Connection refused\n").await;
+    expect(lacks_proxy, "").await;
 }
 
 #[test]

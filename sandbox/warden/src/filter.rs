@@ -11,10 +11,8 @@
 //! inherit it. Otherwise the kernel would have to check and compile the filter again for each job.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
-use std::sync::LazyLock;
+use std::os::fd::{FromRawFd, OwnedFd};
 
 use rustix::io::Errno;
 use seccompiler::{
@@ -66,10 +64,6 @@ const OF_ADMIN: &[libc::c_long] = &[
     459, 460, 461, // lsm_get_self_attr, lsm_set_self_attr, lsm_list_modules
     467, // open_tree_attr
 ];
-
-/// Fourth argument of `pidfd_getfd`, without which a machine rejects it. Programs share the warden's
-/// filters, but can read neither these nor its memory.
-static WARDEN_KEY: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(()));
 
 /// Calls for objects that exist without a process or a file, and so would outlive a job. They are
 /// missing too, except in a machine, which serves no one else afterwards.
@@ -162,9 +156,6 @@ impl Filter {
         for call in TRACING.iter().chain(&[libc::SYS_chroot]) {
             forbidden.remove(call);
         }
-        let lacks_key =
-            SeccompCondition::new(3, SeccompCmpArgLen::Qword, SeccompCmpOp::Ne, *WARDEN_KEY)?;
-        forbidden.insert(libc::SYS_pidfd_getfd, vec![rule(vec![lacks_key])?]);
         let mut filter = Self::build(forbidden, &[MISSING, OF_ADMIN].concat(), sockets)?;
         // These would reserve space past the warden.
         let by_ioctl = RESERVING_IOCTLS
@@ -301,23 +292,6 @@ fn load(program: &BpfProgram, flags: libc::c_ulong) -> io::Result<i32> {
     match unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const code) } {
         ..0 => Err(io::Error::last_os_error()),
         result => Ok(result as i32),
-    }
-}
-
-/// Returns a copy of a descriptor of the process with this pidfd. Only the warden of a machine can.
-pub(crate) fn copy_descriptor(process: &OwnedFd, number: i32) -> io::Result<OwnedFd> {
-    // SAFETY: the call takes only numbers, and its result is a new descriptor.
-    unsafe {
-        match libc::syscall(
-            libc::SYS_pidfd_getfd,
-            process.as_raw_fd(),
-            number,
-            0,
-            *WARDEN_KEY,
-        ) {
-            ..0 => Err(io::Error::last_os_error()),
-            copy => Ok(OwnedFd::from_raw_fd(copy as i32)),
-        }
     }
 }
 

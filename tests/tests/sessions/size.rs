@@ -106,6 +106,37 @@ async fn many_connections_end_nothing_unless_they_are_full() {
     assert_eq!(full["cause"]["reason"], "sockets", "{full}");
 }
 
+/// Sets the size of a buffer, and fills fewer sockets than the limit on their number.
+const BUFFERS: &str = r#"
+import socket, time
+server, held = socket.create_server(("127.0.0.1", 0)), [socket.socket()]
+held[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+print(held[0].getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF), flush=True)
+for _ in range(300):
+    held += [client := socket.create_connection(server.getsockname(), 100), server.accept()[0]]
+    client.sendall(bytes(1 << 20))
+time.sleep(150)
+"#;
+
+#[test]
+async fn socket_buffers_have_usual_sizes_and_a_limit() {
+    // gVisor has sizes of its own, and counts sockets.
+    if quorun_harness::is_gvisor() {
+        return;
+    }
+    let cluster = SharedCluster::with_containers().await;
+    let client = cluster.any();
+    let files = [json!({ "name": "buffers.py", "content": BUFFERS })];
+    let session = create(
+        client,
+        &json!({ "files": files, "limits": { "memory_kb": 1 << 20 } }),
+    )
+    .await;
+    let full = command(client, &session, "python3 buffers.py").await;
+    assert_eq!(full["stdout"], "8192\n", "{full}");
+    assert_eq!(full["cause"]["reason"], "sockets", "{full}");
+}
+
 #[test]
 async fn reserved_space_counts_towards_the_disk() {
     let cluster = SharedCluster::with_containers().await;

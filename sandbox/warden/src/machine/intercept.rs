@@ -19,7 +19,6 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Arc;
 
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use tokio::sync::{mpsc, oneshot};
 
 use super::set_id;
@@ -137,16 +136,6 @@ impl Intercepted {
         let path = format!("/proc/{}/mem", self.tid());
         let memory = File::options().read(true).write(true).open(path)?;
         self.check_waiting().map(|()| memory)
-    }
-
-    /// Returns a copy of the descriptor that is its first argument.
-    pub(super) fn descriptor(&self) -> io::Result<OwnedFd> {
-        let leader = status_field(self.tid(), "Tgid:").parse().ok();
-        let leader = leader.and_then(Pid::from_raw).ok_or(Errno::SRCH)?;
-        let process = pidfd_open(leader, PidfdFlags::empty())?;
-        self.check_waiting()?;
-        let number = self.arguments()[0] as i32;
-        filter::copy_descriptor(&process, number)
     }
 
     /// Returns an error if the thread no longer waits. Its ID may be that of another one then.

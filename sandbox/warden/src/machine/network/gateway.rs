@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use tokio::io::DuplexStream;
+use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
@@ -26,8 +26,9 @@ use tokio::time::{sleep, timeout};
 
 use super::flows::{Ends, Flow, Flows};
 use super::packet::Packet;
-use super::wire::{Tap, Wire};
+use super::wire::Wire;
 use super::{MAX_DIRECT, Network, PROXY_PORT, RETRY_AFTER, routes};
+use crate::machine::descriptor::Descriptor;
 
 const LISTENER: SocketAddr = SocketAddr::new(routes::OWN_V4, PROXY_PORT);
 /// Address from which the listener sees all connections come.
@@ -55,6 +56,7 @@ impl Gateway {
         let socket = TcpSocket::new_v4()?;
         socket.set_recv_buffer_size(BUFFER)?;
         socket.set_send_buffer_size(BUFFER)?;
+        socket.set_nodelay(true)?;
         socket.bind(LISTENER)?;
         let listener = socket.listen(MAX_DIRECT as u32)?;
 
@@ -99,10 +101,11 @@ impl Gateway {
         }
     }
 
-    async fn route(self: Rc<Self>, tap: Tap, network: Rc<Network>) {
+    async fn route(self: Rc<Self>, tap: Descriptor, network: Rc<Network>) {
         let mut buffer = vec![0; 1 << 16];
         loop {
-            let Ok(length) = tap.receive(&mut buffer).await else {
+            tokio::task::consume_budget().await;
+            let Ok(length) = (&tap).read(&mut buffer).await else {
                 sleep(RETRY_AFTER).await;
                 continue;
             };
@@ -169,9 +172,10 @@ impl Gateway {
             .ask("CONNECT", &self.target(&network, first.to))
             .await
         {
-            Ok(host) => {
-                if let Some(program) = self.admit(alias, &first).await {
-                    carry(program, host).await;
+            Ok(mut host) => {
+                if let Some(mut program) = self.admit(alias, &first).await {
+                    // An error has ended the connection on one side, and dropping ends it on the other.
+                    let _ = tokio::io::copy_bidirectional(&mut program, &mut host).await;
                 }
                 self.flows.borrow_mut().close(alias);
             }
@@ -220,16 +224,6 @@ impl Gateway {
             }
         }
     }
-}
-
-async fn carry(mut program: TcpStream, mut host: DuplexStream) {
-    /// Size of the buffer for each direction, in bytes.
-    const PORTION: usize = 16 << 10;
-    // Without this option, only small messages are slower.
-    let _ = program.set_nodelay(true);
-    // An error has ended the connection on one side, and dropping ends it on the other.
-    let _ =
-        tokio::io::copy_bidirectional_with_sizes(&mut program, &mut host, PORTION, PORTION).await;
 }
 
 /// Returns the addresses on loopback that some hosts name, each with that name.

@@ -75,7 +75,7 @@ impl Network {
             match wire.and_then(|wire| Gateway::start(wire, Rc::clone(self))) {
                 Ok(gateway) => drop(self.gateway.set(gateway)),
                 Err(error) => {
-                    eprintln!("a session gets no route, and needs the proxy variables: {error}")
+                    eprintln!("a session gets no route, and needs the proxy variables: {error}");
                 }
             }
         }

@@ -5,10 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use rustix::net::{AddressFamily, SendFlags, SocketFlags, SocketType, ipproto, sockopt};
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
 
 use super::packet::Outgoing;
+use crate::machine::descriptor::Descriptor;
 use crate::machine::intercept::linux_version;
 
 /// Size of the packets that can wait for the gateway, in bytes. TCP repeats those beyond it.
@@ -20,9 +19,6 @@ pub(in crate::machine) struct Wire {
     /// `None` in a kernel without IPv6.
     outgoing_v6: Option<OwnedFd>,
 }
-
-/// Source of the packets that arrive at an interface.
-pub(super) struct Tap(AsyncFd<OwnedFd>);
 
 impl Wire {
     /// Opens the sockets, which receive nothing yet. The filter of system calls forbids that later.
@@ -40,7 +36,8 @@ impl Wire {
         })
     }
 
-    pub(super) fn tap(&self, interface: u32) -> io::Result<Tap> {
+    /// Returns a descriptor from which each read takes one packet that has arrived at an interface.
+    pub(super) fn tap(&self, interface: u32) -> io::Result<Descriptor> {
         let socket = self.incoming.try_clone()?;
         // With a rootless engine, the host's maximum applies.
         sockopt::set_socket_recv_buffer_size_force(&socket, QUEUE)
@@ -59,7 +56,7 @@ impl Wire {
         if result != 0 {
             return Err(io::Error::last_os_error());
         }
-        AsyncFd::with_interest(socket, Interest::READABLE).map(Tap)
+        Descriptor::new(socket)
     }
 
     /// Sends a packet to an address of the machine. If that fails, it is lost as on any network.
@@ -72,14 +69,5 @@ impl Wire {
             let to = SocketAddr::new(packet.to, 0);
             let _ = rustix::net::sendto(socket, &packet.bytes, SendFlags::empty(), &to);
         }
-    }
-}
-
-impl Tap {
-    /// Waits for the next packet, and returns its size.
-    pub(super) async fn receive(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        tokio::task::consume_budget().await;
-        let read = |socket: &OwnedFd| Ok(rustix::io::read(socket, &mut *buffer)?);
-        self.0.async_io(Interest::READABLE, read).await
     }
 }
