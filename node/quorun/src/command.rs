@@ -51,7 +51,7 @@ enum Command {
     /// Stop the nodes of `quorun up`, and keep their data
     #[cfg(unix)]
     Down(up::DownArgs),
-    /// Provide the images of sandboxes: those of this program's release, or else built here
+    /// Download or build the sandbox images
     #[cfg(unix)]
     Images(up::ImagesArgs),
     #[command(flatten)]

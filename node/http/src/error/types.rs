@@ -206,13 +206,13 @@ error_types! {
         member "nodes" "each node with its `reason`"
         example r#"{"detail": "no node has the language lua: node 1: there is no image lua:5.4 on the engine", "field": "language", "language": "lua", "nodes": [{"node": 1, "reason": "there is no image lua:5.4 on the engine"}]}"#
 
-    LanguageChanged "language-changed" PRECONDITION_FAILED "The language is not as the request expects it"
+    LanguageChanged "language-changed" PRECONDITION_FAILED "The language has another version"
         means "The language does not have the version that `If-Match` or `If-None-Match` expects. Nothing was changed."
         remedy "Read it again, and send its new `ETag`."
         member "version" "what it has; 0 if it is not set, or not there"
         example r#"{"detail": "the language lua has version 7; look at it and decide again", "version": 7}"#
 
-    LanguageOfFile "language-of-file" CONFLICT "The language is of the nodes' files"
+    LanguageOfFile "language-of-file" CONFLICT "The language is defined in a configuration file"
         means "The nodes' files define this language, so the API cannot remove it."
         remedy "Disable it: `PATCH` with `{\"disabled\": true}`."
         member "language" "its name"
@@ -274,7 +274,7 @@ error_types! {
         member "nodes" "their ids, where they are known"
         example r#"{"detail": "some nodes run an older program; upgrade all nodes first", "nodes": [2]}"#
 
-    NotInteractive "not-interactive" CONFLICT "Nobody can talk to the job's program"
+    NotInteractive "not-interactive" CONFLICT "The job is not interactive"
         means "The job was submitted without `interactive`."
         remedy "Submit it with `\"interactive\": true`, or follow its events."
         member "job" "its id"
@@ -344,7 +344,7 @@ error_types! {
         member "value" "the origin"
         example r#"{"detail": "the request comes from a web page of another origin, and this node has no tokens by which it could know who sent it; --cors-origin lists the origins that may", "field": "Origin", "value": "https://pages.example"}"#
 
-    RateLimited "rate-limited" TOO_MANY_REQUESTS "The token makes too many requests"
+    RateLimited "rate-limited" TOO_MANY_REQUESTS "Rate limit exceeded"
         means "The token has exceeded its request rate at this node. `RateLimit-Policy` and `RateLimit` show the quota."
         remedy "Retry after `Retry-After`. Submit and await jobs in batches."
         retry true
@@ -352,7 +352,7 @@ error_types! {
         member "limit" "how many it may make in a second"
         example r#"{"detail": "this token may make 5 requests a second at each node, and 10 at once after a pause; the next one in 1 s", "field": "requests", "limit": 5}"#
 
-    OwnerBusy "owner-busy" TOO_MANY_REQUESTS "The owner of this token has too much under way"
+    OwnerBusy "owner-busy" TOO_MANY_REQUESTS "Too many unfinished jobs"
         means "The owner, or one of its end users, has reached its limit of unfinished work."
         remedy "Retry after `Retry-After`, when some of its jobs have finished."
         retry true
@@ -370,7 +370,7 @@ error_types! {
         member "limit" "how many may wait, or what they may hold"
         example r#"{"detail": "100000 jobs are waiting, which is the most that this cluster accepts", "field": "queue.jobs", "limit": 100000, "value": 100000}"#
 
-    ClientBusy "client-busy" TOO_MANY_REQUESTS "This client has too much under way"
+    ClientBusy "client-busy" TOO_MANY_REQUESTS "Too many concurrent requests from this client"
         means "This address has reached its limit of open requests or bytes at this node."
         remedy "Wait until some requests end. Clients behind one address share [the limits](configuration.md)."
         retry true
@@ -379,7 +379,7 @@ error_types! {
         member "limit" "how much there may be"
         example r#"{"detail": "this address would have 513 requests that wait for a job at this node, and may have 512; let some of them end first", "field": "waiting", "limit": 512, "value": 513}"#
 
-    NodeBusy "node-busy" SERVICE_UNAVAILABLE "This node has too much under way"
+    NodeBusy "node-busy" SERVICE_UNAVAILABLE "This node is overloaded"
         means "This node has reached its limit of open requests or bytes."
         remedy "Retry, here or at another node."
         retry true
@@ -388,7 +388,7 @@ error_types! {
         member "limit" "how much there may be"
         example r#"{"detail": "this node would have 2049 requests that wait for a job, and may have 2048; try again, or another node", "field": "waiting", "limit": 2048, "value": 2049}"#
 
-    DiskFull "disk-full" SERVICE_UNAVAILABLE "This node has too little room on its disk"
+    DiskFull "disk-full" SERVICE_UNAVAILABLE "This node is low on disk space"
         means "This node rejects jobs to keep room for those that it has accepted."
         remedy "Try another node. The operator must free space, or lower `--min-free-mb`."
         retry true

@@ -42,11 +42,11 @@ const BEARER: &str = "bearer";
 /// Groups of calls, in the order of the document.
 const TAGS: [(&str, &str); 13] = [
     ("run", "Run a program in one request."),
-    ("jobs", "Submit, look at, list and cancel jobs."),
+    ("jobs", "Submit, read, list and cancel jobs."),
     ("many", "Several jobs in one request."),
     (
         "live",
-        "What a program prints while it runs, and talking to it.",
+        "Live output and interactive input of running programs.",
     ),
     ("files", "Files that survive the loss of a node."),
     (
@@ -59,13 +59,13 @@ const TAGS: [(&str, &str); 13] = [
         "Usage by owner and end user, and the removal of an end user's data.",
     ),
     ("rejudgings", "Jobs that are judged again."),
-    ("languages", "What can be run. Changes are for admins."),
-    ("cluster", "How the nodes stand. Changes are for admins."),
+    ("languages", "Supported languages. Changes need an admin."),
+    ("cluster", "Status and membership of nodes. Changes need an admin."),
     ("tokens", "API keys, and temporary tokens for browsers."),
-    ("description", "This API, described."),
+    ("description", "Documentation of this API."),
 ];
 
-const ABOUT: &str = "Run other people's code. Any node takes any request and answers for any job. Unknown fields and parameters are refused.\n\nErrors are problem details (RFC 9457) with a stable `type`; each call names those that it can come to.\n\nA cluster that has tokens wants one with every request, as `Authorization: Bearer TOKEN`, but for the calls that say otherwise; one that has none asks for none. Where a token has a rate, every answer says how it stands (`RateLimit`).";
+const ABOUT: &str = "Run untrusted code in sandboxes. You can send any request to any node. Unknown fields and parameters are rejected.\n\nErrors are problem details (RFC 9457) with a stable `type`; each endpoint lists the types that it can return.\n\nIf authentication is enabled, requests need an API token in `Authorization: Bearer TOKEN`. If the token has a rate limit, the `RateLimit` header of each response has the remaining quota.";
 
 /// Builds the OpenAPI document.
 #[must_use]
