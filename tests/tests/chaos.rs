@@ -77,7 +77,7 @@ async fn invariants_hold_under_all_faults() {
     assert!(report.sessions.commands > 0, "{:?}", report.sessions);
 }
 
-fn long_run() -> Result<(), String> {
+pub fn long_run() -> Result<(), String> {
     by_profile(
         Err("is part of the long run: ./deploy.sh test --long".to_owned()),
         Ok(()),

@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
+use crate::tokens::{at, create, mint};
+
 /// Starts two clusters of one node, and returns them with clients of one owner.
 async fn two(tokens: &Tokens) -> ([Cluster; 2], [Client; 2]) {
     let (admin, user) = (
@@ -154,5 +156,34 @@ async fn jobs_and_sessions_are_used_through_the_other_cluster() {
         .unwrap();
     socket.send(Message::binary(&b"\0ab\n"[..])).await.unwrap();
     while socket.next().await.expect("the output").unwrap() != Message::binary(&b"\x01abab\n"[..]) {
+    }
+}
+
+#[test]
+async fn temporary_tokens_follow_their_parent() {
+    let tokens = Tokens::new();
+    let (clusters, [east, west]) = two(&tokens).await;
+    let ada = mint(&east, json!({})).await;
+    let bob = mint(&east, json!({ "end_user": "bob" })).await;
+    let job = at(&west, &ada)
+        .submit(&json!({ "language": "bash", "source": "true" }))
+        .await;
+    for path in ["", "/events"].map(|rest| format!("/v1/jobs/{job}{rest}")) {
+        assert_eq!(ada.get(&path).await.status, 200);
+        bob.get(&path).await.problem(404, "unknown-job");
+    }
+    for path in ["/v1/jobs/wait", "/v1/jobs/cancel"] {
+        let answer = bob
+            .post_json(path, &json!({ "ids": [job] }))
+            .await
+            .expect(200);
+        assert_eq!(answer["jobs"][0]["problem"]["status"], 404, "{answer}");
+    }
+
+    // A token of one cluster's ledger stays there, whatever the home of a key is.
+    let (local, _) = create(clusters[0].any(), json!({})).await;
+    at(&west, &local).get("/v1/token").await.expect(401);
+    for key in 0..8 {
+        keyed(&local, key).await.expect(200);
     }
 }

@@ -56,6 +56,7 @@ mod sick;
 mod stalls;
 mod starting;
 mod storage;
+mod tokens;
 
 use std::process::ExitCode;
 

@@ -15,7 +15,7 @@ mod output;
 mod owners;
 mod parking;
 mod paths;
-mod ports;
+pub mod ports;
 mod processes;
 mod ready;
 mod requests;

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::one_node;
 
 /// Types that unit tests of the server provoke, or that cannot be provoked.
-const ELSEWHERE: [(&str, &str); 9] = [
+const ELSEWHERE: [(&str, &str); 10] = [
     (
         "older-nodes",
         "http/error/languages.rs: it takes a release before the last one",
@@ -30,6 +30,10 @@ const ELSEWHERE: [(&str, &str); 9] = [
     (
         "too-many-rejudgings",
         "ledger/tests/rules/rejudgings.rs: it takes 1,000 of them",
+    ),
+    (
+        "too-many-tokens",
+        "ledger/tests/rules/tokens.rs: it takes 10,000 of them",
     ),
     ("slow-body", "http/body.rs: it takes 30 s"),
     (

@@ -34,6 +34,8 @@ const PAGES: [&str; 16] = [
     "docs/reference/sql.md",
     "docs/reference/compatibility.md",
 ];
+/// Reference page whose examples need a cluster with tokens.
+const AUTHENTICATION: &str = "docs/reference/authentication.md";
 /// Folder whose pages are all run.
 const GUIDES: &str = "docs/guides";
 /// Programs that the examples call.
@@ -426,9 +428,23 @@ async fn guides_lead_to_their_results() {
 fn every_page_with_examples_is_run() {
     let mut others = pages("docs");
     others.insert("README.md".to_owned());
+    others.remove(AUTHENTICATION);
     others.retain(|page| !PAGES.contains(&page.as_str()) && !page.starts_with(GUIDES));
     others.retain(|page| !examples(page).is_empty());
     assert!(others.is_empty(), "pages to add to PAGES: {others:?}");
+}
+
+/// Runs the examples that need tokens, and returns their calls.
+async fn check_authentication() -> BTreeSet<Call> {
+    let tokens = quorun_tests::Tokens::new();
+    let admin = tokens.draw("root", "admin", &[]);
+    let cluster = Cluster::start(tokens.plan().nodes(1).bearing(&admin)).await;
+    let mut examples = examples(AUTHENTICATION);
+    examples[0]
+        .command
+        .insert_str(0, &format!("export QUORUN_TOKEN={admin}\n"));
+    check(&examples, &cluster).await;
+    made(&cluster).await
 }
 
 #[test]
@@ -448,7 +464,8 @@ async fn documented_examples_work_and_cover_every_call() {
     let output = run_readme(&cluster, "## A first session").await;
     assert_eq!(output, "accepted\n[{\"text/plain\":\"42\"}]\n");
     let all = calls();
-    let made = made(&cluster).await;
+    let mut made = made(&cluster).await;
+    made.extend(check_authentication().await);
     let without: Vec<_> = all.difference(&made).collect();
     assert!(without.is_empty(), "calls without an example: {without:?}");
     assert!(all.len() >= 28, "{all:?}");

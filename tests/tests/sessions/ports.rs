@@ -15,7 +15,7 @@ use super::create;
 use super::processes::{first_line, start};
 
 /// Starts the server. Returns its port, and one that is closed.
-async fn serve(client: &Client, session: &str) -> [u16; 2] {
+pub async fn serve(client: &Client, session: &str) -> [u16; 2] {
     let command = format!("python3 - <<'END'\n{}END", include_str!("server.py"));
     let run = start(client, session, &command).await;
     serde_json::from_str(&first_line(client, session, &run).await).unwrap()
@@ -40,7 +40,7 @@ fn token(client: &Client) -> String {
 }
 
 /// Opens a WebSocket as a browser does, with the token as a subprotocol.
-async fn open(
+pub async fn open(
     client: &Client,
     path: &str,
     protocol: &str,
