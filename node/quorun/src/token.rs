@@ -103,6 +103,11 @@ pub async fn token(command: TokenCommand) -> anyhow::Result<ExitCode> {
             None => import_to_cluster(&args).await?,
         },
         TokenCommand::List(place) => match place.file() {
+            Some(_) if place.target.json => {
+                return Err(usage(&anyhow::anyhow!(
+                    "--json lists the tokens of a cluster, not of a file"
+                )));
+            }
             Some(file) => show(&read(file).map_err(|error| usage(&error))?.1.all()),
             None => return remote::token(List(place.target)).await,
         },

@@ -81,7 +81,9 @@ async fn end_user_sees_no_hidden_test() {
         .await
         .problem(403, "not-allowed");
 
-    assert!(!ada.get("/v1/problems").await.text().contains("draft"));
+    let page = ada.get("/v1/problems?limit=1").await.expect(200);
+    assert_eq!(page["problems"][0]["name"], "echo", "{page}");
+    assert_eq!(page["next_cursor"], Value::Null);
     for path in ["/v1/problems/draft", "/v1/problems/draft?owner=root"] {
         ada.get(path).await.problem(404, "unknown-problem");
     }

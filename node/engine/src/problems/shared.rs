@@ -1,7 +1,11 @@
 //! Problems that their owners share. Others name such a problem `OWNER/NAME`.
 
-use futures::future::BoxFuture;
-use quorun_ledger::{Calls, Checker, Content, JobSpec, Manifest, Problem, TestCase};
+use std::collections::BTreeSet;
+
+use futures::future::{BoxFuture, join_all};
+use quorun_ledger::{
+    Calls, Checker, Content, JobSpec, ListedProblem, Manifest, Problem, ProblemPage, TestCase,
+};
 use quorun_text::statement::without_comments;
 
 use super::Problems;
@@ -32,6 +36,52 @@ impl Problems {
             }
             Err(Error::NoProblem(name.to_owned()))
         })
+    }
+
+    /// Returns a page of the problems that a temporary token names, as far as they exist.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster cannot be reached.
+    pub async fn list_named(
+        &self,
+        caller: &Principal,
+        references: &[String],
+        behind: Option<Vec<u8>>,
+        limit: usize,
+    ) -> Result<ProblemPage, Error> {
+        let position = |owner: &str, name: &str| Some(format!("{owner}\0{name}").into_bytes());
+        let named: BTreeSet<(&str, &str)> = references
+            .iter()
+            .map(|text| text.split_once('/').unwrap_or((caller.owner_name(), text)))
+            .filter(|(owner, name)| position(owner, name) > behind)
+            .collect();
+        let mut lookups = Vec::new();
+        for (owner, name) in &named {
+            lookups.push(self.of_owner(caller, owner, name));
+        }
+        let found = join_all(lookups).await;
+
+        let mut problems = Vec::new();
+        for (&(owner, name), found) in named.iter().zip(found) {
+            match found {
+                Ok(problem) => problems.push(ListedProblem {
+                    owner: owner.to_owned(),
+                    name: name.to_owned(),
+                    problem,
+                }),
+                Err(Error::NoProblem(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+
+        let mut next = None;
+        if problems.len() > limit {
+            problems.truncate(limit);
+            next = problems
+                .last()
+                .and_then(|last| position(&last.owner, &last.name));
+        }
+        Ok(ProblemPage { problems, next })
     }
 
     /// Returns what those may know of a problem with whom it is shared. They cannot read its stored files, so

@@ -234,9 +234,17 @@ pub async fn list(
         Some(text) => Some(cursor::read_position(text, &only)?),
     };
     let principal = caller.principal();
-    let mut page = problems.list(only.clone(), behind, limit, stale).await?;
-    page.problems
-        .retain(|listed| principal.may_use_problem(&listed.owner, &listed.name));
+    let page = match principal
+        .restrictions()
+        .and_then(|own| own.problems.as_deref())
+    {
+        Some(named) => {
+            problems
+                .list_named(&principal, named, behind, limit)
+                .await?
+        }
+        None => problems.list(only.clone(), behind, limit, stale).await?,
+    };
     let problems = page.problems.into_iter().map(|listed| {
         let ListedProblem {
             owner,
