@@ -154,7 +154,7 @@ async fn end_user_sees_no_hidden_test() {
 #[test]
 async fn end_user_cannot_raise_limits() {
     let file = Tokens::new();
-    let cluster = start(&file, 1, &[]).await;
+    let cluster = start(&file, 1, &["--session-root=all"]).await;
     let site = cluster.any();
     let brief = mint(site, json!({ "expires_in_s": 1 })).await;
     let ada = mint(site, json!({ "languages": ["bash"], "limits": { "cpu_ms": 900 }, "max_jobs": 1, "scopes": ["jobs", "sessions"] })).await;
@@ -193,6 +193,21 @@ async fn end_user_cannot_raise_limits() {
         ada.post_json("/v1/sessions", &request)
             .await
             .problem(403, "not-allowed");
+    }
+
+    let session = site
+        .post_json("/v1/sessions", &json!({ "end_user": "ada" }))
+        .await
+        .expect(201);
+    let runs = format!("/v1/sessions/{}/runs", text(&session["id"]));
+    for (path, request) in [
+        ("/v1/sessions", json!({ "user": "root" })),
+        (&runs, json!({ "user": "root", "command": "id" })),
+    ] {
+        assert_eq!(
+            ada.post_json(path, &request).await.expect(422)["field"],
+            "user"
+        );
     }
 
     let job = ada

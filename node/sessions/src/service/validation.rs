@@ -32,6 +32,9 @@ impl Sessions {
     /// Returns whether the sessions that a client creates may be root.
     #[must_use]
     pub fn may_be_root(&self, user: &User) -> bool {
+        if user.principal.end_user().is_some() {
+            return false;
+        }
         self.node
             .policy
             .root
@@ -47,7 +50,10 @@ impl Sessions {
         account: Option<&str>,
     ) -> Result<(), Invalid> {
         let account = account.or(settings.user.as_deref()).unwrap_or(USER);
-        if account == USER || settings.root && self.may_be_root(user) {
+        // An end user gets the account that the owner has chosen for the session, and no other.
+        let is_granted =
+            user.principal.end_user().is_some() && settings.user.as_deref() == Some(account);
+        if account == USER || settings.root && (is_granted || self.may_be_root(user)) {
             return Ok(());
         }
         let text = "user: this session can only be `user`; others need a session that was created with the permission to be root (`root = true` in the token, or --session-root)";
