@@ -54,7 +54,7 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 /// Get the documentation page
 #[utoipa::path(
     get, path = "/docs", operation_id = "get_docs", tag = "description",
-    description = "The same as a page for people, on which requests can be tried out. It loads nothing from elsewhere.",
+    description = "Interactive API documentation, on which you can try requests. It loads nothing from other hosts.",
     params(("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier answer")),
     responses(
         (status = 200, description = "The page", body = String, content_type = "text/html",

@@ -17,7 +17,7 @@ const MARKDOWN: HeaderValue = HeaderValue::from_static("text/markdown; charset=u
 /// List error types
 #[utoipa::path(
     get, path = "/errors", operation_id = "list_errors", tag = "description",
-    description = "What each type of problem means, and what to do about it, for people. The answers of all problems link to the part of their type.",
+    description = "Explains each error type and its remedy. Every error response links to its section.",
     responses((status = 200, description = "The page, in Markdown", body = String, content_type = "text/markdown",
         example = json!("# Errors\n\n| type | status | title |\n"))),
 )]

@@ -47,7 +47,7 @@ const INDEX: Index = Index {
 /// Get an overview
 #[utoipa::path(
     get, path = "/", operation_id = "get_index", tag = "description",
-    description = "And where the rest is: as text, as JSON for whoever names `application/json` in `Accept`, or as the web console for browsers.",
+    description = "Returns an overview with links: as JSON with `Accept: application/json`, as the web console for browsers, and otherwise as text.",
     responses((status = 200, description = "What this is", content(
         (Index = "application/json", example = json!({
             "name": "Quorun", "version": "0.3.0", "docs": "/docs", "openapi": "/openapi.json", "errors": "/errors",

@@ -44,7 +44,7 @@ pub async fn healthz() -> &'static str {
 /// Check whether this node is ready
 #[utoipa::path(
     get, path = "/readyz", operation_id = "get_readiness", tag = "cluster",
-    description = "Whether this node has a leader, has caught up, and executes jobs; and if not, why.",
+    description = "Readiness probe for load balancers. It succeeds if this node has a leader, has caught up, and executes jobs. Otherwise the response names the cause.",
     params(("image" = Option<bool>, Query, description = "With `true`, the node must also have the standard sandbox image.")),
     responses(
         (status = 200, description = "It can", body = Readiness,

@@ -61,7 +61,7 @@ pub async fn create(
 /// List rejudgings
 #[utoipa::path(
     get, path = "/v1/rejudgings", operation_id = "list_rejudgings", tag = "rejudgings",
-    description = "The newest first. They are removed after 30 days; what was applied stays.",
+    description = "Returns rejudgings, newest first. They are deleted after 30 days, but applied results are kept.",
     responses((status = 200, description = "All of them", body = RejudgingList,
         example = json!({ "rejudgings": [example()] }))),
     extensions(("x-problems" = json!(["no-quorum", "node-failing"]))),
@@ -80,7 +80,7 @@ pub async fn list(
 /// Get a rejudging
 #[utoipa::path(
     get, path = "/v1/rejudgings/{id}", operation_id = "get_rejudging", tag = "rejudgings",
-    description = "With `wait`, once all results are there or applied, the time is up, or the node is about to end (then ask another one).",
+    description = "With `wait`, the request blocks until all results are complete or applied, or the time is up. It also returns if the node shuts down; repeat it on another node then.",
     params(
         ("id" = String, Path, format = Uuid, description = "The rejudging"),
         ("wait" = Option<f64>, Query, minimum = 0, description = "Wait so many seconds; 300 if more is asked for"),
@@ -111,7 +111,7 @@ pub async fn get(
 /// Compare the results of a rejudging
 #[utoipa::path(
     get, path = "/v1/rejudgings/{id}/jobs", operation_id = "get_rejudged_jobs", tag = "rejudgings",
-    description = "The oldest first. A page looks at no more than 10,000 jobs, so it may be short, even empty, and have a cursor.",
+    description = "Returns the old and the new result of each job, oldest first. Each request scans at most 10,000 jobs, so a page can be short or empty and still have a cursor.",
     params(
         ("id" = String, Path, format = Uuid, description = "The rejudging"),
         ("changed" = Option<bool>, Query, description = "Only jobs whose verdict or score differs"),

@@ -70,7 +70,7 @@ fn node_id(part: Result<Path<String>, PathRejection>) -> Result<NodeId, ApiError
 /// Admit a node
 #[utoipa::path(
     post, path = "/v1/cluster/nodes", operation_id = "admit_node", tag = "cluster",
-    description = "Unless it is an executor, it becomes a learner, and a voter when one is needed. This is what `quorun serve --join` does for itself. The same address gets the same id until the node has come.",
+    description = "Reserves an id for a new node; `quorun serve --join` makes this request. Unless it is an executor node, it joins as a learner, and becomes a voter when one is needed. Until it has joined, the same address gets the same id.",
     request_body(content = Admission, example = json!({ "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080" })),
     responses((status = 201, description = "It has an id", body = Admitted, example = json!({
         "id": 4, "cluster_id": "01900000-0000-7000-8000-000000000000", "peer": "10.0.0.4:7000", "http": "10.0.0.4:8080",
@@ -97,7 +97,7 @@ pub async fn admit(
 /// Remove a node permanently
 #[utoipa::path(
     delete, path = "/v1/cluster/nodes/{id}", operation_id = "remove_node", tag = "cluster",
-    description = "What it was running goes to others. A node that was let in and has not come can be removed as well.",
+    description = "Its running jobs move to other nodes. This also works for a node that was admitted but has never joined.",
     params(("id" = u64, Path, minimum = 1, description = "The node")),
     responses(
         (status = 200, description = "It no longer belongs to the cluster", body = Removed,
@@ -129,7 +129,7 @@ pub async fn remove(
 /// Drain a node, or end its draining
 #[utoipa::path(
     post, path = "/v1/cluster/nodes/{id}/drain", operation_id = "drain_node", tag = "cluster",
-    description = "Without a body it is given no more. A leader that drains hands over. A restart of the node ends it.",
+    description = "A draining node gets no new work, and hands over the leadership if it has it. A request without a body starts draining. Restarting the node ends it.",
     params(("id" = u64, Path, minimum = 1, description = "The node")),
     request_body(content = Option<Drain>, example = json!({ "draining": true })),
     responses((status = 200, description = "So it is", body = Drained, example = json!({ "id": 3, "draining": true }))),
@@ -151,7 +151,7 @@ pub async fn drain(
 /// Transfer the leadership
 #[utoipa::path(
     post, path = "/v1/cluster/leader", operation_id = "move_leader", tag = "cluster",
-    description = "To a named voter, or to whoever is best placed; answers once that one leads.",
+    description = "Makes the given voter the leader, or the best candidate if none is given. Returns when that node leads.",
     request_body(content = Option<MoveLeader>, example = json!({ "node": 2 })),
     responses((status = 200, description = "It leads", body = Leader, example = json!({ "leader": 2 }))),
     extensions(("x-problems" = json!(["unknown-node", "not-a-voter", "leader-not-moved", "no-quorum"]))),

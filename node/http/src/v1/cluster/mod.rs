@@ -26,7 +26,7 @@ const _: () =
 /// Get the state of the cluster
 #[utoipa::path(
     get, path = "/v1/cluster", operation_id = "get_cluster", tag = "cluster",
-    description = "The nodes, the leader, the queue, and how far this node's copy of the ledger is.",
+    description = "Returns the nodes, the leader, the queue, and this node's replication progress.",
     responses((status = 200, description = "The cluster", body = Cluster, example = json!({
         "cluster_id": "01900000-0000-7000-8000-000000000000", "node": 1, "leader": 1, "term": 3, "waits_for": [], "voters_changing": false,
         "identity": "5f0c2a9e-71d4-4b86-9c35-e2a7d80b6f13",

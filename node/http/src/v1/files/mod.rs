@@ -70,7 +70,7 @@ impl FromRef<App> for Uploads {
 /// Store a file under its SHA-256
 #[utoipa::path(
     put, path = "/v1/files/{sha256}", operation_id = "put_file", tag = "files",
-    description = "Once it was answered, the file survives whatever single node dies. The content is verified. Storing a file again extends its retention.",
+    description = "Uploads a file and verifies its hash. After a successful response, the file survives the loss of any single node. Uploading it again extends its retention.",
     params(("sha256" = String, Path, pattern = "^[0-9A-Fa-f]{64}$", description = "SHA-256 of the content")),
     request_body(content = Option<FileContent>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses(
@@ -103,7 +103,7 @@ pub async fn put(
 /// Store a file
 #[utoipa::path(
     post, path = "/v1/files", operation_id = "add_file", tag = "files",
-    description = "Like `PUT /v1/files/{sha256}`, for clients that do not know the SHA-256. The answer has it.",
+    description = "Uploads a file and returns its SHA-256. If you know the hash, use `PUT /v1/files/{sha256}`.",
     request_body(content = Option<FileContent>, content_type = "application/octet-stream", description = "The content", example = json!("hello\n")),
     responses(
         (status = 201, description = "Stored", body = StoredFile,
@@ -190,7 +190,7 @@ pub async fn receive(
 /// Get the content of a file
 #[utoipa::path(
     get, path = "/v1/files/{sha256}", operation_id = "get_file", tag = "files",
-    description = "Through any node. `HEAD` tells whether the file is there. Both extend its retention.",
+    description = "Downloads a stored file from any node. `HEAD` checks whether it exists. Both extend its retention.",
     params(
         ("sha256" = String, Path, description = "SHA-256 of the content"),
         ("Range" = Option<String>, Header, description = "Part of the file, such as `bytes=0-99`"),
@@ -315,7 +315,7 @@ pub async fn remove(
 /// List files
 #[utoipa::path(
     get, path = "/v1/files", operation_id = "list_files", tag = "files",
-    description = "Sorted by owner and SHA-256. A page looks at no more than 10,000 files, so it may be short, even empty, and have a cursor.",
+    description = "Returns stored files, sorted by owner and SHA-256. Each request scans at most 10,000 files, so a page can be short or empty and still have a cursor.",
     params(
         ("created_after" = Option<String>, Query, format = DateTime, description = "Files created at this time or later"),
         ("created_before" = Option<String>, Query, format = DateTime, description = "Files created before this time"),

@@ -82,7 +82,7 @@ type Item = Result<(JobSpec, Option<IdempotencyKey>), ApiError>;
 /// Submit many jobs
 #[utoipa::path(
     post, path = "/v1/jobs/batch", operation_id = "submit_batch", tag = "many",
-    description = "Each of the jobs as `submit_job` takes it. With `atomic` all of them are accepted in one entry of the log, or none is: then the answer is a problem.",
+    description = "Submits a batch. Each item has the format of `POST /v1/jobs`. With `atomic`, either all jobs are accepted, or the request fails and none is.",
     params(
         ("wait" = Option<f64>, Query, minimum = 0,
             description = "Wait so many seconds for the end of the jobs; 300 if more is asked for"),

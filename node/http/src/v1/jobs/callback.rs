@@ -16,7 +16,7 @@ use crate::request::path_parameters::{job_id, path};
 /// Send a callback again
 #[utoipa::path(
     post, path = "/v1/jobs/{id}/callback", operation_id = "send_callback", tag = "jobs",
-    description = "Now, whether it was received, was given up, or is to be sent later. It is tried once at least, and again as often as is left of 8 attempts; 64 in all.",
+    description = "Redelivers the job's webhook immediately, whether it was delivered, has failed or is pending. Automatic retries stop after 8 attempts, and redeliveries after 64.",
     params(("id" = String, Path, format = Uuid, description = "The job")),
     responses((status = 202, description = "It is about to be sent", body = Job, example = json!(render::job::example()))),
     extensions(("x-problems" = json!(["unknown-job", "not-deliverable", "no-quorum", "unconfirmed", "node-failing"]))),

@@ -87,7 +87,7 @@ pub struct CancelledByFilter {
 /// Cancel or remove a job
 #[utoipa::path(
     delete, path = "/v1/jobs/{id}", operation_id = "cancel_job", tag = "jobs",
-    description = "Cancels a job that has not finished. With `purge=true`, removes one that has, with all that was submitted and printed, before its retention is over. The session of a run stays.",
+    description = "Cancels an unfinished job. With `purge=true`, deletes a finished job with its source, input and output. Deleting a run does not delete its session.",
     params(
         ("id" = String, Path, format = Uuid, description = "The job"),
         ("purge" = Option<bool>, Query, description = "Remove a finished job"),
@@ -164,7 +164,7 @@ pub async fn by_ids(
 /// Cancel jobs by filter
 #[utoipa::path(
     delete, path = "/v1/jobs", operation_id = "cancel_jobs_by_filter", tag = "jobs",
-    description = "At least one filter is needed. Cancels what is queued or running, the oldest first, at most `limit` jobs; with a `next_cursor` in the answer there may be more.",
+    description = "Cancels up to `limit` queued or running jobs, oldest first. At least one filter is required. If the response has a `next_cursor`, more jobs may match.",
     params(
         ("state" = Option<Vec<words::JobState>>, Query, style = Form, explode = false, description = "Jobs in one of these states"),
         ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs in one of these languages"),

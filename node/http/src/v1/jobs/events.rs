@@ -56,7 +56,7 @@ pub struct Params {
 /// Follow a job
 #[utoipa::path(
     get, path = "/v1/jobs/{id}/events", operation_id = "follow_job", tag = "live",
-    description = "Server-sent events, from the job's state now to its end. The data of each is JSON: of `state` a `StateEvent`, of `output` an `OutputEvent`, of `test` a `TestEvent`, of `replaced` a `ReplacedEvent`; of `finished` the `Job`, of `shown` a `ShownEvent`, and of `error` an object with a `detail`. Nothing comes after the last three; `shown` comes with `follow=false` only.\n\nEach event but `error` has an id. A client that sends the last one it got goes on behind it, at any node, whatever node has died.",
+    description = "Streams the job's state and live output as server-sent events. Each event has JSON data: `state` (`StateEvent`), `output` (`OutputEvent`), `test` (`TestEvent`) and `replaced` (`ReplacedEvent`). The stream ends with `finished` (`Job`), `error` (an object with a `detail`), or, with `follow=false`, `shown` (`ShownEvent`).\n\nEvery event except `error` has an id. To resume a broken stream, send the last id as `Last-Event-ID` to any node.",
     params(
         ("id" = String, Path, format = Uuid, description = "The job"),
         ("last_event_id" = Option<String>, Query, description = "The id of the last event that came; the header goes before it"),

@@ -30,7 +30,7 @@ pub const VERDICTS: &str = "one of accepted, wrong_answer, compile_error, runtim
 /// List jobs
 #[utoipa::path(
     get, path = "/v1/jobs", operation_id = "list_jobs", tag = "jobs",
-    description = "Without what they printed, the newest first. A page looks at no more than 10,000 jobs, so it may be short, even empty, and have a cursor. A cursor belongs to its filter and order.",
+    description = "Returns jobs without their output, newest first. For pagination, pass `next_cursor` as `cursor`, with the same filter and order. Each request scans at most 10,000 jobs, so a page can be short or empty and still have a cursor.",
     params(
         ("state" = Option<Vec<words::JobState>>, Query, style = Form, explode = false, description = "Jobs in one of these states"),
         ("language" = Option<Vec<String>>, Query, style = Form, explode = false, description = "Jobs in one of these languages"),

@@ -42,7 +42,7 @@ pub use waiter::Waiter;
 /// Submit a job
 #[utoipa::path(
     post, path = "/v1/jobs", operation_id = "submit_job", tag = "jobs",
-    description = "Once it was answered, the job will be finished whatever single node dies. With an `Idempotency-Key` a retry is safe: the same request with the same key, at any node, joins the first job.",
+    description = "Queues a program for execution. After a successful response, the job finishes even if any single node dies. Send an `Idempotency-Key` to make retries safe: the same request with the same key returns the first job, on any node.",
     params(
         ("wait" = Option<f64>, Query, minimum = 0,
             description = "Wait so many seconds for the end of the job; 300 if more is asked for"),
@@ -126,7 +126,7 @@ pub async fn submit(
 /// Get a job
 #[utoipa::path(
     get, path = "/v1/jobs/{id}", operation_id = "get_job", tag = "jobs",
-    description = "With `wait`, once it has finished, the time is up, or the node is about to end (then ask another one).",
+    description = "Returns the job's state and result. With `wait`, the request blocks until the job finishes or the time is up (long polling). It also returns if the node shuts down; repeat it on another node then.",
     params(
         ("id" = String, Path, format = Uuid, description = "The job"),
         ("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read"),

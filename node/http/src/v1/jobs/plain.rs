@@ -80,7 +80,7 @@ pub fn read(query: RawQuery) -> Result<Params, ApiError> {
 /// Run a program
 #[utoipa::path(
     post, path = "/lang/{language}", operation_id = "run_program", tag = "run",
-    description = "The body is the program, as text in UTF-8 or UTF-16. The answer is what it printed to stdout; if it printed nothing there, its stderr. Of a program that did not end well it is stdout, then stderr, then the reason in one line. The status is 200 whatever the program did; the headers say how it ended.\n\nWith `stream=true` the answer comes as it is printed, and all headers but `Quorun-Job-Id` come as trailers behind it (send `TE: trailers`). A trailer `Quorun-Error` in the place of `Quorun-Verdict` says that the stream ended without the whole output, because another attempt took over after some of it was sent.",
+    description = "Runs the request body as a program (UTF-8 or UTF-16 text) and returns its stdout, or its stderr if stdout is empty. If the program fails, the response has stdout, then stderr, then one line with the reason. The status is 200 in either case, and the response headers have the verdict.\n\nWith `stream=true`, output is streamed as it is printed, and all headers except `Quorun-Job-Id` arrive as trailers (send `TE: trailers`). A `Quorun-Error` trailer instead of `Quorun-Verdict` means that the output is incomplete, because the job was retried on another node.",
     params(
         ("language" = String, Path, description = "Name or alias of the language"),
         ("stdin" = Option<String>, Query, description = "What the program reads"),

@@ -97,7 +97,7 @@ pub struct Throughput {
 /// Get the state of the queue
 #[utoipa::path(
     get, path = "/v1/queue", operation_id = "get_queue", tag = "jobs",
-    description = "What waits, for how long, and how fast it goes.",
+    description = "Returns the number of queued jobs, their waiting time, and the throughput.",
     params(("consistency" = Option<schemas::Consistency>, Query, description = "Consistency of the read")),
     responses((status = 200, description = "The queue", body = Queue, example = json!({
         "jobs": 1, "bytes": 90, "limit": { "jobs": 100_000, "bytes": 1_073_741_824 }, "running": 6,

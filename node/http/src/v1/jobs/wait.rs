@@ -131,7 +131,7 @@ pub struct MissingJob {
 /// Wait for several jobs
 #[utoipa::path(
     post, path = "/v1/jobs/wait", operation_id = "wait_for_jobs", tag = "many",
-    description = "Waits, at any node, until all of the jobs have finished, or any of them, or the time is up. A job that is not there is not waited for.",
+    description = "Blocks until all or any of the jobs have finished, or the time is up. It does not wait for unknown ids.",
     params(
         ("include" = Option<Vec<schemas::Include>>, Query, style = Form, explode = false, description = "Show the jobs whole: with what they printed, their programs, and test cases as they were submitted"),
     ),

@@ -55,7 +55,7 @@ impl<T: DeserializeOwned> ChangeRequest<T> {
 /// Define or redefine a language
 #[utoipa::path(
     put, path = "/v1/languages/{name}", operation_id = "put_language", tag = "languages",
-    description = "What is set here goes before the files of the nodes. To define it again with the same words is no change.",
+    description = "Adds a language to the whole cluster. The definition overrides one of the same name in the nodes' configuration files. The request is idempotent.",
     params(
         ("name" = String, Path, min_length = 1, max_length = 40, pattern = "^[a-z0-9+#._-]+$", description = "Its name"),
         ("wait" = Option<f64>, Query, minimum = 0,
@@ -93,7 +93,7 @@ pub async fn put(
 /// Disable or enable a language
 #[utoipa::path(
     patch, path = "/v1/languages/{name}", operation_id = "patch_language", tag = "languages",
-    description = "Also one of the nodes' files. Jobs that were accepted before still run.",
+    description = "Also works for languages from the nodes' configuration files. Jobs that are already accepted still run.",
     params(
         ("name" = String, Path, description = "Its name, or an alias"),
         ("wait" = Option<f64>, Query, minimum = 0,
@@ -130,7 +130,7 @@ pub async fn patch(
 /// Remove the cluster's definition of a language
 #[utoipa::path(
     delete, path = "/v1/languages/{name}", operation_id = "delete_language", tag = "languages",
-    description = "One of the nodes' files is as the file says again.",
+    description = "If the nodes' configuration files define the language too, that definition applies again.",
     params(
         ("name" = String, Path, description = "Its name"),
         ("If-Match" = Option<String>, Header, pattern = "^([*]|(W/)?\"[0-9]+(-[0-9a-f]+)?\")$", description = "Only if it has this version in quotes, as its `ETag`"),

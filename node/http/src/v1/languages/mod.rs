@@ -71,7 +71,7 @@ pub fn example_of_change() -> Language {
 /// List languages
 #[utoipa::path(
     get, path = "/v1/languages", operation_id = "list_languages", tag = "languages",
-    description = "What can be run, on which nodes, with limits and an example for each.",
+    description = "Returns the supported languages, each with its default limits, an example, and the nodes that can run it.",
     responses((status = 200, description = "All of them", body = LanguageList, example = json!({ "languages": [example()] }))),
 )]
 pub async fn list(State(catalogue): State<Catalogue>) -> Json<LanguageList> {
@@ -86,7 +86,7 @@ pub async fn list(State(catalogue): State<Catalogue>) -> Json<LanguageList> {
 /// Get a language
 #[utoipa::path(
     get, path = "/v1/languages/{name}", operation_id = "get_language", tag = "languages",
-    description = "With what its image says of its version; waits up to 10 s for that if nobody has asked for it before.",
+    description = "Includes the version of the compiler or interpreter. The first request can take up to 10 s, because the node asks the image for it.",
     params(
         ("name" = String, Path, description = "Its name, or an alias"),
         ("If-None-Match" = Option<String>, Header, description = "The `ETag` of an earlier answer"),

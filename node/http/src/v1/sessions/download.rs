@@ -28,7 +28,7 @@ const TARGET: u64 = 4096;
 /// Get all files of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/archive", operation_id = "get_session_archive", tag = "sessions",
-    description = "Those that it has written into its home folder, as a tar archive with folders, links, permissions and times.",
+    description = "Downloads what the session has written to its home directory, as a tar archive with directories, links, permissions and times.",
     params(("id" = String, Path, format = Uuid, description = "The session")),
     responses((status = 200, description = "The archive", body = String, content_type = "application/x-tar")),
     extensions(("x-problems" = json!(["unknown-session", "session-busy", "no-quorum", "node-failing"]))),

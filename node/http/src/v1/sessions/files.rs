@@ -20,7 +20,7 @@ use crate::request::query::RawQuery;
 /// List the files of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/files", operation_id = "list_session_files", tag = "sessions",
-    description = "The regular files that it has written into its home folder, as of its last checkpoint.",
+    description = "Lists the regular files that the session has written to its home directory, as of its last checkpoint (snapshot).",
     params(("id" = String, Path, format = Uuid, description = "The session")),
     responses((status = 200, description = "The files", body = SessionFiles, example = json!({ "files": [
         { "modified_at": "2026-01-01T00:00:00.000Z", "path": "data.csv", "size": 8 }] }))),
@@ -50,7 +50,7 @@ pub async fn list_files(
 /// Get a file of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/files/{path}", operation_id = "get_session_file", tag = "sessions",
-    description = "As it is now, also while commands run.",
+    description = "Downloads a file from the home directory. The content is current, also while commands run.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below the home folder"),
@@ -75,7 +75,7 @@ pub async fn get_file(
 /// Write a file of a session
 #[utoipa::path(
     put, path = "/v1/sessions/{id}/files/{path}", operation_id = "put_session_file", tag = "sessions",
-    description = "Makes the folders above it too. This is a run, which waits for no other. The content is streamed, and can be as large as a stored file.",
+    description = "Uploads a file to the home directory, and creates its parent directories. It can be as large as a stored file. The upload counts as a run, but does not wait for other runs.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below the home folder"),
@@ -103,7 +103,7 @@ pub async fn put_file(
 /// Remove a file of a session
 #[utoipa::path(
     delete, path = "/v1/sessions/{id}/files/{path}", operation_id = "remove_session_file", tag = "sessions",
-    description = "Or a folder with all that is in it. This is a run, which waits for no other.",
+    description = "Deletes a file, or a directory recursively, in the home directory. This counts as a run, but does not wait for other runs.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below the home folder"),

@@ -122,7 +122,7 @@ fn example() -> Session {
 /// Create a session
 #[utoipa::path(
     post, path = "/v1/sessions", operation_id = "create_session", tag = "sessions",
-    description = "A session is a small machine. Once a run is answered, its whole file system and its saved variables survive whatever single node dies.",
+    description = "Creates a persistent sandbox. After the response to each run, its whole file system and its saved variables survive the loss of any single node.",
     params(
         ("Idempotency-Key" = Option<String>, Header, min_length = 1, max_length = 255, pattern = "^[ -~]+$",
             description = "Makes a retry safe; printable ASCII"),
@@ -322,7 +322,7 @@ pub async fn change(
 /// Remove a session
 #[utoipa::path(
     delete, path = "/v1/sessions/{id}", operation_id = "remove_session", tag = "sessions",
-    description = "With all its runs and processes. Runs that are under way are cancelled.",
+    description = "Deletes the session with its runs, and kills its processes. Unfinished runs are cancelled.",
     params(("id" = String, Path, format = Uuid, description = "The session")),
     responses((status = 204, description = "Removed")),
     extensions(("x-problems" = json!(["unknown-session", "older-nodes", "no-quorum", "unconfirmed", "node-failing"]))),

@@ -46,7 +46,7 @@ pub async fn stdout(
 /// Get the stderr of a run
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/runs/{run}/stderr", operation_id = "get_session_stderr", tag = "sessions",
-    description = "Like its stdout.",
+    description = "Returns the run's stderr so far, with the same limits as its stdout.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("run" = u32, Path, description = "Number of the run"),

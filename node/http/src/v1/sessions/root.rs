@@ -38,7 +38,7 @@ pub async fn list(
 /// Get any file of a session
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/root/{path}", operation_id = "get_session_path", tag = "sessions",
-    description = "As it is now, also while commands run.",
+    description = "Downloads a file by its absolute path. The content is current, also while commands run.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below `/`"),
@@ -63,7 +63,7 @@ pub async fn get_path(
 /// Write any file of a session
 #[utoipa::path(
     put, path = "/v1/sessions/{id}/root/{path}", operation_id = "put_session_path", tag = "sessions",
-    description = "Makes the folders above it too. This is a run, which waits for no other. The content is streamed, and can be as large as a stored file.",
+    description = "Uploads a file to an absolute path, and creates its parent directories. It can be as large as a stored file. The upload counts as a run, but does not wait for other runs.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below `/`"),
@@ -91,7 +91,7 @@ pub async fn put_path(
 /// Remove any file of a session
 #[utoipa::path(
     delete, path = "/v1/sessions/{id}/root/{path}", operation_id = "remove_session_path", tag = "sessions",
-    description = "Or a folder with all that is in it. This is a run, which waits for no other.",
+    description = "Deletes a file, or a directory recursively, by its absolute path. This counts as a run, but does not wait for other runs.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("path" = String, Path, description = "Path below `/`"),

@@ -216,7 +216,7 @@ pub async fn run_code(
 /// Get a run
 #[utoipa::path(
     get, path = "/v1/sessions/{id}/runs/{run}", operation_id = "get_session_run", tag = "sessions",
-    description = "As it is now. `source` is its code or its command.",
+    description = "Returns the run's current state without waiting. `source` has its code or command.",
     params(
         ("id" = String, Path, format = Uuid, description = "The session"),
         ("run" = u32, Path, description = "Number of the run"),
