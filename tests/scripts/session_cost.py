@@ -58,14 +58,14 @@ WORK = {
     ),
     "pgbench": Work(
         "pgbench",
-        "initdb -N data; pg_ctl -D data -l log start; pgbench -i postgres",
+        "initdb -N data; pg_ctl -D data -l log start; pgbench -iq postgres",
         "pgbench -c 2 -t 1500 postgres",
     ),
 }
 
 
 def docker(*words: str) -> str:
-    return subprocess.run(["docker", *words], text=True, capture_output=True, check=True, timeout=300).stdout.strip()
+    return subprocess.run(["docker", *words], text=True, stdout=subprocess.PIPE, check=True, timeout=300).stdout.strip()
 
 
 def measure(run: Callable[[str], str], work: Work) -> tuple[float, float]:
