@@ -46,9 +46,7 @@ for _ in range(5000):
     with socket.socket() as s:
         s.connect(("127.0.0.1", 8000)); s.send(b"GET / HTTP/1.0\\r\\n\\r\\n"); assert b"200" in s.recv(999)"""
 WORK = {
-    "nginx": Work(
-        "nginx", f"echo '{NGINX}' > conf; nginx -p . -c conf -e errors", f"python3 -c '{CLIENT}'"
-    ),
+    "nginx": Work("nginx", f"echo '{NGINX}' > conf; nginx -p . -c conf -e errors", f"python3 -c '{CLIENT}'"),
     "unpack": Work("tar", f"tar -C {options.modules} -c . | gzip -1 > all.tgz", "mkdir out; tar -C out -xzf all.tgz"),
     "links": Work("cp", f"cp -r {options.modules} all", "cp -al all out"),
     "redis": Work(

@@ -472,6 +472,8 @@ fn no_x32() -> BpfProgram {
 
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsRawFd;
+
     use super::*;
 
     /// Runs `call` in a child process under the filters. Returns the errno with which it failed, or
