@@ -531,6 +531,7 @@ error_types! {
         means "The caller has no environment with this name, or no build of it with this tag is ready."
         remedy "`GET /v1/environments` lists them with their tags and builds."
         member "environment" "the name"
+        member "field" "`environment`, if a job or a problem names it"
         example r#"{"detail": "the environment \"app\" does not exist", "environment": "app"}"#
 
     TooManyEnvironments "too-many-environments" CONFLICT "The owner has too many environments"
