@@ -5,7 +5,7 @@
 //! with the capability. The warden keeps these invariants:
 //!
 //! - The capability leaves the bounding set first, so no program can ever get it.
-//! - It is effective only while a filter is installed.
+//! - It is turned off while the warden prepares the image.
 //! - Each thread gives it up before it serves the session.
 //! - The filters reject the calls that the engine's profile permits because of it.
 //!
@@ -24,7 +24,7 @@ pub(super) fn is_enabled() -> bool {
     may_set && std::process::id() == 1
 }
 
-/// Keeps the capability from all programs, and turns it off. It must precede all other work.
+/// Keeps the capability from all programs, and turns it off. It must precede any use of the image.
 pub(super) fn confine_admin() -> io::Result<()> {
     rustix::thread::remove_capability_from_bounding_set(ADMIN)?;
     let mut own = capabilities(None)?;
