@@ -33,7 +33,7 @@ async fn stdout(client: &Client, request: &Value) -> String {
 async fn running(client: &Client, id: &str, attempt: u64) -> Value {
     eventually("the attempt runs", async || {
         let job = client.get(&format!("/v1/jobs/{id}")).await.json();
-        if job["state"] == "running" && job["attempt"].as_u64() >= Some(attempt) {
+        if job["state"] == "running" && job["attempts"].as_u64() >= Some(attempt) {
             Ok(job)
         } else {
             Err(job)
