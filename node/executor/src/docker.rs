@@ -50,6 +50,7 @@ use self::socket::{SharedFolder, WardenSocket};
 use self::volume::Volume;
 use crate::backend_types::{CreateError, MachineKey, SandboxHandle, SandboxKey};
 use crate::options::{Kind, Labels, Options};
+use crate::own_images::is_layer;
 use crate::warden_client::Link;
 
 /// Timeout of a ping to the engine.
@@ -294,7 +295,7 @@ impl Docker {
         let name = format!("quorun-sandbox-{sandbox}");
         let options = CreateContainerOptionsBuilder::default().name(&name).build();
         let mut body = self.container(key);
-        if machine.is_none() && layers::is_layer(&key.image) {
+        if machine.is_none() && is_layer(&key.image) {
             body.cmd
                 .get_or_insert_default()
                 .push(CONFINED_OPTION.to_owned());

@@ -48,6 +48,14 @@ pub fn current(name: &str) -> String {
         .unwrap_or_else(|| name.to_owned())
 }
 
+/// Repository of the images with a layer that a node has made. No registry can have its domain.
+pub(crate) const LAYERS: &str = "quorun.invalid/layer";
+
+/// Returns whether an image has such a layer, and so files that a client has chosen.
+pub(crate) fn is_layer(image: &str) -> bool {
+    image.starts_with(LAYERS)
+}
+
 /// Returns the name of the standard image of this version.
 #[must_use]
 pub fn standard() -> String {

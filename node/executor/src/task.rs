@@ -10,9 +10,9 @@ use quorun_warden::protocol::{
     Collect, Limits, Program, Run, Step, TEMPLATE_LEAST_KB, Template, Zygote, largest_stdin_file,
 };
 
-use crate::docker::layers::is_layer;
 use crate::files::{JobFiles, announced};
 use crate::input;
+use crate::own_images::is_layer;
 use crate::warden_client::Network;
 
 /// One attempt at a job.

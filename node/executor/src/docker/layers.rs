@@ -16,16 +16,10 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use super::{Docker, describe};
+use crate::own_images::LAYERS;
 
-/// Repository of these images. No registry can have its domain.
-const REPOSITORY: &str = "quorun.invalid/layer";
 /// End of a tar archive, and so an empty one.
 pub(crate) const END_OF_TAR: [u8; 1024] = [0; 1024];
-
-/// Returns whether an image is one of these, and so has files that a client has chosen.
-pub(crate) fn is_layer(image: &str) -> bool {
-    image.starts_with(REPOSITORY)
-}
 
 /// Returns the zeros that follow content of this size in a tar archive.
 pub(crate) fn padding(size: u64) -> &'static [u8] {
@@ -99,7 +93,7 @@ impl Docker {
             ));
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        let name = format!("{REPOSITORY}:{:x}-{number}", self.tag);
+        let name = format!("{LAYERS}:{:x}-{number}", self.tag);
         let (mut sender, archive) = futures::channel::mpsc::channel::<Bytes>(4);
         let writing = async {
             let mut digest = Sha256::new();
@@ -143,10 +137,7 @@ impl Docker {
         labels: Vec<String>,
         wanted: impl Fn(Option<&HashMap<String, String>>) -> bool,
     ) {
-        let filters = HashMap::from([
-            ("label", labels),
-            ("reference", vec![REPOSITORY.to_owned()]),
-        ]);
+        let filters = HashMap::from([("label", labels), ("reference", vec![LAYERS.to_owned()])]);
         let options = ListImagesOptionsBuilder::default().filters(&filters);
         let listed = self.list_images(Some(options.build()));
         for image in listed.await.unwrap_or_default() {
