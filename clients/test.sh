@@ -57,4 +57,4 @@ say "testing"
 tests=$PWD/clients/python/tests
 cd "$WORK"
 export PROGRAM PORTS=${PORTS:-$(free_ports 6)} TMPDIR=$WORK PYTHONPATH=$WORK/release/python MSWEA_GLOBAL_CONFIG_DIR=$WORK
-timeout --foreground 600 pytest -q -W error -p no:cacheprovider "$tests" "$@"
+timeout --foreground 600 pytest -q -W error -p no:cacheprovider --ignore "$tests/adapters" "$tests" "$@"

@@ -1,14 +1,18 @@
 """Client for Quorun: `Client([url]).run("python", "print(6 * 7)").stdout`."""
 
-from ._blocking import Client, Session
+from ._attachment import AsyncAttachment
+from ._blocking import Attachment, Client, Session
 from ._client import AsyncClient, AsyncSession
-from .errors import BuildError, ClusterError, JobError, QuorunError, RequestError, RowError
+from .errors import BuildError, ClusterError, JobError, QuorunError, RequestError, RowError, WebhookError
 from .options import Case, Limits, Signature, Submission
-from .results import Build, CaseEnded, Environment, Event, Job, LogEntry, Output, Replaced, Run, StateChanged
+from .results import Build, CaseEnded, Environment, Event, Job, LogEntry, Output, Reconnected, Replaced, Run, StateChanged
+from .webhooks import verify_webhook
 
 __all__ = [
+    "AsyncAttachment",
     "AsyncClient",
     "AsyncSession",
+    "Attachment",
     "Build",
     "BuildError",
     "Case",
@@ -23,6 +27,7 @@ __all__ = [
     "LogEntry",
     "Output",
     "QuorunError",
+    "Reconnected",
     "Replaced",
     "RequestError",
     "RowError",
@@ -31,4 +36,6 @@ __all__ = [
     "Signature",
     "StateChanged",
     "Submission",
+    "WebhookError",
+    "verify_webhook",
 ]

@@ -1,7 +1,7 @@
 """The synchronous client, which runs the calls of the asynchronous one."""
 
 import functools
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Sequence
 from concurrent import futures
 from contextlib import closing
 from pathlib import Path
@@ -9,12 +9,13 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from typing_extensions import Self, Unpack
 
+from ._attachment import AsyncAttachment
 from ._batch import CONCURRENCY, Batch
 from ._builds import follow_build
 from ._client import RETRY_S, TIMEOUT_S, AsyncClient, AsyncSession
 from ._loop import block, start
-from .options import EnvironmentOptions, SessionOptions, Submission
-from .results import Build, Event, Job, LogEntry
+from .options import EnvironmentOptions, JobFilter, SessionOptions, Submission
+from .results import AttachmentEvent, Build, Event, Job, ListedJob, LogEntry
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -26,6 +27,14 @@ def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> 
         return block(method(self._async, *args, **kwargs))
 
     return call
+
+
+def _iterate(items: AsyncIterator[T]) -> Iterator[T]:
+    async def step() -> T | None:
+        return await anext(items, None)
+
+    while (item := block(step())) is not None:
+        yield item
 
 
 class Client:
@@ -62,16 +71,31 @@ class Client:
     environment = _blocking(AsyncClient.environment)
     environment_build = _blocking(AsyncClient.environment_build)
     delete_environment = _blocking(AsyncClient.delete_environment)
+    languages = _blocking(AsyncClient.languages)
+    files = _blocking(AsyncClient.files)
+    problems = _blocking(AsyncClient.problems)
+    results = _blocking(AsyncClient.results)
+    sessions = _blocking(AsyncClient.sessions)
+    create_token = _blocking(AsyncClient.create_token)
+    tokens = _blocking(AsyncClient.tokens)
+    token = _blocking(AsyncClient.token)
+    rotate_token = _blocking(AsyncClient.rotate_token)
+    revoke_token = _blocking(AsyncClient.revoke_token)
+    create_temporary_token = _blocking(AsyncClient.create_temporary_token)
+    delete_end_user = _blocking(AsyncClient.delete_end_user)
+    usage = _blocking(AsyncClient.usage)
 
     def stream(self, job_id: str) -> Iterator[Event]:
         """Yields the events of a job while it runs. The last one is the finished `Job`."""
-        events = self._async.stream(job_id)
+        return _iterate(self._async.stream(job_id))
 
-        async def step() -> Event | None:
-            return await anext(events, None)
+    def attach(self, job_id: str) -> "Attachment":
+        """Connects to the input and output of a job that was submitted with `interactive`."""
+        return Attachment(block(self._async.attach(job_id)))
 
-        while event := block(step()):
-            yield event
+    def jobs(self, **filters: Unpack[JobFilter]) -> Iterator[ListedJob]:
+        """Yields jobs, newest first, and fetches further pages as they are needed."""
+        return _iterate(self._async.jobs(**filters))
 
     def as_completed(
         self, submissions: Iterable[Submission], *, concurrency: int = CONCURRENCY, progress: bool = False
@@ -113,6 +137,29 @@ class Client:
     def session(self, **options: Unpack[SessionOptions]) -> "Session":
         """Creates a session."""
         return Session(self, block(self._async.session(**options)).id)
+
+
+class Attachment:
+    """Input and output of an interactive job. A loop over its events can be left and continued."""
+
+    def __init__(self, attachment: AsyncAttachment) -> None:
+        self.id = attachment.id
+        self._async = attachment
+
+    write = _blocking(AsyncAttachment.write)
+    close_stdin = _blocking(AsyncAttachment.close_stdin)
+    resize = _blocking(AsyncAttachment.resize)
+    signal = _blocking(AsyncAttachment.signal)
+    close = _blocking(AsyncAttachment.close)
+
+    def __iter__(self) -> Iterator[AttachmentEvent]:
+        return _iterate(self._async)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
 
 class Session:

@@ -8,45 +8,62 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from contextlib import aclosing, closing
 from pathlib import Path
 from typing import Any, Literal
-from urllib.parse import urlencode
 
 from typing_extensions import Self, Unpack
 
+from ._attachment import AsyncAttachment
 from ._batch import CONCURRENCY, Batch
 from ._builds import build_path, follow_build
 from ._events import follow
-from ._transport import WAIT_S, Transport, segment
-from .errors import JobError, RequestError
-from .options import EnvironmentOptions, JobOptions, ProblemOptions, RunOptions, SessionChange, SessionOptions, Signature, Submission
+from ._lists import items_of, list_all
+from ._transport import WAIT_S, Transport, query_of, segment
+from .errors import JobError, RequestError, require_verdict
+from .options import (
+    EnvironmentOptions,
+    FileFilter,
+    JobFilter,
+    JobOptions,
+    ProblemOptions,
+    ResultFilter,
+    RotationOptions,
+    RunOptions,
+    SessionChange,
+    SessionFilter,
+    SessionOptions,
+    Signature,
+    Submission,
+    TemporaryTokenOptions,
+    TokenFilter,
+    TokenOptions,
+    UsageFilter,
+)
 from .results import (
     Build,
     ChangedPath,
+    CreatedToken,
     Environment,
     Event,
     Job,
+    Language,
+    ListedJob,
     LogEntry,
     PathEntry,
     Problem,
+    RemovedEndUser,
+    Results,
     Run,
     SessionFile,
     SessionInfo,
     SessionProcess,
     Starters,
+    StoredFile,
+    TemporaryToken,
+    Token,
+    Usage,
 )
 
 TIMEOUT_S = 3600
 RETRY_S = 60
-
-
-def _require_verdict(job: Job) -> Job:
-    """Raises if a finished job says nothing about its program."""
-    if job.verdict in ("internal_error", "cancelled"):
-        raise JobError(f"job {job.id} has the verdict {job.verdict}" + (f": {job.message}" if job.message else ""), job)
-    return job
-
-
-def _query(parameters: dict[str, object]) -> str:
-    return urlencode({name: value for name, value in parameters.items() if value is not None})
 
 
 class AsyncClient:
@@ -103,7 +120,7 @@ class AsyncClient:
                 reason = f"; it waits for {job.waiting_for}" if job.waiting_for else ""
                 raise JobError(f"job {job.id} is still {job.state} after {timeout_s:g} s{reason}", job)
             job = Job.model_validate(await self.request("GET", f"/v1/jobs/{job.id}?wait={min(WAIT_S, left_s):.3f}"))
-        return _require_verdict(job)
+        return require_verdict(job)
 
     async def cancel(self, job_id: str) -> None:
         """Cancels a job, unless it has finished."""
@@ -117,7 +134,18 @@ class AsyncClient:
         """Yields the events of a job while it runs. The last one is the finished `Job`."""
         async with aclosing(follow(self._transport, job_id)) as events:
             async for event in events:
-                yield _require_verdict(event) if isinstance(event, Job) else event
+                yield require_verdict(event) if isinstance(event, Job) else event
+
+    async def attach(self, job_id: str) -> AsyncAttachment:
+        """Connects to the input and output of a job that was submitted with `interactive`."""
+        return await AsyncAttachment(self._transport, job_id)._open()
+
+    def jobs(self, **filters: Unpack[JobFilter]) -> AsyncGenerator[ListedJob, None]:
+        """Yields jobs, newest first, and fetches further pages as they are needed."""
+        return items_of(self._transport, "jobs", ListedJob, filters, filters.get("limit"))
+
+    async def languages(self) -> list[Language]:
+        return await list_all(self._transport, "languages", Language, {})
 
     async def as_completed(
         self, submissions: Iterable[Submission], *, concurrency: int = CONCURRENCY, progress: bool = False
@@ -143,6 +171,9 @@ class AsyncClient:
         """Returns the content of a stored file."""
         return await self._transport.bytes_of("GET", f"/v1/files/{segment(sha256)}")
 
+    async def files(self, **filters: Unpack[FileFilter]) -> list[StoredFile]:
+        return await list_all(self._transport, "files", StoredFile, filters)
+
     async def delete_file(self, sha256: str) -> None:
         await self.request("DELETE", f"/v1/files/{segment(sha256)}")
 
@@ -150,8 +181,17 @@ class AsyncClient:
         """Stores test cases, so that jobs only name them with `problem`."""
         return Problem.model_validate(await self.request("PUT", f"/v1/problems/{segment(name)}", options))
 
-    async def problem(self, name: str) -> Problem:
-        return Problem.model_validate(await self.request("GET", f"/v1/problems/{segment(name)}"))
+    async def problem(self, name: str, *, include: Literal["content"] | None = None, owner: str | None = None) -> Problem:
+        """Returns a problem. Its `content` has the statement and the cases that the token may see."""
+        query = query_of({"include": include, "owner": owner})
+        return Problem.model_validate(await self.request("GET", f"/v1/problems/{segment(name)}?{query}"))
+
+    async def problems(self) -> list[Problem]:
+        return await list_all(self._transport, "problems", Problem, {})
+
+    async def results(self, **filters: Unpack[ResultFilter]) -> Results:
+        """Returns the best submission of each owner and end user to each problem."""
+        return Results.model_validate(await self.request("GET", f"/v1/results?{query_of(filters)}"))
 
     async def delete_problem(self, name: str) -> None:
         await self.request("DELETE", f"/v1/problems/{segment(name)}")
@@ -181,13 +221,7 @@ class AsyncClient:
             return item
 
     async def environments(self) -> list[Environment]:
-        found: list[Environment] = []
-        cursor = None
-        while True:
-            page = await self.request("GET", f"/v1/environments?{_query({'cursor': cursor})}")
-            found += map(Environment.model_validate, page["environments"])
-            if not (cursor := page["next_cursor"]):
-                return found
+        return await list_all(self._transport, "environments", Environment, {})
 
     async def environment(self, name: str) -> Environment:
         return Environment.model_validate(await self.request("GET", f"/v1/environments/{segment(name)}"))
@@ -203,6 +237,39 @@ class AsyncClient:
     async def session(self, **options: Unpack[SessionOptions]) -> "AsyncSession":
         """Creates a session."""
         return AsyncSession(self, (await self.request("POST", "/v1/sessions", options))["id"])
+
+    async def sessions(self, **filters: Unpack[SessionFilter]) -> list[SessionInfo]:
+        return await list_all(self._transport, "sessions", SessionInfo, filters)
+
+    async def create_token(self, **options: Unpack[TokenOptions]) -> CreatedToken:
+        """Creates an API token. It takes an admin."""
+        return CreatedToken.model_validate(await self.request("POST", "/v1/tokens", options))
+
+    async def tokens(self, **filters: Unpack[TokenFilter]) -> list[Token]:
+        return await list_all(self._transport, "tokens", Token, filters)
+
+    async def token(self, token_id: str) -> Token:
+        return Token.model_validate(await self.request("GET", f"/v1/tokens/{segment(token_id)}"))
+
+    async def rotate_token(self, token_id: str, **options: Unpack[RotationOptions]) -> CreatedToken:
+        """Replaces a token by a new one with the same rights."""
+        return CreatedToken.model_validate(await self.request("POST", f"/v1/tokens/{segment(token_id)}/rotate", options))
+
+    async def revoke_token(self, token_id: str) -> None:
+        """Ends a token, and the temporary tokens that it has created."""
+        await self.request("DELETE", f"/v1/tokens/{segment(token_id)}")
+
+    async def create_temporary_token(self, **options: Unpack[TemporaryTokenOptions]) -> TemporaryToken:
+        """Creates a short-lived token for the browser of one end user."""
+        return TemporaryToken.model_validate(await self.request("POST", "/v1/tokens/temporary", options))
+
+    async def delete_end_user(self, name: str, *, owner: str | None = None) -> RemovedEndUser:
+        """Removes the jobs, grades and sessions of an end user. An admin can name its `owner`."""
+        return RemovedEndUser.model_validate(await self.request("DELETE", f"/v1/end-users/{segment(name)}?{query_of({'owner': owner})}"))
+
+    async def usage(self, **filters: Unpack[UsageFilter]) -> list[Usage]:
+        """Returns jobs, CPU time and session time by owner, end user and day."""
+        return await list_all(self._transport, "usage", Usage, filters)
 
 
 class AsyncSession:
@@ -224,7 +291,7 @@ class AsyncSession:
     async def _run(self, body: dict[str, object]) -> Run:
         if body.get("background"):
             started = Run.model_validate(await self._client.request("POST", f"{self._path}/runs", body))
-            _require_verdict(started)
+            require_verdict(started)
             return started
         began = time.monotonic()
         run = Run.model_validate(await self._client.request("POST", f"{self._path}/runs?wait={self._client._wait_s}", body))
@@ -237,15 +304,16 @@ class AsyncSession:
     def _file(self, path: str, **query: object) -> str:
         """Returns the address of a path. A relative one is below the home folder."""
         place = "root" if path == "/" else f"root/{segment(path[1:])}" if path.startswith("/") else f"files/{segment(path)}"
-        return f"{self._path}/{place}?{_query(query)}"
+        return f"{self._path}/{place}?{query_of(query)}"
 
     async def entries(self, path: str = "/home/user", *, depth: int = 1, user: str | None = None) -> list[PathEntry]:
         """Describes what is in a folder, or with depth 0 the path itself."""
         listed = await self._client.request("GET", self._file(path, depth=depth, user=user))
         return [PathEntry.model_validate(entry) for entry in listed["entries"]]
 
-    async def read(self, path: str, *, user: str | None = None) -> bytes:
-        return await self._client._transport.bytes_of("GET", self._file(path, user=user))
+    async def read(self, path: str, *, user: str | None = None, max_bytes: int | None = None) -> bytes:
+        """Returns the content of a file, or only its first `max_bytes`."""
+        return (await self._client._transport.exchange("GET", self._file(path, user=user), None, {}, max_bytes=max_bytes))[1]
 
     async def write(self, path: str, content: str | bytes, *, mode: str | None = None, user: str | None = None) -> None:
         """Writes a file. `mode` has octal digits, such as "755"."""
@@ -266,7 +334,7 @@ class AsyncSession:
 
     async def kill(self, pid: int, signal: str = "KILL") -> None:
         """Sends a signal to a process and its children."""
-        await self._client.request("DELETE", f"{self._path}/processes/{pid}?{_query({'signal': signal})}")
+        await self._client.request("DELETE", f"{self._path}/processes/{pid}?{query_of({'signal': signal})}")
 
     async def info(self) -> SessionInfo:
         return SessionInfo.model_validate(await self._client.request("GET", self._path))
@@ -276,7 +344,7 @@ class AsyncSession:
 
     async def diff(self, from_run: int | None = None, to_run: int | None = None) -> list[ChangedPath]:
         """Returns the paths that differ between two runs, by default the last two."""
-        found = await self._client.request("GET", f"{self._path}/diff?{_query({'from': from_run, 'to': to_run})}")
+        found = await self._client.request("GET", f"{self._path}/diff?{query_of({'from': from_run, 'to': to_run})}")
         return [ChangedPath.model_validate(path) for path in found["changes"]]
 
     async def fork(self, run: int | None = None) -> "AsyncSession":

@@ -9,12 +9,12 @@ import random
 import ssl
 import time
 import uuid
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from io import BytesIO
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote, urlencode, urlsplit
 
 import aiohttp
 
@@ -43,6 +43,22 @@ async def _keep_pool(loop: asyncio.AbstractEventLoop) -> AsyncGenerator[aiohttp.
             del _pools[loop]
 
 
+async def _pool() -> aiohttp.ClientSession:
+    loop = asyncio.get_running_loop()
+    if loop not in _pools:
+        _pools[loop] = _keep_pool(loop)
+    return await anext(_pools[loop])
+
+
+async def _read(response: aiohttp.ClientResponse, max_bytes: int | None) -> bytes:
+    if max_bytes is None:
+        return await response.read()
+    try:
+        return await response.content.readexactly(max_bytes)
+    except asyncio.IncompleteReadError as shorter:
+        return shorter.partial
+
+
 @functools.cache
 def _tls(ca_file: str) -> ssl.SSLContext:
     return ssl.create_default_context(cafile=ca_file)
@@ -53,6 +69,17 @@ def segment(name: str) -> str:
     if name in ("", ".", ".."):
         raise ValueError(f"{name!r} is not a valid name")
     return quote(name, safe="")
+
+
+def query_of(parameters: Mapping[str, object]) -> str:
+    """Writes a query. Lists get commas between their items, and `from_` becomes `from`."""
+    pairs = {}
+    for name, value in parameters.items():
+        if isinstance(value, Iterable) and not isinstance(value, str):
+            pairs[name] = ",".join(map(str, value))
+        elif value is not None:
+            pairs[name.removesuffix("_")] = str(value)
+    return urlencode(pairs)
 
 
 class Transport:
@@ -79,10 +106,7 @@ class Transport:
         return good[self.turn % len(good)] if good else min(self.urls, key=self.avoid_until.__getitem__)
 
     async def send(self, method: str, url: str, headers: dict[str, str], body: bytes | Path | None = None) -> aiohttp.ClientResponse:
-        loop = asyncio.get_running_loop()
-        if loop not in _pools:
-            _pools[loop] = _keep_pool(loop)
-        pool = await anext(_pools[loop])
+        pool = await _pool()
         with ExitStack() as stack:
             data = stack.enter_context(body.open("rb")) if isinstance(body, Path) else body
             return await pool.request(
@@ -96,11 +120,23 @@ class Transport:
                 allow_redirects=False,
             )
 
+    async def open_socket(self, url: str, protocol: str) -> "aiohttp.ClientWebSocketResponse[bool]":
+        pool = await _pool()
+        tls = _tls(self.ca_file) if self.ca_file else True
+        handshake = pool.ws_connect(url, protocols=[protocol], headers=self.headers, ssl=tls, max_msg_size=0)
+        return await asyncio.wait_for(handshake, SILENCE_S)
+
     async def bytes_of(self, method: str, path: str, body: bytes | Path | None = None) -> bytes:
         return (await self.exchange(method, path, body, {}))[1]
 
     async def exchange(
-        self, method: str, path: str, body: bytes | Path | None, headers: dict[str, str], first: str | None = None
+        self,
+        method: str,
+        path: str,
+        body: bytes | Path | None,
+        headers: dict[str, str],
+        first: str | None = None,
+        max_bytes: int | None = None,
     ) -> tuple[str, bytes]:
         """Returns the node that has answered, and its answer. The first try goes to `first`, if given."""
         retries = Retries(self, f"{method} {path}")
@@ -109,7 +145,7 @@ class Transport:
             try:
                 async with await self.send(method, node + path, headers, body) as response:
                     if response.status < 300:
-                        return node, await response.read()
+                        return node, await _read(response, max_bytes)
                     if method == "DELETE" and response.status == 404 and retries.failures:
                         return node, b""  # the try whose answer was lost has removed it
                     await retries.after_answer(node, response)

@@ -48,3 +48,14 @@ class JobError(ClusterError):
     def __init__(self, message: str, job: Job) -> None:
         super().__init__(message, job)
         self.job = job
+
+
+class WebhookError(QuorunError):
+    """A webhook's signature is missing, wrong or too old."""
+
+
+def require_verdict(job: Job) -> Job:
+    """Raises if a finished job says nothing about its program."""
+    if job.verdict in ("internal_error", "cancelled"):
+        raise JobError(f"job {job.id} has the verdict {job.verdict}" + (f": {job.message}" if job.message else ""), job)
+    return job

@@ -1,10 +1,14 @@
 """Fields of requests. They have the names of the HTTP API, and `/docs` on each node explains them."""
 
 from collections.abc import Mapping, Sequence
+from datetime import date
 from pathlib import Path
 from typing import Any, Literal
 
 from typing_extensions import Required, TypedDict
+
+Priority = Literal["high", "normal", "low"]
+Scope = Literal["jobs", "sessions", "problems", "files", "environments"]
 
 
 class Limits(TypedDict, total=False):
@@ -130,6 +134,7 @@ class _Judging(TypedDict, total=False):
     parallel: int
     limits: Limits
     requires: Sequence[str]
+    environment: str
 
 
 class JobOptions(_Input, _Judging, total=False):
@@ -147,9 +152,10 @@ class JobOptions(_Input, _Judging, total=False):
     env: Mapping[str, str]
     network: Sequence[str]
     labels: Sequence[str]
+    end_user: str
     isolation_key: str
     retention_s: int
-    priority: Literal["high", "normal", "low"]
+    priority: Priority
     callback: Mapping[str, Any]
     fresh_interpreter: bool
 
@@ -193,14 +199,18 @@ class SessionChange(TypedDict, total=False):
     ttl_s: int
     idle_s: int
     sudo: bool
+    start: Sequence[str]
+    ready: str
+    ready_timeout_s: int
     network: Sequence[str]
 
 
 class SessionOptions(_SessionOrRun, SessionChange, total=False):
     image: str
     environment: str
-    start: Sequence[str]
     entrypoint: bool
+    permissions: Literal["image"]
+    end_user: str
     labels: Sequence[str]
 
 
@@ -235,6 +245,7 @@ class EnvironmentOptions(TypedDict, total=False):
     limits: Limits
     start: Sequence[str]
     ready: str
+    ready_timeout_s: int
 
 
 class RunOptions(_SessionOrRun, total=False):
@@ -242,5 +253,89 @@ class RunOptions(_SessionOrRun, total=False):
     stdin: str
     repeat: bool
     background: bool
+    on_output_limit: Literal["kill", "truncate"]
     interactive: bool
     terminal: Terminal
+
+
+class ResultFilter(TypedDict, total=False):
+    problem: str | Sequence[str]
+    end_user: str
+    submitted_after: str
+    submitted_before: str
+
+
+class JobFilter(ResultFilter, total=False):
+    state: str | Sequence[str]
+    verdict: str | Sequence[str]
+    language: str | Sequence[str]
+    owner: str | Sequence[str]
+    label: str | Sequence[str]
+    node: int | Sequence[int]
+    priority: Priority | Sequence[Priority]
+    order: Literal["newest", "oldest"]
+    include: Sequence[Literal["source", "tests", "output", "submission"]]
+    limit: int
+    """Number of jobs after which the list ends."""
+
+
+class SessionFilter(TypedDict, total=False):
+    end_user: str
+
+
+class FileFilter(TypedDict, total=False):
+    created_after: str
+    created_before: str
+    min_size: int
+
+
+class UsageFilter(TypedDict, total=False):
+    from_: date | str
+    """First day in UTC."""
+    to: date | str
+    """Last day in UTC."""
+    owner: str
+    end_user: str
+    group_by: Sequence[Literal["owner", "end_user", "day"]]
+
+
+class RateLimits(TypedDict, total=False):
+    max_jobs: int
+    requests_per_s: int
+    burst: int
+
+
+class TokenOptions(RateLimits, total=False):
+    name: Required[str]
+    """The token's owner."""
+    role: Required[Literal["read", "submit", "admin"]]
+    scopes: Sequence[Scope]
+    expires_in_s: int
+    description: str
+    queue_percent: int
+    max_priority: Priority
+    inherits: bool
+    root: bool
+    requires: Sequence[str]
+    end_user_limits: RateLimits
+
+
+class TokenFilter(TypedDict, total=False):
+    name: str
+
+
+class RotationOptions(TypedDict, total=False):
+    grace_s: int
+    """Time for which the old token stays valid."""
+    expires_in_s: int
+
+
+class TemporaryTokenOptions(RateLimits, total=False):
+    end_user: Required[str]
+    expires_in_s: int
+    scopes: Sequence[Scope]
+    problems: Sequence[str]
+    languages: Sequence[str]
+    environments: Sequence[str]
+    limits: Limits
+    """Highest limits that its jobs and sessions can request."""

@@ -1,9 +1,10 @@
-"""Answers of the cluster. Fields of the HTTP API that are not declared here are attributes too."""
+"""Responses of the cluster. Fields that a newer node adds are attributes too."""
 
 from base64 import b64decode
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, model_validator
+from pydantic import BaseModel, ConfigDict, Field, model_validator
+from typing_extensions import TypedDict
 
 
 class _Answer(BaseModel):
@@ -13,6 +14,7 @@ class _Answer(BaseModel):
 class Cause(_Answer):
     party: str
     reason: str
+    signal: int | None = None
 
 
 class Truncated(_Answer):
@@ -32,11 +34,17 @@ class Process(_Answer):
     memory_kb: int | None = None
 
 
+class Compilation(Process):
+    cached: bool = False
+    truncated: bool = False
+
+
 class _Judged(Process):
     verdict: str | None
     cause: Cause | None = None
     message: str | None = None
     score: float | None = None
+    points: float | None = None
     truncated: Truncated = Truncated()
 
     @property
@@ -55,7 +63,16 @@ class CaseResult(_Judged):
     name: str | None
     hidden: bool = False
     arguments: list[Argument] = []
+    stdin: str | None = None
+    stdin_base64: str | None = None
+    stdin_sha256: str | None = None
     expected: str | None = None
+    expected_base64: str | None = None
+    expected_sha256: str | None = None
+    group: str | None = None
+    team_message: str | None = None
+    weight: int | None = None
+    limits: dict[str, int | None] | None = None
     returned: str | None = None
     """The function's result as JSON text, which may be cut."""
 
@@ -68,6 +85,59 @@ class OutputFile(_Answer):
     truncated: bool = False
     sha256: str | None = None
     """Hash for `download`, if the file is truncated."""
+    size: int | None = None
+    not_stored: str | None = None
+
+
+class Timings(TypedDict, total=False):
+    commit_ms: int | None
+    queued_ms: int | None
+    attempt_ms: int | None
+    compile_ms: int | None
+    run_ms: int | None
+    overhead_ms: int | None
+    total_ms: int | None
+
+
+class GroupResult(TypedDict):
+    name: str
+    verdict: str | None
+    points: float
+    max_points: float
+
+
+class DeliveryAttempt(TypedDict):
+    at: str | None
+    status: int | None
+    error: str | None
+
+
+class Delivery(TypedDict):
+    """State of a job's callback."""
+
+    url: str
+    state: str
+    next_attempt_at: str | None
+    attempts: list[DeliveryAttempt]
+
+
+class Connections(TypedDict):
+    host: str
+    port: int
+    outcome: str
+    count: int
+    sent: int
+    received: int
+
+
+class Judgement(TypedDict, total=False):
+    id: str
+    verdict: str | None
+    score: float | None
+    points: float
+    max_points: float
+    tests_passed: int | None
+    tests_total: int | None
 
 
 class Job(_Judged):
@@ -78,15 +148,47 @@ class Job(_Judged):
     labels: list[str] = []
     queue_position: int | None = None
     waiting_for: str | None = None
-    compile: Process | None
+    compile: Compilation | None
     files: list[OutputFile]
     tests: list[CaseResult]
     tests_passed: int | None
     tests_total: int | None
     framework: str | None = None
     """Framework that has run the unit tests, or `command`."""
-    points: float | None = None
     max_points: float | None = None
+    groups: list[GroupResult] = []
+    language: str = ""
+    priority: str = "normal"
+    owner: str | None = None
+    end_user: str | None = None
+    problem: str | None = None
+    environment: str | None = None
+    environment_build: str | None = None
+    samples_only: bool = False
+    submitted_at: str = ""
+    started_at: str | None = None
+    finished_at: str | None = None
+    wait_estimate_ms: int | None = None
+    timings: Timings = {}
+    callback: Delivery | None = None
+    connections: list[Connections] = []
+    left_out: bool = False
+    rejudge_of: str | None = None
+    replaced_by: Judgement | None = None
+    source: str | None = None
+    source_base64: str | None = None
+    entrypoint: str | None = None
+    source_files: list[dict[str, str]] | None = None
+    compile_args: list[str] | None = None
+    submission: dict[str, Any] | None = None
+
+
+class ListedJob(Job):
+    """A job in a list. Its output, cases and source are empty unless `include` names them."""
+
+    compile: Compilation | None = None
+    files: list[OutputFile] = []
+    tests: list[CaseResult] = []
 
 
 class CodeError(_Answer):
@@ -97,6 +199,7 @@ class CodeError(_Answer):
 
 class Restored(_Answer):
     from_run: int
+    files: bool = True
     state: str
     lost: list[str]
     changed: list[str]
@@ -106,6 +209,7 @@ class Restored(_Answer):
 class Run(Job):
     """A run of a session."""
 
+    session: str
     run: int
     pid: int | None = None
     results: list[dict[str, Any]]
@@ -124,6 +228,7 @@ class Run(Job):
 class SessionFile(_Answer):
     path: str
     size: int
+    modified_at: str
 
 
 class PathEntry(SessionFile):
@@ -131,11 +236,12 @@ class PathEntry(SessionFile):
     mode: str
     owner: str
     group: str
-    modified_at: str
     target: str | None = None
 
 
-class ChangedPath(SessionFile):
+class ChangedPath(_Answer):
+    path: str
+    size: int
     change: Literal["added", "removed", "modified"]
     type: str
     mode: str
@@ -151,6 +257,12 @@ class SessionProcess(_Answer):
 
 
 class SessionInfo(_Answer):
+    id: str
+    job: str
+    language: str
+    created_at: str
+    owner: str | None = None
+    end_user: str | None = None
     state: Literal["live", "parked"]
     node: int | None
     run: int
@@ -159,7 +271,11 @@ class SessionInfo(_Answer):
     user: str
     root: bool
     sudo: bool | None = None
+    permissions: str | None = None
     cpus: float = 1
+    start: list[str] = []
+    ready: str | None = None
+    ready_timeout_s: int | None = None
     network: list[str]
     ttl_s: int
     idle_s: int
@@ -171,6 +287,12 @@ class Problem(_Answer):
     title: str | None
     version: int
     tests: int
+    created_at: str
+    changed_at: str
+    owner: str | None = None
+    shared_with: list[str] = []
+    trial: dict[str, str | None] | None = None
+    content: dict[str, Any] | None = None
     signature: dict[str, Any] | None = None
     result_argument: int | None = None
     starters: dict[str, str] = {}
@@ -218,16 +340,131 @@ class Environment(_Answer):
     """Newest first."""
 
 
+class Language(_Answer):
+    name: str
+    title: str
+    aliases: list[str]
+    extensions: list[str]
+    example: str
+    installed_version: str | None
+    offered: bool
+    disabled: bool
+    compiled: bool
+    ready: bool | None = None
+    limits: dict[str, int]
+    compile_limits: dict[str, int] | None
+    source: str
+    compile: list[str] | None
+    version_command: list[str] | None
+    run: list[str]
+    preload: list[str]
+    network: list[str]
+    requires: list[str]
+    env: dict[str, str]
+    zygote: dict[str, str]
+    image: str
+    image_digest: str | None
+    nodes: list[dict[str, Any]]
+    origin: str
+    version: int
+    changed_at: str | None
+
+
+class StoredFile(_Answer):
+    sha256: str
+    size: int
+    owner: str | None
+    created_at: str
+    expires_at: str
+    needed_by: list[dict[str, str]]
+    needed_by_more: bool
+
+
+class BestSubmission(_Answer):
+    best: Judgement
+    submissions: int
+    submitted_at: str | None = None
+    outdated: bool = False
+
+
+class OwnerResults(_Answer):
+    owner: str
+    end_user: str | None = None
+    problems: dict[str, BestSubmission]
+
+
+class Results(_Answer):
+    """The best submission of each owner and end user to each problem."""
+
+    problems: list[str]
+    owners: list[OwnerResults]
+
+
+class Token(_Answer):
+    id: str
+    name: str
+    role: str
+    source: str
+    scopes: list[str]
+    description: str | None
+    created_at: str | None
+    expires_at: str | None
+    replaced_by: str | None
+    expired: bool
+    requests_per_s: int | None
+    burst: int | None
+    max_jobs: int | None
+    queue_percent: int | None
+    max_priority: str
+    inherits: bool
+    root: bool
+    requires: list[str]
+    end_user_limits: dict[str, int | None]
+
+
+class CreatedToken(Token):
+    token: str = Field(repr=False)
+    """The secret, which cannot be read again."""
+
+
+class TemporaryToken(_Answer):
+    token: str = Field(repr=False)
+    end_user: str
+    scopes: list[str]
+    expires_at: str
+
+
+class RemovedEndUser(_Answer):
+    jobs: int
+    grades: int
+    sessions: int
+
+
+class Usage(_Answer):
+    """Usage of one group. A field that is not in `group_by` is None."""
+
+    owner: str | None
+    end_user: str | None
+    day: str | None
+    jobs: int
+    cpu_ms: int
+    session_s: int
+
+
 class StateChanged(_Answer):
     state: str
     node: int | None
+    attempt: int = 0
+    waiting_for: str | None = None
 
 
 class Output(_Answer):
     stream: Literal["stdout", "stderr"]
+    attempt: int = 1
+    offset: int = 0
     text: str
     base64: str | None = None
-    """The exact bytes, if they are not UTF-8."""
+    """The exact bytes, if they differ from `text`."""
 
     @model_validator(mode="before")
     @classmethod
@@ -237,10 +474,21 @@ class Output(_Answer):
 
 class CaseEnded(CaseResult):
     index: int
+    attempt: int = 1
 
 
 class Replaced(_Answer):
     """The job's node was lost and the job begins again. Discard its output so far."""
 
+    attempt: int | None = None
+    by: int | None = None
+
+
+class Reconnected(_Answer):
+    """An attachment has a new connection. No output is missing, but the last input may not have arrived."""
+
+    reason: str
+
 
 Event = StateChanged | Output | CaseEnded | Replaced | Job
+AttachmentEvent = StateChanged | Output | Replaced | Reconnected | Job

@@ -13,7 +13,7 @@ from quorun import Client
 
 @pytest.fixture(scope="session")
 def nodes() -> Iterator[Cluster]:
-    cluster = Cluster()
+    cluster = Cluster(os.environ.get("EXECUTOR", "process"))
     os.environ.update(QUORUN_URL=",".join(cluster.urls), QUORUN_TOKEN=cluster.token)
     yield cluster
     cluster.stop()
@@ -28,6 +28,17 @@ def cluster(nodes: Cluster) -> Cluster:
 @pytest.fixture
 def client() -> Client:
     return Client(timeout_s=120)
+
+
+@pytest.fixture
+def admin(cluster: Cluster) -> Client:
+    return Client(token=cluster.admin_token, timeout_s=120)
+
+
+@pytest.fixture
+def image(client: Client) -> str:
+    """The standard image, with which the tasks of the adapters' tests begin."""
+    return str(client.request("GET", "/v1/languages/python")["image"])
 
 
 @pytest.fixture

@@ -4,8 +4,18 @@ import json
 from typing import Any
 
 
+def schemas_of(document: dict[str, Any]) -> dict[str, Any]:
+    """Returns the named schemas, and under the id of each operation that of its query."""
+    schemas = dict(document["components"]["schemas"])
+    for methods in document["paths"].values():
+        for operation in methods.values():
+            query = {field["name"]: field["schema"] for field in operation.get("parameters", []) if field.get("in") == "query"}
+            schemas[operation["operationId"]] = {"type": "object", "properties": query}
+    return schemas
+
+
 def declarations(document: dict[str, Any]) -> str:
-    return "".join(f"export type {name} = {type_of(schema)};\n" for name, schema in document["components"]["schemas"].items())
+    return "".join(f"export type {name} = {type_of(schema)};\n" for name, schema in schemas_of(document).items())
 
 
 def type_of(schema: dict[str, Any]) -> str:

@@ -21,22 +21,27 @@ def eventually(holds: Callable[[], object]) -> None:
 class Cluster:
     """Three nodes whose timeouts suit a busy machine."""
 
-    def __init__(self) -> None:
+    def __init__(self, executor: str) -> None:
+        self.executor = executor
         self.program = os.environ["PROGRAM"]
         self.addresses = [f"127.0.0.1:{port}" for port in os.environ["PORTS"].split()]
         self.urls = [f"http://{address}" for address in self.addresses[:3]]
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        new_token = [self.program, "token", "new", "--name=test", "--role=submit", "--file=tokens.toml"]
-        self.token = subprocess.check_output(new_token, text=True).strip()
+        self.token = self.new_token("--name=test", "--role=submit", *(["--root"] if executor == "docker" else []))
+        self.admin_token = self.new_token("--name=admin", "--role=admin")
         self.stdin, self.keep_open = os.pipe()
+
+    def new_token(self, *options: str) -> str:
+        return subprocess.check_output([self.program, "token", "new", "--file=tokens.toml", *options], text=True).strip()
 
     def start_missing(self) -> None:
         missing = [node for node in (1, 2, 3) if node not in self.processes or self.processes[node].poll() is not None]
         peers = ",".join(f"{node}={address}" for node, address in enumerate(self.addresses[3:], 1))
         for node in missing:
             options = f"""--id={node} --peers={peers} --http={self.addresses[node - 1]} --data=node{node} --tokens=tokens.toml
-                --executor=process --slots=2 --election-ms=1000 --node-timeout-ms=4000 --log=error --until-stdin-closes"""
-            environment = {name: os.environ[name] for name in ("PATH", "TMPDIR")}
+                --executor={self.executor} --callback-allow-private --session-images=quorun/*
+                --slots=2 --election-ms=1000 --node-timeout-ms=4000 --log=error --until-stdin-closes"""
+            environment = {name: os.environ[name] for name in ("PATH", "TMPDIR", "DOCKER_HOST") if name in os.environ}
             self.processes[node] = subprocess.Popen([self.program, "serve", *options.split()], stdin=self.stdin, env=environment)
         for node in missing:
             Client(self.urls[node - 1]).request("GET", "/readyz")
@@ -46,8 +51,17 @@ class Cluster:
         self.processes[node].wait()
 
     def stop(self) -> None:
-        for node in self.processes:
-            self.kill(node)
+        try:
+            if self.executor == "docker":
+                # A node removes its containers when it stops, also those from before it was killed.
+                self.start_missing()
+                for process in self.processes.values():
+                    process.terminate()
+                for process in self.processes.values():
+                    process.wait(120)
+        finally:
+            for node in self.processes:
+                self.kill(node)
 
 
 @contextmanager

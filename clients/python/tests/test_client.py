@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from servers import eventually
 
-from quorun import AsyncClient, AsyncSession, CaseEnded, Client, Job, Output, RequestError, Session, Signature, Submission, options
+from quorun import AsyncClient, CaseEnded, Client, Job, Output, RequestError, Signature, Submission
 
 
 def test_failed_program_is_a_result(client: Client) -> None:
@@ -133,35 +133,3 @@ def test_client_and_errors_cross_a_fork(client: Client) -> None:
         assert pool.apply_async(client.run, ("bash", "echo 1")).get(60).stdout == "1\n"
         with pytest.raises(RequestError, match="did you mean python"):
             pool.apply_async(client.run, ("pyton", "1")).get(60)
-
-
-def test_both_clients_have_the_same_calls() -> None:
-    for pair in (Client, AsyncClient), (Session, AsyncSession):
-        blocking, asynchronous = ({name for name in dir(kind) if name[0] != "_"} for kind in pair)
-        assert blocking == asynchronous
-
-
-def test_options_are_the_fields_of_the_api(client: Client) -> None:
-    schemas = client.request("GET", "/openapi.json")["components"]["schemas"]
-    names = {
-        "Case": "TestCase",
-        "CustomCase": "CustomTest",
-        "Signature": "Signature",
-        "Parameter": "SignatureParameter",
-        "Method": "SignatureMethod",
-        "Table": "SignatureTable",
-        "Column": "SignatureColumn",
-        "File": "SourceFile",
-        "ProblemOptions": "ProblemContent",
-        "SessionOptions": "NewSession",
-        "SessionChange": "SessionChange",
-        "RunOptions": "NewRun",
-        "EnvironmentOptions": "NewEnvironment",
-        "BuildStep": "BuildStep",
-        "Submission": "Submission",
-        "Limits": "Limits",
-    }
-    local = {"idempotency_key", "dockerfile_path"}
-    positional = {"code", "command"}
-    for ours, theirs in names.items():
-        assert getattr(options, ours).__annotations__.keys() - local == schemas[theirs]["properties"].keys() - positional, ours

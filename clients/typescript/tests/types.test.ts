@@ -46,6 +46,25 @@ export type Requests = [
     Differences<own.EnvironmentOptions, api.NewEnvironment>,
     ".signal" | ".folder" | ".dockerfile_path" | ".onLog"
   >,
+  Only<Differences<own.TokenOptions, api.NewToken>>,
+  Only<Differences<own.RotationOptions, api.TokenRotation>>,
+  Only<Differences<own.TemporaryTokenOptions, api.NewTemporaryToken>>,
+];
+
+/** Names that only one side has. The client itself pages through a list. */
+type OfQueries<Own, Api> = Exclude<
+  keyof Own | keyof Api,
+  (keyof Own & keyof Api) | "cursor" | "limit" | "consistency" | "format"
+>;
+
+export type Queries = [
+  Only<OfQueries<own.JobFilter, api.list_jobs>>,
+  Only<OfQueries<own.SessionFilter, api.list_sessions>>,
+  Only<OfQueries<own.FileFilter, api.list_files>>,
+  Only<OfQueries<own.TokenFilter, api.list_tokens>>,
+  Only<OfQueries<own.ResultFilter, api.get_results>>,
+  Only<OfQueries<own.UsageFilter, api.get_usage>>,
+  Only<OfQueries<own.ProblemQuery, api.get_problem>>,
 ];
 
 /** The client fills these in for one build, and an environment does not have them. */
@@ -63,6 +82,15 @@ export type Responses = [
   Only<Differences<api.ChangedPath, own.ChangedPath>>,
   Only<Differences<api.Build, own.Build>, Logs>,
   Only<Differences<api.Environment, own.Environment>, `.builds[]${Logs}`>,
+  Only<Differences<api.Language, own.Language>>,
+  Only<Differences<api.StoredFile, own.StoredFile>>,
+  Only<Differences<api.Results, own.Results>>,
+  Only<Differences<api.BestSubmission, own.BestSubmission>>,
+  Only<Differences<api.TemporaryToken, own.TemporaryToken>>,
+  Only<Differences<api.RemovedEndUser, own.RemovedEndUser>>,
+  Only<Differences<api.Usage, own.Usage>>,
+  Only<Differences<api.Token, own.CreatedToken>>,
+  Only<Differences<api.StateEvent, own.StateChanged>>,
 ];
 
 /** The comparison finds each kind of difference. */
