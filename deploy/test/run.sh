@@ -79,6 +79,7 @@ run_scripted_steps() { # PROGRAM
 }
 
 run_long_steps() { # PROGRAM
+    step "adapters for agent benchmarks" clients/test_adapters.sh "$1"
     step "package and chart" deploy/check.sh "$1" package chart
     step "published version" tests/platforms/with_engine.sh tests/scripts/published.sh "$1"
     if [[ $(architecture) == amd64 ]]; then

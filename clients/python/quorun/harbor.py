@@ -4,13 +4,13 @@ The cluster builds a task's Dockerfile, so its stages, its here-documents and th
 """
 
 import asyncio
-import os
 import stat
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
+import yaml
 from harbor.environments.base import BaseEnvironment, ExecResult, SandboxBuildFailedError
 from harbor.environments.capabilities import EnvironmentCapabilities, EnvironmentResourceCapabilities
 from harbor.environments.tar_transfer import (
@@ -20,15 +20,15 @@ from harbor.environments.tar_transfer import (
     remote_unpack_command,
     tar_pack_succeeded,
 )
-from harbor.models.task.config import NetworkMode, NetworkPolicy
+from harbor.models.task.config import NetworkMode, NetworkPolicy, TaskConfig
+from pydantic import TypeAdapter
 
 from ._client import AsyncClient, AsyncSession
-from .errors import BuildError, ClusterError, JobError, RequestError
+from ._compose import reject_several_services
+from ._tasks import LONGEST_S, Servers, TaskSession, exit_status, internet_hosts, stderr_of
+from .errors import BuildError, RequestError
 from .options import Limits, RunOptions
-from .results import Run
 
-_LONGEST_S = 24 * 3600
-"""Time of a command for which Harbor names none. Harbor ends the trial earlier."""
 _builds: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 """Lets the trials of a task wait for one build."""
 
@@ -38,11 +38,9 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
 
     def __init__(self, *arguments: Any, network: str | None = None, **options: Any) -> None:
         super().__init__(*arguments, **options)
-        hosts = os.environ.get("QUORUN_SESSION_NETWORK", "") if network is None else network
-        self._internet = hosts.replace(",", " ").split()
-        self._client = AsyncClient(timeout_s=_LONGEST_S)
-        self._session: AsyncSession | None = None
-        self._loss: ClusterError | None = None
+        self._internet = internet_hosts(network)
+        self._client = AsyncClient(timeout_s=LONGEST_S)
+        self._task: TaskSession | None = None
 
     @staticmethod
     def type() -> str:
@@ -65,13 +63,25 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
     @property
     def session(self) -> AsyncSession:
         """The trial's session, which an agent can also fork and rewind."""
-        if self._session is None:
+        return self._started().session
+
+    def _started(self) -> TaskSession:
+        if self._task is None:
             raise RuntimeError("the environment has not been started")
-        return self._session
+        return self._task
+
+    def _servers(self) -> Servers:
+        """Returns the table `metadata.quorun.servers` of the task. Harbor passes no metadata to environments."""
+        file = self.environment_dir.parent / "task.toml"
+        metadata = TaskConfig.model_validate_toml(file.read_text()).metadata if file.exists() else {}
+        return TypeAdapter(Servers).validate_python(metadata.get("quorun", {}).get("servers", {}))
 
     def _validate_definition(self) -> None:
-        if (self.environment_dir / "docker-compose.yaml").exists():
-            raise ValueError(f"{self.environment_name} has a docker-compose.yaml, and a session cannot have several containers")
+        if (compose := self.environment_dir / "docker-compose.yaml").exists():
+            # Harbor merges the file with one of its own, which has the service `main`.
+            services = (yaml.safe_load(compose.read_bytes()) or {}).get("services") or {}
+            reject_several_services({"services": {"main": {}, **services}})
+            raise ValueError(f"{self.environment_name} has a docker-compose.yaml; move its settings to the Dockerfile and task.toml")
         if not self.task_env_config.docker_image and not (self.environment_dir / "Dockerfile").exists():
             raise FileNotFoundError(f"{self.environment_name} has neither a Dockerfile nor a docker_image")
 
@@ -120,35 +130,22 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         async with _builds[name]:
             if force_build or not await self._is_built(name):
                 await self._build(name, force_build)
-        self._session = await self._client.session(
-            environment=name, entrypoint=True, env=self._startup_env(), limits=self._limits(), network=self._hosts(self.network_policy)
+        hosts = self._hosts(self.network_policy)
+        self._task = await TaskSession.create(
+            self._client, {"environment": name, "env": self._startup_env(), "limits": self._limits(), "network": hosts}
         )
+        await self._task.register(self._servers())
         await self.ensure_dirs(self._mount_targets(writable_only=True))
         await self._upload_environment_dir_after_start()
 
     async def stop(self, delete: bool) -> None:
         """Removes the session, unless Harbor wants to keep it. The environment stays for further trials."""
-        if self._session is not None and delete:
-            await self._session.delete()
-        self._session = None
+        if self._task is not None and delete:
+            await self.session.delete()
+        self._task = None
 
     async def _apply_network_policy(self, network_policy: NetworkPolicy) -> None:
         await self.session.update(network=self._hosts(network_policy))
-
-    async def _command(self, command: str, options: RunOptions) -> Run:
-        # The cluster reports a loss once, and Harbor goes on to the tests after most errors.
-        if self._loss is not None:
-            raise self._loss
-        try:
-            run = await self.session.command(command, **options)
-            if run.not_saved:
-                raise JobError(f"the session's files were not saved: {run.not_saved}", run)
-            if run.restored and run.restored.processes:
-                raise JobError(f"the session was restored without its processes: {', '.join(run.restored.processes)}", run)
-        except ClusterError as error:
-            self._loss = error
-            raise
-        return run
 
     async def exec(
         self,
@@ -159,20 +156,15 @@ class QuorunEnvironment(BaseEnvironment):  # type: ignore[misc]
         user: str | int | None = None,
     ) -> ExecResult:
         """Runs a command. It raises once the session has lost something, so that this never becomes a reward of 0."""
-        options: RunOptions = {"env": self._merge_env(env) or {}, "limits": {"wall_ms": round(1000 * (timeout_sec or _LONGEST_S))}}
+        options: RunOptions = {"env": self._merge_env(env) or {}, "limits": {"wall_ms": round(1000 * (timeout_sec or LONGEST_S))}}
         if cwd := cwd or self.task_env_config.workdir:
             options["cwd"] = cwd
         if (user := self._resolve_user(user)) is not None:
             options["user"] = str(user)
-        run = await self._command(command, options)
+        run = await self._started().command(command, options)
         if run.verdict == "time_limit":
             raise RuntimeError(f"Command timed out after {timeout_sec} seconds")
-        stderr = run.stderr
-        if run.exit_code is None:
-            stderr += f"\nquorun: {run.message}\n"
-        if run.truncated.stdout or run.truncated.stderr:
-            stderr += "\nquorun: the output is too long and was cut\n"
-        return ExecResult(stdout=run.stdout, stderr=stderr, return_code=128 + (run.signal or 9) if run.exit_code is None else run.exit_code)
+        return ExecResult(stdout=run.stdout, stderr=stderr_of(run), return_code=exit_status(run))
 
     async def upload_file(self, source_path: Path | str, target_path: str) -> None:
         source = Path(source_path)

@@ -1,5 +1,8 @@
 """Environment for mini-swe-agent: `environment_class: quorun.minisweagent.QuorunEnvironment`."""
 
+import hashlib
+import os
+import threading
 from contextlib import ExitStack
 from typing import Any
 
@@ -7,11 +10,16 @@ from minisweagent.exceptions import Submitted
 from pydantic import BaseModel, ConfigDict
 
 from ._blocking import Client
+from ._tasks import Launcher, has_not_started
+from ._transport import log
+from .errors import QuorunError
 from .options import Limits, RunOptions
 from .results import Run
 
 _SUBMIT = "COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
+_SWE_BENCH_CWD = "/testbed"
 _UNAME = ("system", "node", "release", "version", "machine")
+_building: dict[str, threading.Lock] = {}
 
 
 class QuorunEnvironmentConfig(BaseModel):
@@ -24,7 +32,13 @@ class QuorunEnvironmentConfig(BaseModel):
     timeout: float = 30
     """Wall-clock limit of a command, in seconds."""
     image: str | None = None
+    environment: str | None = None
+    user: str | None = None
+    interpreter: list[str] = []
+    """Program that gets each command as its last argument; by default the session's shell."""
     env: dict[str, str] = {}
+    forward_env: list[str] = []
+    """Variables of this process that commands get too."""
     limits: Limits = {}
     network: list[str] = []
     ttl_s: int = 3600
@@ -35,22 +49,41 @@ class QuorunEnvironment:
 
     def __init__(self, **settings: Any) -> None:
         self.config = QuorunEnvironmentConfig(**settings)
-        options = self.config.model_dump(exclude={"urls", "cwd", "timeout"})
-        options["limits"].setdefault("cpu_ms", 20_000)  # the default maximum of a cluster
-        options["limits"].setdefault("wall_ms", round(self.config.timeout * 1000))
+        options = self.config.model_dump(include={"image", "environment", "user", "limits", "network", "ttl_s"})
+        options["env"] = {name: os.environ[name] for name in self.config.forward_env if name in os.environ} | self.config.env
+        self._has_own_image = bool(self.config.image or self.config.environment)
+        if self._has_own_image:
+            options["permissions"] = "image"
+        client = Client(self.config.urls)
+        if self.config.image and not self.config.environment:
+            options["environment"] = _environment_of(client, options.pop("image"))
+
         with ExitStack() as stack:
-            self.session = stack.enter_context(Client(self.config.urls).session(**options))
+            self.session = stack.enter_context(client.session(**options))
+            # The startup file would change the PATH that the probe finds.
+            self._startup = {name: value for name, value in options["env"].items() if name == "BASH_ENV"}
+            self._launcher = Launcher(self.session.command(Launcher.PROBE, env=dict.fromkeys(self._startup, "")))
             # The agent's prompts describe the machine on which its commands run.
-            uname = self.session.command("for part in s n r v m; do uname -$part; done")
+            uname = self.session.command("for part in s n r v m; do uname -$part; done", env={"BASH_ENV": ""})
             self._uname = dict(zip(_UNAME, uname.stdout.splitlines(), strict=False))
             self._cleanup = stack.pop_all()
 
+    def _run(self, command: str, cwd: str, timeout: float | None) -> Run:
+        wall_ms = timeout * 1000 if timeout else self.config.limits.get("wall_ms", self.config.timeout * 1000)
+        options: RunOptions = {"limits": {"wall_ms": round(wall_ms)}, "on_output_limit": "truncate"}
+        if cwd:
+            options["cwd"] = cwd
+        if self.config.interpreter:
+            command, options["env"] = self._launcher.command([*self.config.interpreter, command], self._startup)
+
+        run = self.session.command(f"exec 2>&1; {command}", **options)
+        if has_not_started(run) and cwd == _SWE_BENCH_CWD and not self._has_own_image:
+            raise QuorunError(f"the standard image has no {cwd}; `quorun-mini-extra swebench` gives each instance its own image")
+        return run
+
     def execute(self, action: dict[str, Any], cwd: str = "", *, timeout: float | None = None) -> dict[str, Any]:
         """Runs a command. A failure of the cluster raises, so the model never sees it as its own."""
-        options: RunOptions = {"limits": {"wall_ms": round(timeout * 1000)}} if timeout else {}
-        if cwd := cwd or self.config.cwd:
-            options["cwd"] = cwd
-        run = self.session.command("exec 2>&1; " + action.get("command", ""), **options)
+        run = self._run(action.get("command", ""), cwd or self.config.cwd, timeout)
         exited = run.ok or (run.cause is not None and run.cause.reason == "exit_code")
         notes = _losses(run) if exited else [f"The command was stopped: {run.message}.", *_losses(run)]
         first, _, rest = run.stdout.lstrip().partition("\n")
@@ -70,10 +103,21 @@ class QuorunEnvironment:
         self._cleanup.close()
 
 
+def _environment_of(client: Client, image: str) -> str:
+    """Builds an environment, because that has the image's user and directory, as a container does."""
+    name = "mini-" + hashlib.sha256(image.encode()).hexdigest()[:32]
+    with _building.setdefault(name, threading.Lock()):
+        for warning in client.build_environment(name, dockerfile=f"FROM {image}").warnings:
+            log.warning("%s: %s", image, warning)
+    return name
+
+
 def _losses(run: Run) -> list[str]:
     notes = []
     if run.truncated.stdout:
         notes.append("The output is too long and was cut.")
     if run.not_saved:
         notes.append(f"Changes to files were not saved: {run.not_saved}.")
+    if run.restored and run.restored.processes:
+        notes.append(f"The machine was restarted, which has ended these processes: {', '.join(run.restored.processes)}.")
     return notes

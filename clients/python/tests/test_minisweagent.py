@@ -8,7 +8,7 @@ from minisweagent.agents.default import DefaultAgent
 from minisweagent.environments import get_environment
 from minisweagent.models.test_models import DeterministicModel, make_output
 
-from quorun import RequestError
+from quorun import QuorunError, RequestError
 from quorun.minisweagent import QuorunEnvironment
 
 SUBMIT = "echo COMPLETE_TASK_AND_SUBMIT_FINAL_OUTPUT"
@@ -37,3 +37,23 @@ def test_model_learns_of_limits() -> None:
     assert stopped["returncode"] == -1 and "200 ms" in stopped["exception_info"]
     assert "was cut" in environment.execute({"command": f"mkdir sub; {SUBMIT}; seq 1000"})["exception_info"]
     assert environment.execute({"command": "pwd"}, "sub")["output"].endswith("/sub\n")
+
+
+def test_long_output_keeps_its_end() -> None:
+    result = QuorunEnvironment(limits={"output_kb": 1}).execute({"command": "seq 100000; echo passed"})
+    assert result["returncode"] == 0 and result["output"].endswith("100000\npassed\n")
+
+
+def test_interpreter_reads_its_startup_file_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FORWARDED", "it's")
+    environment = QuorunEnvironment(interpreter=["bash", "-c"], env={"BASH_ENV": "./startup"}, forward_env=["FORWARDED", "UNSET"])
+    environment.session.write("startup", "echo read")
+    assert environment.execute({"command": 'echo "$FORWARDED" ${UNSET-none} >&2'})["output"] == "read\nit's none\n"
+
+
+def test_swe_bench_without_an_image_names_the_runner() -> None:
+    config = yaml.safe_load((package_dir / "config/benchmarks/swebench.yaml").read_text())
+    del config["environment"]["env"]["BASH_ENV"]  # without Docker, that is a file of the host
+    environment = get_environment(config["environment"] | {"environment_class": "quorun.minisweagent.QuorunEnvironment"})
+    with pytest.raises(QuorunError, match="quorun-mini-extra swebench"):
+        environment.execute({"command": "ls"})

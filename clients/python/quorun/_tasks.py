@@ -1,0 +1,113 @@
+"""Sessions in which benchmarks run their tasks in place of containers."""
+
+import os
+import shlex
+from collections.abc import Mapping, Sequence
+
+from pydantic import ConfigDict, with_config
+from typing_extensions import TypedDict
+
+from ._client import AsyncClient, AsyncSession
+from .errors import ClusterError, JobError, QuorunError
+from .options import RunOptions, SessionOptions
+from .results import Run
+
+LONGEST_S = 24 * 3600
+"""Time limit of a command for which the framework names none."""
+SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+@with_config(ConfigDict(extra="forbid"))
+class Servers(TypedDict, total=False):
+    """Commands that bring a task's servers back after a fork or the loss of a node."""
+
+    start: list[str]
+    ready: str
+    ready_timeout_s: int
+
+
+def internet_hosts(hosts: str | None = None) -> list[str]:
+    """Returns the hosts that stand for the internet, by default those of QUORUN_SESSION_NETWORK."""
+    return (os.environ.get("QUORUN_SESSION_NETWORK", "") if hosts is None else hosts).replace(",", " ").split()
+
+
+def exit_status(run: Run) -> int:
+    return 128 + (run.signal or 9) if run.exit_code is None else run.exit_code
+
+
+def has_not_started(run: Run) -> bool:
+    return run.cause is not None and run.cause.reason == "not_started"
+
+
+def stderr_of(run: Run) -> str:
+    """Returns the error output, with the reason if a limit has ended the command."""
+    if run.ok or (run.cause is not None and run.cause.reason in ("exit_code", "signal")):
+        return run.stderr
+    return f"{run.stderr}\nquorun: {run.message}\n"
+
+
+class Launcher:
+    """Starts programs as `docker exec` does, although a session's command is a line for a shell.
+
+    That shell is not taken from the image's PATH, and does not read BASH_ENV. The program gets both.
+    """
+
+    PROBE = r'''printf '\0%s' "$PWD" "$PATH" "${BASH_ENV-}"'''
+
+    def __init__(self, probe: Run) -> None:
+        if not probe.ok:
+            raise QuorunError(f"the session cannot run commands: {stderr_of(probe).strip()}")
+        *_, self.cwd, self._path, self._bash_env = probe.stdout.split("\0")
+
+    def command(self, argv: Sequence[str], env: Mapping[str, str]) -> tuple[str, dict[str, str]]:
+        """Returns the command and the variables of the run."""
+        bash_env = env.get("BASH_ENV", self._bash_env)
+        lines = [
+            f"PATH={shlex.quote(env.get('PATH', self._path))}",
+            f"BASH_ENV={shlex.quote(bash_env)}" if bash_env else "unset BASH_ENV",
+            f"exec {shlex.join(argv)}",
+        ]
+        return "; ".join(lines), {**env, "PATH": SYSTEM_PATH, "BASH_ENV": ""}
+
+
+class TaskSession:
+    """A session whose commands raise once it has lost something, so that this never becomes a score of 0."""
+
+    def __init__(self, session: AsyncSession) -> None:
+        self.session = session
+        self._loss: ClusterError | None = None
+
+    @classmethod
+    async def create(cls, client: AsyncClient, options: SessionOptions) -> "TaskSession":
+        """Starts an environment with its entrypoint, and with the users' rights as the image has them."""
+        options = {**options, "entrypoint": True, "permissions": "image"}
+        return cls(await client.session(**options))
+
+    async def register(self, servers: Servers) -> None:
+        """Adds servers to the entrypoint. They start only after a restore."""
+        if servers:
+            servers = {**servers, "start": (await self.session.info()).start + servers.get("start", [])}
+            await self.session.update(**servers)
+
+    async def command(self, command: str, options: RunOptions) -> Run:
+        # The cluster reports a loss once, and frameworks go on to the tests after most errors.
+        if self._loss is not None:
+            raise self._loss
+        options = {**options, "on_output_limit": "truncate"}
+        try:
+            run = await self.session.command(command, **options)
+            await self._reject_losses(run)
+        except ClusterError as error:
+            self._loss = error
+            raise
+        return run
+
+    async def _reject_losses(self, run: Run) -> None:
+        if run.not_saved:
+            raise JobError(f"the session's files were not saved: {run.not_saved}", run)
+        if has_not_started(run) and "the session is not ready" in (run.message or ""):
+            raise JobError(str(run.message), run)
+        # With `ready`, the task itself says what must be back, and the run has waited for it.
+        if run.restored and run.restored.processes and not (await self.session.info()).ready:
+            lost = ", ".join(run.restored.processes)
+            raise JobError(f"the session was restored without its processes: {lost}; register servers with `start` and `ready`", run)

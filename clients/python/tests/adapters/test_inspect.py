@@ -1,0 +1,103 @@
+"""Inspect's checks of a sandbox provider, and evaluations with a scripted model."""
+
+import asyncio
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import inspect_ai
+import pytest
+from inspect_ai.dataset import Sample
+from inspect_ai.model import ModelOutput, ModelUsage, get_model
+from inspect_ai.solver import generate, use_tools
+from inspect_ai.tool import bash, text_editor
+from inspect_ai.util import ComposeConfig
+from inspect_ai.util._sandbox import self_check
+from servers import Cluster
+
+from quorun import Client, QuorunError
+from quorun.inspect_ai import QuorunSandboxEnvironment as Provider
+
+
+def start(**service: object) -> Any:
+    return asyncio.run(Provider.sample_init("test", ComposeConfig(services={"default": service}), {}))["default"]
+
+
+@pytest.fixture(scope="class")
+def sandbox(nodes: Cluster) -> Iterator[Provider]:
+    """A sandbox whose user is not root, for whom three checks of permissions cannot pass."""
+    nodes.start_missing()
+    yield start(image=Client().request("GET", "/v1/languages/python")["image"], user="nobody", working_dir="/tmp", command="true")
+    asyncio.run(Provider.task_cleanup("test", None, cleanup=True))
+
+
+class TestSandbox:
+    @pytest.mark.parametrize("check", self_check.__all__)
+    def test_self_check(self, sandbox: Provider, check: str) -> None:
+        asyncio.run(getattr(self_check, check)(sandbox))
+
+    def test_long_output_keeps_its_end(self, sandbox: Provider) -> None:
+        result = asyncio.run(sandbox.exec(["seq", "9000000"]))
+        assert result.success and result.stdout.endswith("\n9000000\n") and "bytes left out" in result.stdout
+
+    def test_user_cannot_become_root(self, sandbox: Provider) -> None:
+        assert not asyncio.run(sandbox.exec(["sudo", "-n", "true"])).success
+
+    def test_only_the_program_comes_from_its_path(self, sandbox: Provider) -> None:
+        asyncio.run(sandbox.exec(["sh", "-c", "mkdir own; ln -s /bin/false own/bash; ln -s /usr/bin/printenv own/show"]))
+        assert asyncio.run(sandbox.exec(["show", "PATH"], env={"PATH": "/tmp/own"}, user="root")).stdout == "/tmp/own\n"
+
+
+def evaluate(config: Path | None, logs: Path, *calls: tuple[str, dict[str, str]]) -> list[str]:
+    """Lets the model make these calls of tools, and returns what it gets."""
+    outputs = [*(ModelOutput.for_tool_call("mockllm/model", *call) for call in calls), ModelOutput.from_content("mockllm/model", "done")]
+    for output in outputs:
+        output.usage = ModelUsage()  # counting would download a tokenizer
+    task = inspect_ai.Task(
+        dataset=[Sample("Correct the answer", files={"answer": "it is 41"}, metadata={"word": "hello"})],
+        solver=[use_tools(bash(), text_editor()), generate()],
+        sandbox=("docker", str(config)) if config else "docker",
+    )
+    model = get_model("mockllm/model", custom_outputs=outputs, memoize=False)
+    before = {session.id for session in Client().sessions()}
+    [log] = inspect_ai.eval(task, model=model, sandbox="quorun", log_dir=str(logs), display="none")
+    assert log.status == "success", log.error.traceback
+    assert {session.id for session in Client().sessions()} == before
+    return [message.text for message in log.samples[0].messages if message.role == "tool"]
+
+
+def test_compose_file_starts_its_server(image: str, tmp_path: Path) -> None:
+    (tmp_path / "Dockerfile").write_text(f"FROM {image} AS app\nARG FOLDER\nWORKDIR $FOLDER\nFROM app\nRUN false")
+    (tmp_path / "compose.yaml").write_text("""
+        services:
+          default:
+            build: {context: ., target: app, args: [FOLDER=/app]}
+            command: sh -c 'sleep 2; python3 -m http.server -b 127.0.0.1 8000'
+            healthcheck: {test: "curl -fs 127.0.0.1:8000"}
+            environment: ["WORD=${SAMPLE_METADATA_WORD}"]
+            network_mode: none
+    """)
+    fetch = ("bash", {"command": "echo $WORD; curl -s 127.0.0.1:8000/answer"})
+    edit = ("text_editor", {"command": "str_replace", "path": "/app/answer", "old_str": "41", "new_str": "42"})
+    before, _, after = evaluate(tmp_path / "compose.yaml", tmp_path / "logs", fetch, edit, fetch)
+    assert (before, after) == ("hello\nit is 41", "hello\nit is 42")
+
+
+def test_files_of_a_sample_are_in_the_workdir(image: str, tmp_path: Path) -> None:
+    (tmp_path / "Dockerfile").write_text(f"FROM {image}\nWORKDIR /app")
+    call = ("bash", {"command": "whoami; realpath -e answer"})
+    assert evaluate(tmp_path / "Dockerfile", tmp_path / "logs", call) == ["root\n/app/answer\n"]
+    assert evaluate(None, tmp_path / "logs", call) == ["root\n/answer\n"]
+
+
+def test_failed_healthcheck_is_an_error(image: str) -> None:
+    with pytest.raises(QuorunError, match="healthcheck has failed: exit code 3: down"):
+        start(image=image, command="true", healthcheck={"test": "echo down; exit 3", "interval": "1ms"})
+
+
+def test_cleanup_command_leaves_other_sessions(client: Client, image: str) -> None:
+    kept = start(image=image, command="sleep infinity").session
+    with client.session() as other:
+        subprocess.run(["inspect", "sandbox", "cleanup", "quorun"], check=True, timeout=300)
+        assert {kept.id, other.id} & {session.id for session in client.sessions()} == {other.id}

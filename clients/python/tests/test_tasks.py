@@ -1,0 +1,34 @@
+"""What the adapters for Harbor and Inspect share. The folder `adapters` tests them with their frameworks."""
+
+import asyncio
+
+import pytest
+
+from quorun import AsyncClient, JobError
+from quorun._tasks import Servers, TaskSession
+
+
+async def restored_task(image: str, servers: Servers) -> TaskSession:
+    """Returns a fork of a task that has left a process behind."""
+    client = AsyncClient(timeout_s=120)
+    await client.build_environment("task", dockerfile=f"FROM {image}\nCMD echo entered >> log")
+    task = await TaskSession.create(client, {"environment": "task"})
+    async with task.session:
+        await task.register(servers)
+        await task.command("until rm log; do sleep 0.1; done; sleep 600 &", {})
+        return TaskSession(await task.session.fork())
+
+
+def test_registered_servers_return_beside_the_entrypoint(image: str) -> None:
+    task = asyncio.run(restored_task(image, {"start": ["echo started >> log"], "ready": "grep entered log && grep started log"}))
+    run = asyncio.run(task.command("seq 100000; sort log", {"limits": {"output_kb": 1}}))
+    assert run.ok and run.stdout.endswith("100000\nentered\nstarted\n")
+    assert asyncio.run(task.session.info()).permissions == "image"
+
+
+@pytest.mark.parametrize(("servers", "message"), [({}, "without its processes"), ({"ready": "false", "ready_timeout_s": 1}, "not ready")])
+def test_loss_fails_all_later_commands(image: str, servers: Servers, message: str) -> None:
+    task = asyncio.run(restored_task(image, servers))
+    for _ in range(2):
+        with pytest.raises(JobError, match=message):
+            asyncio.run(task.command("true", {}))
