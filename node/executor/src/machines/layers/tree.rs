@@ -40,6 +40,8 @@ const RESERVED: [&str; 17] = [
 ];
 /// Beginning of a name that tells the engine to remove another one.
 const WHITEOUT: &[u8] = b".wh.";
+/// Maximum length of a path, in bytes. The engine puts its own folder in front of it.
+const MAX_PATH: usize = 3500;
 /// Folder in which Node looks for packages last.
 const NODE_MODULES: &str = "/node_modules";
 
@@ -72,6 +74,12 @@ impl Tree {
         for (path, state) in states {
             if is_reserved(&path) {
                 continue;
+            }
+            if path.len() > MAX_PATH && matches!(state, State::Present(_)) {
+                let path = String::from_utf8_lossy(&path);
+                return Err(io::Error::other(format!(
+                    "the path {path:.60}… has more than {MAX_PATH} bytes"
+                )));
             }
             match state {
                 State::Present(inode) if matches!(inode.mode & TYPE, FOLDER | LINK | REGULAR) => {
@@ -355,6 +363,13 @@ mod tests {
         ];
         assert_eq!(listed(&tree, "/node_modules/"), expected);
         Ok(())
+    }
+
+    #[test]
+    fn long_path_is_refused() {
+        let path = "/a".repeat(MAX_PATH / 2 + 1);
+        assert!(tree(vec![(&path, present(REGULAR))]).is_err());
+        assert!(tree(vec![(&path, State::Reverted)]).is_ok());
     }
 
     #[test]
