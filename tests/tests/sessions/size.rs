@@ -87,24 +87,9 @@ except OSError as error:
     print(len(held) > 4000, error.errno, flush=True)
 for end in held if sys.argv[1:] else []:
     with contextlib.suppress(OSError):
-        while True: end.send(bytes(1 << 16), socket.MSG_DONTWAIT)
+        end.send(bytes(1 << 17), socket.MSG_DONTWAIT)
 time.sleep(150 if sys.argv[1:] else 0.5)
 "#;
-
-#[test]
-async fn many_connections_end_nothing_unless_they_are_full() {
-    let cluster = SharedCluster::with_containers().await;
-    let client = cluster.any();
-    let files = [json!({ "name": "many.py", "content": CONNECTIONS })];
-    let session = create(client, &json!({ "files": files })).await;
-    // gVisor does not tell what sockets hold, so their number counts.
-    if !quorun_harness::is_gvisor() {
-        let script = "sleep 600 > /dev/null 2>&1 & python3 many.py; kill $!";
-        assert_eq!(printed(client, &session, script).await, "True 24\n");
-    }
-    let full = command(client, &session, "python3 many.py fill").await;
-    assert_eq!(full["cause"]["reason"], "sockets", "{full}");
-}
 
 /// Sets the size of a buffer, and fills fewer sockets than the limit on their number.
 const BUFFERS: &str = r#"
@@ -112,28 +97,33 @@ import socket, time
 server, held = socket.create_server(("127.0.0.1", 0)), [socket.socket()]
 held[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
 print(held[0].getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF), flush=True)
-for _ in range(300):
+sent = 0
+while sent < 300 << 20 and len(held) < 1000:
     held += [client := socket.create_connection(server.getsockname(), 100), server.accept()[0]]
-    client.sendall(bytes(1 << 20))
+    sent += client.send(bytes(2 << 20))
 time.sleep(150)
 "#;
 
+/// Its parts cannot run side by side, because the limit depends on what the host's sockets hold.
 #[test]
-async fn socket_buffers_have_usual_sizes_and_a_limit() {
-    // gVisor has sizes of its own, and counts sockets.
-    if quorun_harness::is_gvisor() {
-        return;
-    }
+async fn many_connections_end_nothing_unless_they_are_full() {
     let cluster = SharedCluster::with_containers().await;
     let client = cluster.any();
-    let files = [json!({ "name": "buffers.py", "content": BUFFERS })];
-    let session = create(
-        client,
-        &json!({ "files": files, "limits": { "memory_kb": 1 << 20 } }),
-    )
-    .await;
-    let full = command(client, &session, "python3 buffers.py").await;
-    assert_eq!(full["stdout"], "8192\n", "{full}");
+    let files = [
+        json!({ "name": "many.py", "content": CONNECTIONS }),
+        json!({ "name": "buffers.py", "content": BUFFERS }),
+    ];
+    let limits = json!({ "open_files": 4096, "memory_kb": 1 << 20 });
+    let session = create(client, &json!({ "files": files, "limits": limits })).await;
+    // gVisor does not tell what sockets hold, so their number counts.
+    if !quorun_harness::is_gvisor() {
+        let script = "sleep 600 > /dev/null 2>&1 & python3 many.py; kill $!";
+        assert_eq!(printed(client, &session, script).await, "True 24\n");
+        let full = command(client, &session, "python3 buffers.py").await;
+        assert_eq!(full["stdout"], "8192\n", "{full}");
+        assert_eq!(full["cause"]["reason"], "sockets", "{full}");
+    }
+    let full = command(client, &session, "python3 many.py fill").await;
     assert_eq!(full["cause"]["reason"], "sockets", "{full}");
 }
 
