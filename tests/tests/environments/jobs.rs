@@ -157,7 +157,7 @@ async fn owners_share_only_through_problems() {
     let mut with_own = submission.clone();
     with_own["environment"] = "lib".into();
     assert_eq!(
-        student.post_json("/v1/jobs", &with_own).await.expect(400)["field"],
+        student.post_json("/v1/jobs", &with_own).await.expect(422)["field"],
         "environment"
     );
 
@@ -266,9 +266,9 @@ async fn refusal_names_the_environment() {
         ("lib:v2", 404, "\"lib:v2\" does not exist; its tags are"),
         ("failed", 404, "its build has failed"),
         ("slow", 404, "its build is under way"),
-        ("", 400, "1 to 384 bytes"),
-        ("a\0b", 400, "no control characters"),
-        (&"a".repeat(385), 400, "1 to 384 bytes"),
+        ("", 422, "1 to 384 bytes"),
+        ("a\0b", 422, "no control characters"),
+        (&"a".repeat(385), 422, "1 to 384 bytes"),
     ] {
         let request = json!({ "environment": name, "language": "bash", "source": ":" });
         let problem = json!({ "environment": name, "tests": [{}] });
