@@ -83,6 +83,7 @@ test("two users practise while a node is killed", async ({ page: ada, browser },
       "longestStreak(steps: int[], goal: int): int",
     );
     await follow(ada, "Longest streak");
+    await expect(ada.getByRole("main")).toContainText("Input: [8,9,2,7],5 Output: 2");
     await expect(ada.getByLabel("Solution")).toHaveValue(/def longestStreak/);
     await ada.getByLabel("Solution").fill(ALMOST_RIGHT);
     await click(ada, "Run");

@@ -19,7 +19,8 @@ async function showList(client: Client): Promise<void> {
   // A temporary token gets only the row of its own end user.
   const scores = results.owners[0]?.problems ?? {};
 
-  for (const { name, title, signature } of problems) {
+  for (const { name, title } of problems) {
+    const { signature } = await client.problem(name);
     // The editor needs the starter code that a signature provides.
     if (!signature) {
       continue;

@@ -30,9 +30,10 @@ function showStatement({ name, title, content }: Problem): void {
   byId("title").textContent = title ?? name;
   byId("statement").textContent = content?.statement ?? "";
 
+  // A stored case has its list of arguments in `stdin` and its result in `expected`, both as JSON.
   const examples = (content?.tests ?? []).map((test) => ({
-    input: test.arguments?.map((value) => JSON.stringify(value)).join(", "),
-    output: JSON.stringify(test.returns),
+    input: test.stdin?.trim().slice(1, -1),
+    output: test.expected,
   }));
   byId("examples").textContent = examples
     .map(({ input, output }) => `Input:  ${input}\nOutput: ${output}`)

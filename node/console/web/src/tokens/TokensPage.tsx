@@ -123,7 +123,7 @@ function TokenTable({ tokens, onAction }: { tokens: Token[]; onAction: (action: 
                   },
                 token.source === "cluster" && {
                   label: names.revoke.action,
-                  class: "danger",
+                  class: "remove",
                   action: () => onAction({ kind: "revoke", token }),
                 },
               ]}
