@@ -54,7 +54,6 @@ async fn revocation_and_expiry_end_connections() {
     let file = Tokens::new();
     let cluster = start(&file, 1, &[]).await;
     let admin = cluster.any();
-    let (_, mut unrelated) = attach(admin).await;
 
     for expires in [false, true] {
         let (site, path) = create(admin, json!({})).await;
@@ -69,6 +68,7 @@ async fn revocation_and_expiry_end_connections() {
         )
         .await
         .unwrap();
+        let (_, mut unrelated) = attach(admin).await;
         let (job, mut socket) = attach(&ada).await;
         let mut events = Events::open(&site, &job, None).await;
 
@@ -90,13 +90,13 @@ async fn revocation_and_expiry_end_connections() {
         let rest = timeout(LONG, events.rest()).await.unwrap();
         assert!(rest.iter().all(|event| event.name != "finished"));
 
+        unrelated.send(Message::binary(vec![255, 0])).await.unwrap();
+        assert_eq!(close_code(&mut unrelated).await, Some(1000));
+
         assert_eq!(admin.job(&job).await["state"], "running");
         admin.delete(&format!("/v1/jobs/{job}")).await.expect(200);
         assert_eq!(admin.delete(&session).await.status, 204);
     }
-
-    unrelated.send(Message::binary(vec![255, 0])).await.unwrap();
-    assert_eq!(close_code(&mut unrelated).await, Some(1000));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorun_tests::{Client, Cluster, SharedCluster, Tokens};
+use quorun_tests::{Client, Cluster, Executor, Plan, Tokens};
 use serde_json::{Value, json};
 
 use super::connections::{attach, close_code};
@@ -226,7 +226,7 @@ async fn invalid_requests_name_their_field() {
 
 #[test]
 async fn open_cluster_issues_no_tokens() {
-    let cluster = SharedCluster::with_processes().await;
+    let cluster = Cluster::start(Plan::new(Executor::Noop).nodes(1)).await;
     for (path, request) in [
         ("/v1/tokens", json!({ "name": "a", "role": "admin" })),
         ("/v1/tokens/temporary", json!({ "end_user": "ada" })),
