@@ -60,7 +60,10 @@ const TAGS: [(&str, &str); 13] = [
     ),
     ("rejudgings", "Jobs that are judged again."),
     ("languages", "Supported languages. Changes need an admin."),
-    ("cluster", "Status and membership of nodes. Changes need an admin."),
+    (
+        "cluster",
+        "Status and membership of nodes. Changes need an admin.",
+    ),
     ("tokens", "API keys, and temporary tokens for browsers."),
     ("description", "Documentation of this API."),
 ];
