@@ -230,6 +230,24 @@ async fn end_user_cannot_raise_limits() {
     becomes(&brief, 401).await;
 }
 
+#[test]
+async fn last_session_of_an_end_user_can_be_requested_again() {
+    let file = Tokens::new();
+    let cluster = start(&file, 1, &[]).await;
+    let ada = mint(cluster.any(), json!({ "scopes": ["sessions"] })).await;
+    let request = |key: &str| {
+        ada.request(Method::POST, "/v1/sessions")
+            .header("Idempotency-Key", key)
+    };
+
+    for key in ["1", "2", "3", "4"] {
+        let first = ada.send(request(key)).await.expect(201);
+        assert_eq!(ada.send(request(key)).await.json()["id"], first["id"]);
+    }
+    let refusal = ada.send(request("5")).await.json();
+    assert_eq!(refusal["type"], "urn:quorun:error:too-many-sessions");
+}
+
 /// Repeats a request until the rate limit of its end user rejects it.
 async fn exhaust(request: impl AsyncFn() -> Answer) {
     for _ in 0..100 {

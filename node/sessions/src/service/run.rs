@@ -298,7 +298,10 @@ impl Sessions {
     }
 
     /// Returns the run 0 that a client has submitted with this key.
-    pub(super) async fn repeated_creation(
+    ///
+    /// # Errors
+    /// Returns an error if another request had the key, or the ledger cannot be read.
+    pub async fn repeated_creation(
         &self,
         principal: &Principal,
         key: Option<&IdempotencyKey>,

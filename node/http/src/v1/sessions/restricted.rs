@@ -8,6 +8,7 @@ use quorun_api::session::{RunRequest, SessionRequest};
 use quorun_api::submission::{FilesRequest, LimitsRequest};
 use quorun_engine::caller::Principal;
 use quorun_engine::submission::{Invalid, check_maxima};
+use quorun_ledger::IdempotencyKey;
 
 use super::client::SessionClient;
 use crate::error::{ApiError, ErrorType};
@@ -19,6 +20,7 @@ const MAX_SESSIONS: usize = 4;
 pub(super) async fn restrict_session(
     client: &SessionClient,
     request: &mut SessionRequest,
+    key: Option<&IdempotencyKey>,
 ) -> Result<(), ApiError> {
     let caller = &client.user.principal;
     let Some(restrictions) = caller.restrictions() else {
@@ -68,13 +70,10 @@ pub(super) async fn restrict_session(
         cpus: limits.cpus.or(maxima.cpus),
     };
 
-    if client
-        .sessions
-        .list(caller, None, None, MAX_SESSIONS)
-        .await?
-        .len()
-        >= MAX_SESSIONS
-    {
+    // A repeated request gets its session, which may be the one that has reached the limit.
+    let sessions = &client.sessions;
+    let count = sessions.list(caller, None, None, MAX_SESSIONS).await?.len();
+    if count >= MAX_SESSIONS && sessions.repeated_creation(caller, key).await?.is_none() {
         let detail = format!("this end user has {MAX_SESSIONS} sessions; remove one first");
         return Err(ApiError::new(ErrorType::TooManySessions, detail).with("limit", MAX_SESSIONS));
     }
