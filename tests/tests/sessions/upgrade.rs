@@ -322,6 +322,8 @@ async fn database_runs_throughout_a_rolling_upgrade() {
         cluster.node(id).restart().await;
         for client in cluster.clients() {
             assert!(transfers(client, &session).await >= before);
+            let file = client.get(&format!("{session}/files/bank.py")).await;
+            assert_eq!(file.text(), BANK);
         }
         if id == 1 {
             check_beside_old_nodes(cluster.client(1)).await;

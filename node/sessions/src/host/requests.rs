@@ -40,7 +40,7 @@ pub(super) const MAX_CALLS: usize = 256;
 #[derive(Debug, Deserialize, Serialize)]
 pub enum HostRequest {
     /// Goes to the warden.
-    Warden(Call),
+    Warden(#[serde(with = "crate::released::calls")] Call),
     /// Replies with the processes of the runs that are under way, by job. Waits for that of a job.
     Pids(Option<JobId>),
     /// Replies when an attempt has taken the input, with whether it is under way.

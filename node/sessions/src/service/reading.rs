@@ -9,11 +9,10 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quorun_engine::submission::Invalid;
-use quorun_executor::Stream as Std;
 use quorun_executor::machines::Decoder;
 use quorun_executor::machines::channels::Channel;
 use quorun_executor::machines::protocol::{
-    Call, FileAction, FileCall, FileInfo, HOME, Launch, Output, Program, USER,
+    Call, FileAction, FileCall, FileInfo, HOME, Launch, Program, USER,
 };
 use quorun_ledger::session::Session;
 use rustix::io::Errno;
@@ -22,6 +21,7 @@ use super::{BUSY_TIMEOUT, Sessions, User};
 use crate::archive::{Entry, damaged};
 use crate::error::Error;
 use crate::host::requests::HostRequest;
+use crate::released::calls::{Output, Stream};
 
 /// Maximum size of a listing, in bytes.
 const MAX_LISTING: usize = 32 << 20;
@@ -226,7 +226,7 @@ fn printed(channel: Channel, path: String) -> FileStream {
             let event = tokio::time::timeout(BUSY_TIMEOUT, channel.receiver.receive()).await;
             match event.map_err(std::io::Error::from)?? {
                 Output::Started(Err(refusal)) => return Err(Invalid::new("user", refusal).into()),
-                Output::Data(stream, bytes) if Std::from(stream) == Std::Stdout => {
+                Output::Data(Stream::Stdout, bytes) => {
                     return Ok(Some((bytes.into(), (channel, path))));
                 }
                 Output::Data(_, bytes) if reason.len() < 8 << 10 => reason.extend(bytes),
