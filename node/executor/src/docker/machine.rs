@@ -84,8 +84,12 @@ pub(super) fn configure(container: &mut ContainerCreateBody, key: MachineKey, is
             size.memory_kb / 2
         ),
     )]));
-    if key.allows_set_id && !is_gvisor {
-        allow_set_id(container);
+
+    if !is_gvisor {
+        hide_entrypoint(container);
+        if key.allows_set_id {
+            allow_set_id(container);
+        }
     }
 }
 
@@ -97,9 +101,12 @@ fn allow_set_id(container: &mut ContainerCreateBody) {
     options.retain(|option| !option.starts_with("no-new-privileges"));
     let capabilities = host.cap_add.get_or_insert_default();
     capabilities.extend(["SETFCAP", "SYS_ADMIN"].map(str::to_owned));
+}
 
-    // Nothing but the warden may start with that capability. With links and volumes, an image can put a
-    // program of its own at any path that it knows.
+/// Makes sure that only the warden starts with the container's capabilities. With links and volumes, an
+/// image can put a program of its own at any path that it knows.
+fn hide_entrypoint(container: &mut ContainerCreateBody) {
+    let host = container.host_config.get_or_insert_default();
     let folder = format!("/dev/.quorun-{:016x}", RandomState::new().hash_one(()));
     container.entrypoint = Some(vec![format!("{folder}/{WARDEN_NAME}")]);
     host.mounts.get_or_insert_default().push(Mount {
@@ -156,7 +163,7 @@ mod tests {
                 container.entrypoint,
             )
         };
-        assert_eq!(start(false, false), (false, None));
+        assert!(matches!(start(false, false), (false, Some(_))));
         assert_eq!(start(true, true), (false, None));
         assert!(start(true, false).0);
         assert_ne!(start(true, false), start(true, false));
