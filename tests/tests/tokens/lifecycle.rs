@@ -96,6 +96,8 @@ async fn cut_off_nodes_stop_honouring_tokens() {
     let child = mint(&site, json!({})).await;
     all_accept(&cluster, &site).await;
     let (_, mut socket) = attach(&site).await;
+    // Only a socket that is read answers pings.
+    let closed = tokio::spawn(async move { close_code(&mut socket).await });
 
     cluster.node(2).pause();
     cluster.node(3).pause();
@@ -107,7 +109,7 @@ async fn cut_off_nodes_stop_honouring_tokens() {
     for answer in futures::future::join_all(asked).await {
         answer.problem(503, "no-quorum");
     }
-    assert_eq!(close_code(&mut socket).await, Some(1013));
+    assert_eq!(closed.await.unwrap(), Some(1013));
     admin.get("/v1/token").await.expect(200);
 
     cluster.node(2).resume();
