@@ -32,11 +32,11 @@ use crate::output_log::{OutputLog, Stream};
 use crate::task::Task;
 
 /// Variables that Quorun adds to those of an image, unless the session sets them.
-const VARIABLES: [(&str, &str); 4] = [
+const VARIABLES: [(&str, &str); 2] = [("PYTHONUNBUFFERED", "1"), ("MPLBACKEND", "Agg")];
+/// Further ones on which the installations of released clients rely, in any image.
+const INSTALLER_VARIABLES: [(&str, &str); 2] = [
     ("DEBIAN_FRONTEND", "noninteractive"),
     ("PIP_BREAK_SYSTEM_PACKAGES", "1"),
-    ("PYTHONUNBUFFERED", "1"),
-    ("MPLBACKEND", "Agg"),
 ];
 
 const NOT_READY_ADVICE: &str = ". This run has not started. Until the next restore, further runs do not wait: read /tmp/start-*.log, and repair the server or change `start` and `ready`";
@@ -317,16 +317,21 @@ impl Run<'_> {
             || matches!(program, Program::Kernel)
             || settings.is_build
             || settings.data.is_some();
-        let usual = VARIABLES
-            .into_iter()
-            .map(|(name, value)| (name.to_owned(), value.to_owned()));
-        // `os.cpu_count` ignores the affinity.
         let processors = settings.limits.processors().to_string();
+        let mut added: Vec<(&str, &str)> = Vec::new();
+        if adds_variables || !settings.image_permissions {
+            added.extend(INSTALLER_VARIABLES);
+        }
+        if adds_variables {
+            added.extend(VARIABLES);
+            // `os.cpu_count` ignores the affinity.
+            added.push(("PYTHON_CPU_COUNT", &processors));
+        }
         Launch {
             cwd: settings.cwd.clone().unwrap_or_default(),
-            env: usual
-                .chain([("PYTHON_CPU_COUNT".to_owned(), processors)])
-                .filter(|_| adds_variables)
+            env: added
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .chain(self.machine.state().proxy_variables.clone())
                 .chain(task.language.env.clone())
                 .chain(settings.env.clone())
