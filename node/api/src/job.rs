@@ -53,6 +53,14 @@ pub struct Job {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub entrypoint: Option<String>,
+    /// Name of the environment in which the job runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub environment: Option<String>,
+    /// ID of the build that this name stood for when the job was accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub environment_build: Option<String>,
     /// Exit code of the program; null if a signal terminated it or it did not run.
     #[schema(required = true)]
     pub exit_code: Option<i32>,
@@ -117,14 +125,6 @@ pub struct Job {
     /// True if the job only tries the samples of its problem.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub samples_only: bool,
-    /// Name of the environment in which the job runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub environment: Option<String>,
-    /// ID of the build that this name stood for when the job was accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    pub environment_build: Option<String>,
     /// Weighted score of a job with tests, from 0 to 1.
     #[schema(required = true, minimum = 0, maximum = 1)]
     pub score: Option<f64>,

@@ -274,7 +274,10 @@ async fn job_answers_match_openapi_schema() {
         let job = client.post_json("/v1/jobs", &queued).await.expect(202);
         answers.push(("Job", job));
     }
-    let waiting = json!({ "language": "bash", "source": "true", "requires": ["gpu"] });
+    let build = client.request(reqwest::Method::PUT, "/v1/environments/empty");
+    let build = build.json(&json!({ "steps": [{ "run": "true" }] }));
+    client.send(build).await.expect(200);
+    let waiting = json!({ "language": "bash", "source": "true", "requires": ["gpu"], "environment": "empty" });
     let id = client.submit(&waiting).await;
     let job = client.get(&format!("/v1/jobs/{id}")).await.expect(200);
     assert!(job["waiting_for"].is_string(), "{job}");
