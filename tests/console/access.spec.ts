@@ -107,6 +107,9 @@ test("tokens are created, rotated and revoked", async ({ ui }) => {
   const dialog = page.getByRole("dialog");
   const rows = page.locator("tbody tr");
   const rightsOf = (token: string) => cluster.send<{ id: string }>(token, "GET", "token");
+  // The console may have moved to another node, and this one learns of a revocation a second later.
+  const expectRevoked = (token: string) =>
+    expect.poll(() => rightsOf(token).then(JSON.stringify, String)).toContain("unknown-token");
   const choose = async (token: string, action: string): Promise<void> => {
     await ui.click(`Actions for token ${(await rightsOf(token)).id}`);
     await ui.click(action);
@@ -151,14 +154,14 @@ test("tokens are created, rotated and revoked", async ({ ui }) => {
   await choose(first, "Revoke");
   await ui.confirm("Revoke");
   await expect(shop).toHaveText([/Active/]);
-  await expect(rightsOf(first)).rejects.toThrow("unknown-token");
+  await expectRevoked(first);
 
   // The rotation of the user's own token does not sign them out, but its revocation does.
   await choose(deputy.token, "Rotate");
   await dialog.getByLabel("Old token expires").selectOption("Immediately");
   await ui.confirm("Rotate");
   const successor = await takeSecret();
-  await expect(rightsOf(deputy.token)).rejects.toThrow("unknown-token");
+  await expectRevoked(deputy.token);
   await choose(successor, "Revoke");
   await expect(dialog).toContainText("you will be signed out");
   await ui.confirm("Revoke");

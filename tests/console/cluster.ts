@@ -1,5 +1,6 @@
 /** A cluster of three nodes on this machine. */
 import { type ChildProcess, spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -9,6 +10,7 @@ const NODES = [1, 2, 3];
 /** Distance from the HTTP port of a node to its port for peers. */
 const PEERS = 10_000;
 const POLL_MS = 50;
+const REQUEST_TIMEOUT_MS = 120_000;
 
 const program = process.env.QUORUN_BIN ?? "quorun";
 /** The environment without the settings of a cluster that the user runs. */
@@ -62,13 +64,21 @@ export class Cluster {
     return `http://127.0.0.1:${this.first + id - 1}`;
   }
 
-  /** Sends a request that must succeed, and returns its JSON. */
+  /** Sends a request that must succeed, and returns its JSON. Repeats it during an election. */
   async send<T>(token: string, method: string, path: string, body?: object, node = 1): Promise<T> {
-    const response = await fetch(`${this.url(node)}/v1/${path}`, {
+    const url = `${this.url(node)}/v1/${path}`;
+    const request = {
       method,
-      headers: { authorization: `Bearer ${token}` },
+      headers: { authorization: `Bearer ${token}`, "idempotency-key": randomUUID() },
       body: JSON.stringify(body),
-    });
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+    };
+    let response = await fetch(url, request);
+    while (response.status === 503) {
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      response = await fetch(url, request);
+    }
+
     const text = await response.text();
     if (!response.ok) {
       throw new Error(`${method} ${path}: ${text}`);

@@ -15,7 +15,12 @@ const SERVER = fileURLToPath(
 const WALL_MS = 600_000;
 
 // A plain process can wait for a file of the test, so its node is certain to die while it runs.
-const guarded = guardedCluster("process", ["--cors-origin=*", `--max-wall-ms=${WALL_MS}`]);
+const guarded = guardedCluster("process", [
+  "--cors-origin=*",
+  `--max-wall-ms=${WALL_MS}`,
+  // On a busy machine, only the killed node must count as lost.
+  "--node-timeout-ms=8000",
+]);
 
 let server: ChildProcess | undefined;
 test.afterEach(() => server?.kill());
