@@ -23,10 +23,11 @@ export function UsagePage() {
   const names = texts.usage;
   const seesOwners = isAdmin.value && hasTokens.value;
   const { cursor, ...given } = parameters();
+  // The address has the texts as the API takes them, so `group_by` is not a list here.
   const filters = { group_by: seesOwners ? "owner,end_user" : "end_user", ...given };
   const { value, error } = usePoll(
     (signal) => {
-      const query = { ...filters, limit: PAGE, ...(cursor && { cursor }) };
+      const query: object = { ...filters, limit: PAGE, ...(cursor && { cursor }) };
       return data(api.GET("/v1/usage", { params: { query }, signal })) as Promise<UsageList>;
     },
     REFRESH,
@@ -36,7 +37,7 @@ export function UsagePage() {
   const [failure, setFailure] = useState("");
   const download = async (): Promise<void> => {
     setFailure("");
-    const query = { ...filters, format: "csv" };
+    const query: object = { ...filters, format: "csv" };
     saveBlob(await data(api.GET("/v1/usage", { params: { query }, parseAs: "blob" })), "usage.csv");
   };
 
