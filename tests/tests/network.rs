@@ -423,6 +423,7 @@ async fn network_that_is_added_later_keeps_the_contract_of_connect() {
     let plan = Plan::new(Executor::Docker)
         .nodes(1)
         .slots(1)
+        .arg("--max-wall-ms=200000")
         .arg(format!("--network-allow={}", hosts.join(",")))
         .arg("--network-allow-private=127.0.0.1");
     let cluster = Cluster::start(plan).await;

@@ -29,8 +29,9 @@ pub struct ErrorDescription {
     pub retry: bool,
     /// Members besides `type`, `title`, `status` and `detail`: the name and the meaning of each.
     pub members: &'static [(&'static str, &'static str)],
-    /// Example as a JSON object: `detail` and the additional members of a real response.
-    pub example: &'static str,
+    /// JSON objects with `detail` and the additional members of real responses. Together they show
+    /// every member.
+    pub examples: &'static [&'static str],
 }
 
 macro_rules! error_types {
@@ -40,7 +41,7 @@ macro_rules! error_types {
         remedy $remedy:literal
         $(retry $retry:literal)?
         $(member $member:literal $says:literal)*
-        example $example:literal
+        example $($example:literal),+
     )*) => {
         /// Error type.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -65,7 +66,7 @@ macro_rules! error_types {
                             remedy: $remedy,
                             retry: false $(|| $retry)?,
                             members: &[$(($member, $says),)*],
-                            example: $example,
+                            examples: &[$($example),+],
                         }
                     },)*
                 }
@@ -293,7 +294,7 @@ error_types! {
     NoToken "no-token" UNAUTHORIZED "A token is needed"
         means "The cluster has tokens, and the request carries none, more than one, or something else in `Authorization`."
         remedy "Send `Authorization: Bearer TOKEN`, once. The operator issues tokens."
-        example r#"{"detail": "this cluster wants a token: send one header Authorization: Bearer TOKEN (curl -H 'Authorization: Bearer TOKEN', quorun --token-file FILE); whoever runs the cluster gives tokens out"}"#
+        example r#"{"detail": "missing API token: send one header Authorization: Bearer TOKEN (curl -H 'Authorization: Bearer TOKEN', quorun --token-file FILE); an admin creates tokens with quorun token create"}"#
 
     UnknownToken "unknown-token" UNAUTHORIZED "The token is not known"
         means "The token is invalid, has expired, or was revoked."
@@ -309,7 +310,9 @@ error_types! {
         member "field" "the part of the request that the token does not allow"
         member "value" "its value"
         member "limit" "the most that the token allows"
-        example r#"{"detail": "this takes a token with the role admin; this one has submit", "needed": "admin", "role": "submit"}"#
+        example r#"{"detail": "this takes a token with the role admin; this one has submit", "needed": "admin", "role": "submit"}"#,
+            r#"{"detail": "this request needs a token with the scope sessions", "scopes": ["sessions"]}"#,
+            r#"{"detail": "limits.cpu_ms: this token allows at most 2000, not 5000", "field": "limits.cpu_ms", "limit": 2000, "value": 5000}"#
 
     TokensDisabled "tokens-disabled" CONFLICT "Authentication is switched off"
         means "The node accepts requests without a token, so a new token would protect nothing."
@@ -532,7 +535,8 @@ error_types! {
         remedy "`GET /v1/environments` lists them with their tags and builds."
         member "environment" "the name"
         member "field" "`environment`, if a job or a problem names it"
-        example r#"{"detail": "the environment \"app\" does not exist", "environment": "app"}"#
+        example r#"{"detail": "the environment \"app\" does not exist", "environment": "app"}"#,
+            r#"{"detail": "the environment \"app\" does not exist", "environment": "app", "field": "environment"}"#
 
     TooManyEnvironments "too-many-environments" CONFLICT "The owner has too many environments"
         means "The owner has reached its limit of environments. They do not expire."
@@ -666,11 +670,16 @@ impl ErrorType {
         members.any(|(name, _)| *name == member)
     }
 
-    /// Returns an example of a complete response body.
-    pub fn example(self) -> serde_json::Value {
+    /// Returns examples of complete response bodies.
+    pub fn examples(self) -> impl Iterator<Item = serde_json::Value> {
+        let examples = self.described().examples.iter();
+        examples.map(move |example| self.complete(example))
+    }
+
+    fn complete(self, example: &str) -> serde_json::Value {
         // The tests check that every example in the list parses.
         let mut shown: serde_json::Map<String, serde_json::Value> =
-            serde_json::from_str(self.described().example).unwrap_or_default();
+            serde_json::from_str(example).unwrap_or_default();
         shown.insert("type".to_owned(), self.uri().into());
         shown.insert("title".to_owned(), self.described().title.into());
         shown.insert("status".to_owned(), self.described().status.as_u16().into());
@@ -702,8 +711,11 @@ mod tests {
                     "{kind:?}: {text}"
                 );
             }
-            let example: Map<String, Value> = serde_json::from_str(described.example).unwrap();
-            let has: BTreeSet<_> = example.keys().map(String::as_str).collect();
+            let mut shown = Map::new();
+            for example in described.examples {
+                shown.extend(serde_json::from_str::<Map<String, Value>>(example).unwrap());
+            }
+            let has: BTreeSet<_> = shown.keys().map(String::as_str).collect();
             let mut should: BTreeSet<_> = described.members.iter().map(|(name, _)| *name).collect();
             should.insert("detail");
             assert_eq!(has, should, "{kind:?}");

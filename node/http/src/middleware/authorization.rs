@@ -299,7 +299,7 @@ pub fn presented(headers: &HeaderMap) -> Result<&[u8], ApiError> {
     let mut given = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(value), None) = (given.next(), given.next()) else {
         return Err(missing(
-            "this cluster wants a token: send one header Authorization: Bearer TOKEN (curl -H 'Authorization: Bearer TOKEN', quorun --token-file FILE); whoever runs the cluster gives tokens out",
+            "missing API token: send one header Authorization: Bearer TOKEN (curl -H 'Authorization: Bearer TOKEN', quorun --token-file FILE); an admin creates tokens with quorun token create",
         ));
     };
     let (scheme, token) = value.as_bytes().split_at(value.len().min(7));

@@ -98,7 +98,7 @@ fn answer(status: u16, kinds: &[ErrorType], of_token: bool) -> Response {
         .map(|kind| kind.described())
         .map(|kind| format!("`{}`: {}", kind.slug, kind.title))
         .collect();
-    let example = kinds.first().map(|kind| kind.example());
+    let example = kinds.first().and_then(|kind| kind.examples().next());
     let content = ContentBuilder::new()
         .schema(Some(Ref::from_schema_name(Problem::name())))
         .example(example)

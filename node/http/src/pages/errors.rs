@@ -70,7 +70,9 @@ fn section(kind: ErrorType) -> String {
             let _ = writeln!(text, "| `{name}` | {says} |");
         }
     }
-    let _ = write!(text, "\n```json\n{:#}\n```\n", kind.example());
+    for example in kind.examples() {
+        let _ = write!(text, "\n```json\n{example:#}\n```\n");
+    }
     text
 }
 
