@@ -27,9 +27,9 @@ from .options import (
     ResultFilter,
     RotationOptions,
     RunOptions,
-    SessionChange,
     SessionFilter,
     SessionOptions,
+    SessionUpdate,
     Signature,
     Submission,
     TemporaryTokenOptions,
@@ -339,7 +339,7 @@ class AsyncSession:
     async def info(self) -> SessionInfo:
         return SessionInfo.model_validate(await self._client.request("GET", self._path))
 
-    async def update(self, **settings: Unpack[SessionChange]) -> SessionInfo:
+    async def update(self, **settings: Unpack[SessionUpdate]) -> SessionInfo:
         return SessionInfo.model_validate(await self._client.request("PATCH", self._path, settings))
 
     async def diff(self, from_run: int | None = None, to_run: int | None = None) -> list[ChangedPath]:

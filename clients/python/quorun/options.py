@@ -199,15 +199,20 @@ class SessionChange(TypedDict, total=False):
     ttl_s: int
     idle_s: int
     sudo: bool
-    start: Sequence[str]
     ready: str
     ready_timeout_s: int
     network: Sequence[str]
 
 
+class SessionUpdate(SessionChange, total=False):
+    start: Sequence[str]
+    """Commands for the next restore. They do not start now."""
+
+
 class SessionOptions(_SessionOrRun, SessionChange, total=False):
     image: str
     environment: str
+    start: Sequence[str]
     entrypoint: bool
     permissions: Literal["image"]
     end_user: str

@@ -44,7 +44,6 @@ class _Judged(Process):
     cause: Cause | None = None
     message: str | None = None
     score: float | None = None
-    points: float | None = None
     truncated: Truncated = Truncated()
 
     @property
@@ -75,6 +74,7 @@ class CaseResult(_Judged):
     limits: dict[str, int | None] | None = None
     returned: str | None = None
     """The function's result as JSON text, which may be cut."""
+    points: float | None = None
 
 
 class OutputFile(_Answer):
@@ -155,6 +155,7 @@ class Job(_Judged):
     tests_total: int | None
     framework: str | None = None
     """Framework that has run the unit tests, or `command`."""
+    points: float | None = None
     max_points: float | None = None
     groups: list[GroupResult] = []
     language: str = ""
@@ -236,6 +237,7 @@ class PathEntry(SessionFile):
     mode: str
     owner: str
     group: str
+    modified_at: str
     target: str | None = None
 
 

@@ -20,7 +20,7 @@ REQUESTS: list[tuple[type, str, str]] = [
     (options.Submission, "Submission", ".idempotency_key"),
     (options.ProblemOptions, "ProblemContent", ""),
     (options.SessionOptions, "NewSession", ""),
-    (options.SessionChange, "SessionChange", ""),
+    (options.SessionUpdate, "SessionChange", ""),
     (options.RunOptions, "NewRun", ".code .command"),
     (options.EnvironmentOptions, "NewEnvironment", ".dockerfile_path"),
     (options.TokenOptions, "NewToken", ""),
