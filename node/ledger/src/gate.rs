@@ -4,7 +4,7 @@
 //! does not know, and its ledger then differs. So neither may take effect before its rules have begun:
 //!
 //! - A node proposes a command only if the ledger has its [`Command::needed_rules`].
-//! - A result cannot wait for rules, so the ledger [drops](JobResult::restrict_to) what is too new.
+//! - A result cannot wait, so worker and ledger [drop](JobResult::restrict_to) what is too new.
 //!
 //! Every pattern here is exhaustive and has no `..`. A new command, field or variant therefore does
 //! not compile until it is named here: with `_` if all released versions know it, otherwise with its
@@ -668,7 +668,7 @@ impl JobResult {
     /// Drops what a node with these rules would drop, so that all nodes store the same bytes. Fields
     /// that only answer a field of the submission need no rules of their own.
     #[rustfmt::skip] // lists of fields
-    pub(crate) fn restrict_to(&mut self, rules: u32) {
+    pub fn restrict_to(&mut self, rules: u32) {
         let Self { outcome, output } = self;
         let Output {
             stdout: _, stderr: _, stdout_truncated: _, stderr_truncated: _, compile, tests,

@@ -16,7 +16,7 @@ mod prompts;
 mod storing;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -24,8 +24,8 @@ use futures::future::BoxFuture;
 use quorun_consensus::{Handle, ProposeError};
 use quorun_executor::{JobStreams, OutputLog, Task, Unavailable};
 use quorun_ledger::{
-    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES_HEALTH, Reply, Verdict,
-    View,
+    Command, Completion, JobId, JobResult, JobSpec, JobState, NodeId, RULES_HEALTH, RULES_RECORDS,
+    Reply, Verdict, View,
 };
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -136,6 +136,8 @@ struct Inner {
     tasks: TaskTracker,
     /// Set while the node shuts down. Cancelled attempts are then released instead of reported.
     handing_back: AtomicBool,
+    /// Newest rules that this worker has seen in the ledger. Rules never end.
+    known_rules: AtomicU32,
 }
 
 /// Outcome of an attempt, as it is reported to the ledger.
@@ -237,6 +239,7 @@ impl Worker {
                 prompts: tokio::sync::Semaphore::new(parts.max_prompts.into()),
                 tasks: TaskTracker::new(),
                 handing_back: AtomicBool::new(false),
+                known_rules: AtomicU32::new(0),
             }),
         }
     }
@@ -408,7 +411,11 @@ impl Inner {
             report => report,
         };
         let completion = match report {
-            Report::Result(result) => {
+            Report::Result(mut result) => {
+                // A leader of the last release refuses a command with a field that it does not know.
+                if !self.has_rules(RULES_HEALTH).await {
+                    result.restrict_to(RULES_RECORDS);
+                }
                 let ended = Ended::of(&result, Instant::now());
                 let verdict = ended.verdict;
                 let _commit = span.as_mut().map(|span| {
@@ -462,8 +469,13 @@ impl Inner {
 
     /// Returns whether these rules have begun in the ledger.
     async fn has_rules(&self, rules: u32) -> bool {
-        let counters = ledger::read_few(&self.consensus, View::counters).await;
-        counters.is_ok_and(|counters| counters.rules >= rules)
+        if self.known_rules.load(Ordering::Relaxed) < rules
+            && let Ok(counters) = ledger::read_few(&self.consensus, View::counters).await
+        {
+            self.known_rules
+                .fetch_max(counters.rules, Ordering::Relaxed);
+        }
+        self.known_rules.load(Ordering::Relaxed) >= rules
     }
 
     /// Counts and logs an attempt that is about to be given back.
