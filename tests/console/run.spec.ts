@@ -146,7 +146,7 @@ test("files of the computer are part of the program", async ({ ui, cluster }) =>
   };
   await page.getByRole("button", { name: "Add a file" }).click();
   await choose("main.py", "");
-  await expect(dialog.getByRole("alert")).toHaveText("There is a file main.py already.");
+  await expect(dialog.getByRole("alert")).toHaveText("A file named main.py already exists.");
   await choose("picture.png", "\x89PNG");
   await expect(dialog.getByRole("alert")).toHaveText("Only text files can be part of a program.");
   await ui.expectAccessible();
@@ -159,7 +159,7 @@ test("files of the computer are part of the program", async ({ ui, cluster }) =>
 test("a limit that is too high is named like its option", async ({ ui, cluster }) => {
   await ui.write(cluster.url(1), { ...python("print(1)"), options: { wall: "99999" } });
   await ui.run();
-  await expect(ui.page.getByRole("alert")).toHaveText(/^Time, s: at most \d+$/);
+  await expect(ui.page.getByRole("alert")).toHaveText(/^Wall time, s: at most \d+$/);
 });
 
 test("on a phone, the output comes into view", async ({ ui, cluster }) => {
