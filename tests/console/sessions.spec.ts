@@ -136,7 +136,7 @@ test("work in a terminal shows in files, processes and history", async ({ ui, cl
   await page.getByRole("button", { name: "Actions for run 2" }).click();
   await page.getByRole("button", { name: "Show changed files" }).click();
   const changes = page.getByRole("dialog");
-  await expect(changes).toContainText("Run 0 is used");
+  await expect(changes).toContainText("The default is run 0");
   await expect(changes.getByRole("row", { name: "<i>d/link" })).toContainText("Added");
   await changes.getByLabel("Compared with run").fill("99");
   await expect(changes.getByRole("alert")).toContainText("no run 99");
